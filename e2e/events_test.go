@@ -114,7 +114,9 @@ func TestAReaderThatComesBackHasMissedNothing(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	const all, each = 70, 7 // each is synced to a disk that others may use
-	stays, drops := h.listen(""), h.listen("")
+	stays := h.listen("")
+	must(t, 0, h.overrideHosts(all+1, 1))
+	drops := h.listen(stays.until(t, "override").ID) // both begin after what the server says of its own start
 	var deciding sync.WaitGroup
 	deciding.Go(func() {
 		if err := h.overrideHosts(1, all); err != nil {
