@@ -103,6 +103,7 @@ type rig struct {
 	opts      Options
 	registry  *merged
 	store     *override.Store
+	disk      override.DB // of the registrations
 	hub       *events.Hub // not running
 	discovery *xds.Server // as the registry was at the start
 	clients   *ledger.Ledger
@@ -118,7 +119,8 @@ func newRig(t testing.TB) *rig {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)
-	registrations, err := register.New(register.Options{Self: uuid.UUID{1}, DB: databasetest.New(t), Forget: time.Hour, Logger: logger})
+	disk := databasetest.New(t)
+	registrations, err := register.New(register.Options{Self: uuid.UUID{1}, DB: disk, Forget: time.Hour, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,13 +130,15 @@ func newRig(t testing.TB) *rig {
 	discovery := xds.New(xds.Options{Ledger: connected, Loads: reports, Logger: logger})
 	discovery.Update(reg.Snapshot())
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
-	r := &rig{hub: hub, TB: t, registry: reg, store: store, discovery: discovery, clients: connected}
+	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
 	programs := registered.New(registered.Options{
 		Store: registrations, Standings: discovery.Standings, Check: func(probe.Key) {}, Places: places.New(2, 1),
 		Others: func(context.Context, probe.Key) registered.Gone { return registered.Gone{Gone: true} }, Note: store.Note, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(cancel)
+	var saving sync.WaitGroup
+	t.Cleanup(func() { cancel(); saving.Wait() })
+	saving.Go(func() { registrations.Run(ctx) })
 	go programs.Run(ctx)
 	go func() {
 		for {

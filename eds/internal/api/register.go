@@ -28,6 +28,7 @@ import (
 // Registrations are the endpoints that programs register by a request.
 type Registrations interface {
 	Put(c register.Request) (uuid.UUID, register.Terms, error)
+	Saved(ctx context.Context, addr netip.AddrPort)
 	Check(c register.Request) error
 	Stands(service string, addr netip.AddrPort) bool
 	Renew(endpoint probe.Key) (terms register.Terms, stands bool)
@@ -104,6 +105,7 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	key := probe.Key{ID: id, Addr: addr}
 	watch := a.Registered.Watch(service, key)
 	defer watch.Close()
+	a.Registrations.Saved(r.Context(), addr)
 	said := watch.Decided(r.Context())
 	if hold {
 		return a.holdRegistration(w, r, key, terms, watch, said)
@@ -176,6 +178,7 @@ func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
 	case !known:
 		return problemf(http.StatusNotFound, "%s is not registered for %s", addr, service)
 	}
+	a.Registrations.Saved(r.Context(), addr)
 	if wait == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return nil

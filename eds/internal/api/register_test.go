@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/register"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
@@ -65,6 +66,26 @@ func TestOneRequestRegistersAProgram(t *testing.T) {
 	}
 	if got := r.do(http.MethodDelete, "/register/other/127.0.0.1:9000", ""); got.status != http.StatusNotFound {
 		t.Errorf("DELETE for another service: %d %s", got.status, got.body)
+	}
+}
+
+func TestWhatAProgramIsAnsweredSurvivesACrash(t *testing.T) {
+	r := newRig(t)
+	stands := func(addr netip.AddrPort) bool { // for a server that starts with the disk as it is
+		restarted, err := register.New(register.Options{DB: r.disk, Logger: r.opts.Logger})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return restarted.Stands("shop", addr)
+	}
+	for port := range uint16(5) {
+		addr := netip.AddrPortFrom(r.opts.Home, 9000+port)
+		if r.registers("/register/shop/"+addr.String(), `{}`); !stands(addr) {
+			t.Errorf("%s is lost", addr)
+		}
+		if r.do(http.MethodDelete, "/register/shop/"+addr.String(), ""); stands(addr) {
+			t.Errorf("%s is back", addr)
+		}
 	}
 }
 

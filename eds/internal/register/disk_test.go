@@ -3,6 +3,7 @@ package register
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,13 +16,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// fullDisk takes no writes while full.
-type fullDisk struct {
+// poorDisk takes its time for each write, and takes none while full.
+type poorDisk struct {
 	override.DB
-	full atomic.Bool
+	takes time.Duration
+	full  atomic.Bool
 }
 
-func (d *fullDisk) Update(f func(*bbolt.Tx) error) error {
+func (d *poorDisk) Update(f func(*bbolt.Tx) error) error {
+	time.Sleep(d.takes)
 	if d.full.Load() {
 		return errors.New("no space left on device")
 	}
@@ -29,7 +32,7 @@ func (d *fullDisk) Update(f func(*bbolt.Tx) error) error {
 }
 
 func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
-	disk := &fullDisk{DB: databasetest.New(t)}
+	disk := &poorDisk{DB: databasetest.New(t)}
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, disk, 1)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -46,4 +49,47 @@ func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
 			t.Errorf("after a crash it is %+v", m)
 		}
 	})
+}
+
+func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
+	const quick = 10 * time.Millisecond
+	for name, tt := range map[string]struct {
+		takes time.Duration
+		full  bool
+		want  time.Duration // for each of two programs, one right after the other
+	}{
+		"a quick disk":   {takes: quick, want: quick},
+		"a full one":     {takes: quick, full: true, want: quick},
+		"one that hangs": {takes: time.Hour, want: savedWithin},
+	} {
+		disk := &poorDisk{DB: databasetest.New(t), takes: tt.takes}
+		disk.full.Store(tt.full)
+		synctest.Test(t, func(t *testing.T) {
+			s := open(t, disk, 1)
+			ctx, cancel := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			defer running.Wait()
+			defer cancel()
+			running.Go(func() { s.Run(ctx) })
+			waits := func(addr netip.AddrPort) time.Duration {
+				began := time.Now()
+				s.Saved(ctx, addr)
+				return time.Since(began)
+			}
+			for _, port := range []uint16{1, 2} {
+				c := claim("shop", "alice", "")
+				c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
+				put(t, s, c)
+				if other := waits(addr); other != 0 {
+					t.Errorf("with %s a program waits %s for the write of another", name, other)
+				}
+				if port == 1 {
+					synctest.Wait() // its write has begun
+				}
+				if own := waits(c.Member.Endpoint.Addr); own != tt.want {
+					t.Errorf("with %s program %d waits %s, want %s", name, port, own, tt.want)
+				}
+			}
+		})
+	}
 }

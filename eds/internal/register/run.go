@@ -11,31 +11,21 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/latest"
 )
 
 const (
-	lookEvery = time.Second            // for registrations that are late
-	saveEvery = 100 * time.Millisecond // between two writes to disk
+	lookEvery = time.Second // for registrations that are late
 
 	// leavesMost is after how long an endpoint that leaves is taken from clients, whatever they have begun there.
 	leavesMost = 10 * time.Minute
 )
 
-// Unreadable is the kind of a registration on disk that cannot be read.
-const Unreadable = "registration"
-
-// Bucket is where a Store keeps its records.
-const Bucket = "registrations"
-
-var table = database.Table[Registration]{Bucket: Bucket} // by address
-
 // New returns a Store with the registrations on disk. Each has a full term from now to be renewed.
 func New(opts Options) (*Store, error) {
 	s := &Store{
-		opts: opts, changed: latest.NewSignal(), urgent: latest.NewSignal(), made: latest.NewSignal(), dirty: latest.NewSignal(), refusal: latest.NewSignal(),
-		all: make(map[netip.AddrPort]*entry), named: make(map[string]*entry), unsaved: make(map[netip.AddrPort]bool), held: make(map[probe.Key]int), machines: make(map[netip.Addr]int), sessions: make(map[agent]*session),
+		opts: opts, changed: latest.NewSignal(), urgent: latest.NewSignal(), made: latest.NewSignal(), dirty: latest.NewSignal(), awaited: latest.NewSignal(), refusal: latest.NewSignal(),
+		all: make(map[netip.AddrPort]*entry), named: make(map[string]*entry), unsaved: newWrite(), held: make(map[probe.Key]int), machines: make(map[netip.Addr]int), sessions: make(map[agent]*session),
 	}
 	s.clock.Server = opts.Self
 	now := time.Now()
@@ -55,7 +45,7 @@ func New(opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read registrations: %w", err)
 	}
-	clear(s.unsaved)
+	clear(s.unsaved.addrs)
 	return s, nil
 }
 
@@ -77,6 +67,7 @@ func (s *Store) Run(ctx context.Context) {
 			failing = s.save(failing)
 			select { // changes of the next moment are written together
 			case <-time.After(saveEvery):
+			case <-s.awaited:
 			case <-ctx.Done():
 			}
 		}
@@ -157,7 +148,7 @@ func (s *Store) forget(addr netip.AddrPort) {
 	s.unindex(s.all[addr])
 	s.list(s.all[addr], false)
 	delete(s.all, addr)
-	s.unsaved[addr] = true
+	s.unsaved.addrs[addr] = true
 	s.dirty.Set()
 }
 
@@ -183,42 +174,4 @@ func (s *Store) Forget(endpoint probe.Key) {
 	if e := s.at(endpoint); e != nil && e.State == Late && (e.Stamp.Server == s.opts.Self || !s.alive[e.Stamp.Server]) {
 		s.become(time.Now(), e, Lost)
 	}
-}
-
-// save writes what has changed. It reports whether that fails, which it logs once.
-func (s *Store) save(failing bool) bool {
-	s.mu.Lock()
-	put, forget := make(map[string]Registration, len(s.unsaved)), []string(nil)
-	for addr := range s.unsaved {
-		if e := s.all[addr]; e != nil {
-			put[addr.String()] = e.Registration
-		} else {
-			forget = append(forget, addr.String())
-		}
-	}
-	clear(s.unsaved)
-	s.mu.Unlock()
-	if len(put)+len(forget) == 0 {
-		return failing
-	}
-	slices.Sort(forget)
-	err := s.opts.DB.Update(func(tx *bbolt.Tx) error { return table.Write(tx, put, forget) })
-	if err == nil {
-		if failing {
-			s.opts.Logger.Info("registrations are saved again")
-		}
-		return false
-	}
-	if !failing {
-		s.opts.Logger.Warn("registrations could not be saved for the next start: check the disk of --data-dir", "err", err)
-	}
-	s.mu.Lock() // again in a moment
-	defer s.mu.Unlock()
-	for addr := range put {
-		s.unsaved[netip.MustParseAddrPort(addr)] = true
-	}
-	for _, addr := range forget {
-		s.unsaved[netip.MustParseAddrPort(addr)] = true
-	}
-	return true
 }

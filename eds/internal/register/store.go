@@ -42,6 +42,7 @@ type Store struct {
 	urgent  latest.Signal
 	made    latest.Signal
 	dirty   latest.Signal
+	awaited latest.Signal // a request waits for the next write
 	refusal latest.Signal
 
 	mu       sync.Mutex // guards the fields below
@@ -53,9 +54,10 @@ type Store struct {
 	machines map[netip.Addr]int // part of stand, by machine
 	sessions map[agent]*session
 	sums     override.Digest
-	listing  listing        // of all that stand, or have ended lately
-	fresh    []Registration // made here, not yet taken by TakeMade
-	unsaved  map[netip.AddrPort]bool
+	listing  listing            // of all that stand, or have ended lately
+	fresh    []Registration     // made here, not yet taken by TakeMade
+	unsaved  write              // the next one
+	saving   write              // the one under way, if any
 	held     map[probe.Key]int  // requests that programs keep open here
 	refused  []probe.Key        // held ones whose ports have refused, not yet taken by TakeRefusals
 	looked   time.Time          // for late ones
@@ -291,7 +293,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	if was != nil {
 		s.count(was, -1)
 	}
-	s.unsaved[r.Addr] = true
+	s.unsaved.addrs[r.Addr] = true
 	s.dirty.Set()
 	s.notice(r)
 	if was != nil && was.member == m {

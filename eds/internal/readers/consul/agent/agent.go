@@ -10,6 +10,7 @@
 package agent
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -32,6 +33,7 @@ import (
 // Store has the registrations.
 type Store interface {
 	Put(c register.Request) (uuid.UUID, register.Terms, error)
+	Saved(ctx context.Context, addr netip.AddrPort)
 	End(service string, addr netip.AddrPort, by string) (was register.Registration, known bool, err error)
 	Gone(endpoint probe.Key)
 	Find(name string) (register.Registration, *fleet.Member, bool)

@@ -39,6 +39,7 @@ type rig struct {
 	*testing.T
 	*Agent
 	store *register.Store
+	disk  override.DB
 	dead  atomic.Bool // all ports refuse
 	noted []override.Done
 }
@@ -52,7 +53,7 @@ func play(t *testing.T, f func(r *rig)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{T: t, store: store}
+		r := &rig{T: t, store: store, disk: db}
 		follower := registered.New(registered.Options{
 			Store: store, Standings: func(string) ledger.Standings { return ledger.Standings{} }, Check: func(probe.Key) {}, Places: places.New(1, 1),
 			Others: func(context.Context, probe.Key) registered.Gone { return registered.Gone{Gone: true} },

@@ -42,6 +42,7 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.opts.Store.Saved(r.Context(), key.Addr)
 	return nil, a.admitted(r.Context(), d.Name, key)
 }
 
@@ -152,6 +153,7 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.opts.Store.Saved(r.Context(), key.Addr)
 	ctx, cancel := context.WithTimeout(r.Context(), finishWithin)
 	defer cancel()
 	a.opts.Registered.Leave(ctx, key)
