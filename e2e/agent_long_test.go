@@ -32,10 +32,6 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 		{"kill -9 of its program", killLines, 20},
 		{"rollcall stop", "rollcall stop $c", 0},
 	} {
-		if code, _ := rollcall(t, "stop", "--help"); code != 0 && tt.most == 0 {
-			t.Log("there is no rollcall stop yet")
-			continue
-		}
 		var lost []int
 		var until []time.Duration
 		for range 5 {
