@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 
 # As many packages at once as keep the machine busy although their tests wait, and the largest first: they take longest.
 plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 20m ${ARGS:-} "$@"; }
-raced() { go test -p 5 -race -vet=off -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
+raced() { go test -p 5 -race -vet=off -trimpath -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
 
 # Whether the package in a folder has tests, and goroutines meet in it. A value that is made once is no such place.
 meet() { # folder imports
