@@ -8,23 +8,48 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// late notes endpoints whose programs do not renew their registration, and which are served since they answer.
+// late notes endpoints that are served since they answer, although nobody renews their registration: one note for each
+// machine whose agent is silent, then one for each program.
 func (s *finder) late(snap *registry.Snapshot) {
-	n := 0
+	var (
+		programs []*fleet.Member
+		machines []place
+		watched  = make(map[place][]*fleet.Member)
+	)
 	for _, m := range snap.Members {
-		if m.Registered == (fleet.Registered{}) || m.Liveness != fleet.Dead || !snap.Serves(m) {
+		if m.Registered == (fleet.Registered{}) || m.Liveness != fleet.Dead {
 			continue
 		}
-		n++
-		why := "its program does not renew its registration: does it still send PUT /register?"
-		if m.Registered.Watched {
-			why = fmt.Sprintf("the agent of its machine (%s) is not heard: is rollcall agent running there?", m.Registered.By)
+		switch e := snap.Serving(m); {
+		case e == nil:
+		case m.Registered.Watched:
+			at := placeOf(m.Service, e)
+			if watched[at] == nil {
+				machines = append(machines, at)
+			}
+			watched[at] = append(watched[at], m)
+		default:
+			programs = append(programs, m)
 		}
-		s.note(n, Late, client.Finding{
-			Service: m.Service,
-			Name:    m.Endpoint.Addr.String(),
-			Text:    fmt.Sprintf("%s %s answers, but %s", m.Service, m.Endpoint.Addr, why),
-			Command: fmt.Sprintf("rollcall why %s %s", quoted(m.Service), m.Endpoint.Addr),
+	}
+	for i, at := range machines {
+		s.note(1+i, Late, client.Finding{
+			Name: at.String(),
+			Text: fmt.Sprintf("the agent of machine %s is not heard: is rollcall agent running there? Of its endpoints %s, and no new one is served",
+				at, verb(len(watched[at]), "answers", "answer")),
+			Command: askWhy(watched[at][0]),
 		})
 	}
+	for i, m := range programs {
+		s.note(1+len(machines)+i, Late, client.Finding{
+			Service: m.Service,
+			Name:    m.Endpoint.Addr.String(),
+			Text:    fmt.Sprintf("%s %s answers, but its program does not renew its registration: does it still send PUT /register?", m.Service, m.Endpoint.Addr),
+			Command: askWhy(m),
+		})
+	}
+}
+
+func askWhy(m *fleet.Member) string {
+	return fmt.Sprintf("rollcall why %s %s", quoted(m.Service), m.Endpoint.Addr)
 }
