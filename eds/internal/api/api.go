@@ -35,6 +35,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/joined"
 	"github.com/rollcall-fleet/rollcall/internal/programs"
+	"github.com/rollcall-fleet/rollcall/internal/quiet"
 )
 
 // Registry has the current Snapshot.
@@ -126,6 +127,7 @@ func New(opts Options) http.Handler { return harden(newRouter(opts)) }
 type api struct {
 	Options
 	comparing *semaphore.Weighted // see diff
+	again     *slog.Logger        // for what a program causes each second
 }
 
 // serviceVar matches everything below its prefix, so that an empty name or one with
@@ -140,7 +142,7 @@ const hostPath = "/edsservice/{service:[^/]*}/hosts/{host:.*}"
 const splitPath = "/edsservice/{service:[^/]*}/split"
 
 func newRouter(opts Options) *mux.Router {
-	a := &api{Options: opts, comparing: semaphore.NewWeighted(1)}
+	a := &api{Options: opts, comparing: semaphore.NewWeighted(1), again: quiet.Logger(opts.Logger)}
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true)
 	r.NotFoundHandler = a.edge(notFound)
 	r.MethodNotAllowedHandler = a.edge(methodNotAllowed(r))

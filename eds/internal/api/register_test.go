@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -91,8 +92,16 @@ func TestWhatAProgramIsAnsweredSurvivesACrash(t *testing.T) {
 
 func TestAProgramIsRegisteredOnceItsPortIsOpen(t *testing.T) {
 	r := newRig(t) // in which port 9 refuses
-	if v := r.registers("/register/shop/127.0.0.1:9", `{}`); v.Served || v.Again != 1 || !strings.Contains(v.Cause, "refuses") {
-		t.Errorf("the answer is %+v", v)
+	var log strings.Builder
+	r.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	r.identified(auth.Identity{Name: "shop", Role: auth.Registrar})
+	for range 3 {
+		if v := r.registers("/register/shop/127.0.0.1:9", `{}`); v.Served || v.Again != 1 || !strings.Contains(v.Cause, "refuses") {
+			t.Errorf("the answer is %+v", v)
+		}
+	}
+	if n := strings.Count(log.String(), `address=127.0.0.1:9 actor=shop err="it refuses connections"`); n != 1 {
+		t.Errorf("operators are told %d times, want once:\n%s", n, &log)
 	}
 	if got := r.do(http.MethodGet, "/edsservice/shop", ""); got.status != http.StatusNotFound {
 		t.Errorf("it is known: %s", got.body)
