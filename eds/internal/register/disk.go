@@ -14,6 +14,8 @@ import (
 
 const (
 	saveEvery   = 100 * time.Millisecond // between two writes to disk for which nobody waits
+	saveLeast   = 2 * time.Millisecond   // between any two: the disk has other writers
+	saveAgain   = time.Second            // after one that has failed
 	savedWithin = time.Second            // a disk that takes longer does not keep programs from being served
 )
 
@@ -59,48 +61,74 @@ func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
 	}
 }
 
-// save writes what has changed. It reports whether that fails, which it logs once.
-func (s *Store) save(failing bool) bool {
-	put, forget := s.beginWrite()
-	if len(put)+len(forget) == 0 {
-		s.endWrite(nil)
-		return failing
+// keep writes what changes until ctx ends. What has failed is part of each later write.
+func (s *Store) keep(ctx context.Context) {
+	var failed map[netip.AddrPort]bool
+	for {
+		var again <-chan time.Time
+		if len(failed) > 0 {
+			again = time.After(saveAgain)
+		}
+		select {
+		case <-ctx.Done():
+			s.save(failed)
+			return
+		case <-s.dirty:
+		case <-again:
+		}
+		failed = s.save(failed)
+		time.Sleep(saveLeast)
+		select { // changes of the next moment are written together
+		case <-time.After(saveEvery - saveLeast):
+		case <-s.awaited:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// save writes what has changed, and what has failed before. It returns what has failed now, which it logs once.
+func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
+	addrs, put, forget := s.beginWrite(failed)
+	defer s.endWrite()
+	if len(addrs) == 0 {
+		return nil
 	}
 	slices.Sort(forget)
 	err := s.opts.DB.Update(func(tx *bbolt.Tx) error { return table.Write(tx, put, forget) })
-	s.endWrite(err)
 	switch {
-	case err == nil && failing:
+	case err == nil && len(failed) > 0:
 		s.opts.Logger.Info("registrations are saved again")
-	case err != nil && !failing:
+	case err != nil && len(failed) == 0:
 		s.opts.Logger.Warn("registrations could not be saved for the next start: check the disk of --data-dir", "err", err)
 	}
-	return err != nil
+	if err != nil {
+		return addrs
+	}
+	return nil
 }
 
-// beginWrite returns the registrations that have changed, and the addresses that are forgotten.
-func (s *Store) beginWrite() (put map[string]Registration, forget []string) {
+// beginWrite returns the addresses to be written: the registrations that they have, and those that are forgotten.
+func (s *Store) beginWrite(failed map[netip.AddrPort]bool) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.saving, s.unsaved = s.unsaved, newWrite()
-	put = make(map[string]Registration, len(s.saving.addrs))
-	for addr := range s.saving.addrs {
+	addrs = maps.Clone(s.saving.addrs)
+	maps.Copy(addrs, failed)
+	put = make(map[string]Registration, len(addrs))
+	for addr := range addrs {
 		if e := s.all[addr]; e != nil {
 			put[addr.String()] = e.Registration
 		} else {
 			forget = append(forget, addr.String())
 		}
 	}
-	return put, forget
+	return addrs, put, forget
 }
 
-// endWrite lets those go on that wait for the write under way. What has failed is part of the next one.
-func (s *Store) endWrite(err error) {
+// endWrite lets those go on that wait for the write under way.
+func (s *Store) endWrite() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil {
-		maps.Copy(s.unsaved.addrs, s.saving.addrs)
-	}
 	close(s.saving.done)
 	s.saving = write{}
 }

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
@@ -79,6 +80,7 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 			for _, port := range []uint16{1, 2} {
 				c := claim("shop", "alice", "")
 				c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
+				time.Sleep(saveLeast)
 				put(t, s, c)
 				if other := waits(addr); other != 0 {
 					t.Errorf("with %s a program waits %s for the write of another", name, other)
@@ -89,7 +91,26 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 				if own := waits(c.Member.Endpoint.Addr); own != tt.want {
 					t.Errorf("with %s program %d waits %s, want %s", name, port, own, tt.want)
 				}
+				if put(t, s, c); tt.takes == quick && waits(c.Member.Endpoint.Addr) != 0 {
+					t.Errorf("with %s a renewal waits", name)
+				}
 			}
 		})
 	}
+}
+
+func TestProgramIsLateThoughTheDiskHangs(t *testing.T) {
+	disk := &poorDisk{DB: databasetest.New(t), takes: time.Hour}
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, disk, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { s.Run(ctx) })
+		put(t, s, claim("shop", "alice", ""))
+		if time.Sleep(time.Minute); only(t, s).Liveness != fleet.Dead {
+			t.Errorf("it is %+v", only(t, s))
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -51,25 +52,17 @@ func New(opts Options) (*Store, error) {
 
 // Run notes which registrations are late, and keeps all on disk, until ctx ends.
 func (s *Store) Run(ctx context.Context) {
+	var writing sync.WaitGroup // a disk that hangs keeps nothing from being late
+	defer writing.Wait()
+	writing.Go(func() { s.keep(ctx) })
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	failing := false
 	for {
 		select {
 		case <-ctx.Done():
-			s.save(failing)
 			return
 		case <-tick.C:
-			if s.look(time.Now()); failing {
-				s.dirty.Set()
-			}
-		case <-s.dirty:
-			failing = s.save(failing)
-			select { // changes of the next moment are written together
-			case <-time.After(saveEvery):
-			case <-s.awaited:
-			case <-ctx.Done():
-			}
+			s.look(time.Now())
 		}
 	}
 }

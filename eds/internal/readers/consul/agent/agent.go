@@ -179,6 +179,15 @@ func (a *Agent) change(r *http.Request, home netip.Addr, name string, unknown er
 	return a.keep(r, home, was.Addr, &rec, &was)
 }
 
+// changeOnDisk is change for what a program says once: it has its answer when a crash would not undo that.
+func (a *Agent) changeOnDisk(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) error {
+	key, err := a.change(r, home, name, unknown, edit)
+	if err == nil {
+		a.opts.Store.Saved(r.Context(), key.Addr)
+	}
+	return err
+}
+
 // ServiceID returns the id by which the program of an endpoint speaks of it; "" if it has given none.
 func (a *Agent) ServiceID(endpoint probe.Key) string {
 	_, id, _ := strings.Cut(a.opts.Store.Name(endpoint), " service ")

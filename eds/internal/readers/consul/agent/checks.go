@@ -38,7 +38,7 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 		return nil, err
 	}
 	unknown := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
-	_, err = a.change(r, home, serviceName(home, d.ServiceID), unknown, func(rec *record) error {
+	return nil, a.changeOnDisk(r, home, serviceName(home, d.ServiceID), unknown, func(rec *record) error {
 		if i := rec.find(made.ID); i >= 0 {
 			made.Status, made.Output = rec.Checks[i].Status, rec.Checks[i].Output
 			rec.Checks[i] = made
@@ -47,7 +47,6 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 		}
 		return nil
 	})
-	return nil, err
 }
 
 func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
@@ -56,11 +55,10 @@ func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = a.change(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
+	return nil, a.changeOnDisk(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
 		rec.Checks = slices.DeleteFunc(rec.Checks, func(c check) bool { return c.ID == id })
 		return nil
 	})
-	return nil, err
 }
 
 // report answers a program that says how it is.

@@ -38,11 +38,14 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 		return nil, err
 	}
 	replace := r.URL.Query()["replace-existing-checks"]
+	before, _, _ := a.opts.Store.Find(serviceName(home, rec.Service.ID))
 	key, err := a.enter(r, home, addr, &rec, len(replace) > 0 && replace[0] != "false")
 	if err != nil {
 		return nil, err
 	}
-	a.opts.Store.Saved(r.Context(), key.Addr)
+	if a.opts.Store.Saved(r.Context(), addr); before.Addr != addr {
+		a.opts.Store.Saved(r.Context(), before.Addr) // it has moved, and ended there
+	}
 	return nil, a.admitted(r.Context(), d.Name, key)
 }
 
@@ -188,12 +191,11 @@ func (a *Agent) maintain(r *http.Request) (any, error) {
 		return nil, err
 	}
 	unknown := problem.Errorf(http.StatusNotFound, "No service registered with ID %.200q", id)
-	_, err = a.change(r, home, serviceName(home, id), unknown, func(rec *record) error {
+	return nil, a.changeOnDisk(r, home, serviceName(home, id), unknown, func(rec *record) error {
 		rec.Maintenance = nil
 		if enable {
 			rec.Maintenance = new(text.Clip(query.Get("reason"), maxOutput))
 		}
 		return nil
 	})
-	return nil, err
 }
