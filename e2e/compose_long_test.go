@@ -16,6 +16,7 @@ const twoReplicas = `name: web
 services:
   shop:
     image: my/shop:${VERSION}
+    pull_policy: never
     scale: 2
     restart: always
     ports: ["8080"]
@@ -41,7 +42,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		must(t, 0, os.WriteFile(filepath.Join(s.home, name), []byte(text), 0o600))
 	}
 	deploys := func(version, script string) {
-		m.sh("docker tag my/shop my/shop:" + version + "; VERSION=" + version + " sh -e " + script)
+		m.sh("docker tag my/shop my/shop:" + version + "; VERSION=" + version + " sh " + script)
 		var replicas []container
 		for _, id := range strings.Fields(m.sh("docker ps --all --quiet")) {
 			said := strings.Fields(m.sh("docker inspect --format {{.ImageName}} " + id + "; docker port " + id + " 8080"))
@@ -60,6 +61,10 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	loads := faults.Loads{stage.StartLoad(within(t, 3*patience), s.client.Posting(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
+	}
+	m.sh("VERSION=mistyped sh replace.sh")
+	if left := strings.Fields(m.sh("docker ps --quiet")); len(left) != 1 {
+		t.Errorf("an image that does not exist leaves the containers %q, want one", left)
 	}
 	noneLost(t, loads)
 }

@@ -20,9 +20,9 @@ var containersCommands = map[string]string{
 	`rollcall stop "$old"`: "TestContainersAreReplacedWithoutAFailedRequest",
 	"done":                 "TestContainersAreReplacedWithoutAFailedRequest",
 
-	"for old in $(docker compose ps --quiet shop); do": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
-	`docker rm "$old"`: "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
-	"docker compose up --detach --no-recreate shop": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
+	"for old in $(docker compose ps --quiet shop); do":     "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
+	`rollcall stop "$old" && docker rm "$old" &&`:          "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
+	"docker compose up --wait --no-recreate shop || break": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
 
 	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run/docker.sock:/var/run/docker.sock -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
 }
