@@ -20,7 +20,7 @@ for os in linux darwin; do
 		echo "building for $os, $arch" >&2
 		GOOS=$os GOARCH=$arch make -s build BIN="$build/$os-$arch"
 		tar -C "$build/$os-$arch" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -cf - rollcall rollcall-eds |
-			gzip -n -9 >"$out/rollcall_${number}_${os}_$arch.tar.gz"
+			gzip -n >"$out/rollcall_${number}_${os}_$arch.tar.gz"
 	done
 done
 
@@ -36,13 +36,17 @@ go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 bin -jso
 tool() { go -C tools build -o "$build/$1" "$2"; }
 tool nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
 tool image ./image
-for arch in amd64 arm64; do
+packages() { # architecture
 	for format in deb rpm; do
-		ARCH=$arch VERSION=$number BUILD=$build "$build/nfpm" package -f packaging/nfpm.yaml -p $format \
-			-t "$out/rollcall_${number}_$arch.$format" >/dev/null
+		ARCH=$1 VERSION=$number BUILD=$build "$build/nfpm" package -f packaging/nfpm.yaml -p $format \
+			-t "$out/rollcall_${number}_$1.$format" >/dev/null
 	done
-	python3 scripts/compress-deb.py "$out/rollcall_${number}_$arch.deb"
-done
+	python3 scripts/compress-deb.py "$out/rollcall_${number}_$1.deb"
+}
+packages arm64 & # xz takes one processor
+arm64=$!
+packages amd64
+wait $arm64
 "$build/image" -build "$build" -out "$out" -version "$number"
 
 cd "$out"
