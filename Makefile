@@ -22,8 +22,7 @@ check:
 test-long: setup build envoy
 	scripts/setup.sh long
 	scripts/fuzz.sh 2s unguided
-	go test -race -vet=off -ldflags=-w -tags long -p 2 -timeout 40m $(ARGS) $$(scripts/virtual.sh $$(git ls-files '*_test.go' | xargs -n 1 dirname | sort -u | sed 's|^|./|'))
-	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,long -run ^TestLong -parallel 6 -timeout 60m $(ARGS)" scripts/test.sh ./e2e
+	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test-long.sh
 
 # Programs in Node.js and Java: gRPC programs without a proxy, those that register themselves as the documentation shows, and Consul's
 # clients. make test has those in Go and Python.
