@@ -41,7 +41,7 @@ first. So a script can replace containers one after the other.
 CONTAINER is a name, or the first characters of an id. The exit code is 0 once all have
 stopped, 5 if clients still had requests after --drain-timeout, at which a container is
 stopped anyway, and 4 if one runs on because another does not serve yet.`,
-		Example: "  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait --no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
+		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait --no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
 		Args:    cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			names, _ := containers.Running(c.Context(), engineOr(o.Engine)) // or none, if it does not answer
