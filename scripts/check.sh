@@ -32,12 +32,17 @@ packages=$(go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports
 		{ for (i = 1; i <= NF; i++) if ($i in is) { print $1; next } }')
 [ -n "$packages" ] || { echo "check: the change touches no package"; exit 0; }
 
+# Tests hold the manual against the code: those whose files name a changed page, or all pages, run too.
+pages=$(grep '\.md$' <<<"$files" || true)
+readers=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
+
 lint() { scripts/as-built.sh go vet "$@" && scripts/as-built.sh "$(go tool -n staticcheck)" "$@"; }
 lint -tags grpcnotrace,long,clients $packages & # beside the tests: neither fills the machine
 linting=$! failed=0
-others=$(grep -v "^$module/e2e\$" <<<"$packages" || true)
+others=$(grep -v "^$module/e2e\$" <<<"$packages"$'\n'"$readers" | sort -u || true)
 [ -z "$others" ] || scripts/test.sh $others || failed=1
 tests=$(grep '^e2e/[^/]*_test\.go$' <<<"$files" | xargs -r grep -L '^//go:build' | xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | paste -sd '|' || true)
+[ -z "$pages" ] || tests+="${tests:+|}Test.*CommandsAreCovered"
 [ -z "$tests" ] || ARGS="-run ^($tests)\$" scripts/test.sh ./e2e || failed=1
 wait $linting || failed=1
 exit $failed
