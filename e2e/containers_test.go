@@ -17,6 +17,7 @@ var containersCommands = map[string]string{
 	"docker run -d -p 8080 --label rollcall.service=shop my/shop": "TestContainersRegisterByTheirLabels",
 
 	"for old in $(docker ps --quiet --filter label=rollcall.service=shop); do": "TestContainersAreReplacedWithoutAFailedRequest",
+	"docker run -d -p 8080 --label rollcall.service=shop my/shop || break":     "TestContainersAreReplacedWithoutAFailedRequest",
 	`rollcall stop "$old"`: "TestContainersAreReplacedWithoutAFailedRequest",
 	"done":                 "TestContainersAreReplacedWithoutAFailedRequest",
 

@@ -42,7 +42,7 @@ wait
 
 // replaceAll is as docs/containers.md has it.
 const replaceAll = `for old in $(docker ps --quiet --filter label=rollcall.service=shop); do
-  docker run -d -p 8080 --label rollcall.service=shop my/shop
+  docker run -d -p 8080 --label rollcall.service=shop my/shop || break
   rollcall stop "$old"
 done`
 
