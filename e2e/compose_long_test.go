@@ -28,7 +28,7 @@ const asDocker = `export DOCKER_HOST=unix:///run/podman/podman.sock
 docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command docker "$@"; fi; }
 `
 
-// The program ends as soon as it is told to, and Envoy repeats no request.
+// The program ends at once at SIGTERM, and Envoy repeats no request.
 func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	compose := fetched(t, "docker-compose", "5.5.1")
 	s := newShops(t, "--no-retries")

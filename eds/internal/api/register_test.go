@@ -101,7 +101,7 @@ func TestAProgramIsRegisteredOnceItsPortIsOpen(t *testing.T) {
 		}
 	}
 	if n := strings.Count(log.String(), `address=127.0.0.1:9 actor=shop err="it refuses connections"`); n != 1 {
-		t.Errorf("operators are told %d times, want once:\n%s", n, &log)
+		t.Errorf("it is logged %d times, want once:\n%s", n, &log)
 	}
 	if got := r.do(http.MethodGet, "/edsservice/shop", ""); got.status != http.StatusNotFound {
 		t.Errorf("it is known: %s", got.body)

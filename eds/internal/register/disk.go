@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	saveEvery   = 100 * time.Millisecond // between two writes to disk for which nobody waits
+	saveEvery   = 100 * time.Millisecond // between two writes to disk for which no request waits
 	saveLeast   = 2 * time.Millisecond   // between any two: the disk has other writers
 	saveAgain   = time.Second            // after one that has failed
 	savedWithin = time.Second            // a disk that takes longer does not keep programs from being served
@@ -45,7 +45,6 @@ func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
 	switch {
 	case s.unsaved.addrs[addr]:
 		done = s.unsaved.done
-		s.dirty.Set()
 		s.awaited.Set()
 	case s.saving.addrs[addr]:
 		done = s.saving.done

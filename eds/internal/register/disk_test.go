@@ -1,10 +1,8 @@
 package register
 
 import (
-	"context"
 	"errors"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -34,13 +32,7 @@ func (d *poorDisk) Update(f func(*bbolt.Tx) error) error {
 
 func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
 	disk := &poorDisk{DB: databasetest.New(t)}
-	synctest.Test(t, func(t *testing.T) {
-		s := open(t, disk, 1)
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		defer running.Wait()
-		defer cancel()
-		running.Go(func() { s.Run(ctx) })
+	playOn(t, disk, func(t *testing.T, s *Store) {
 		disk.full.Store(true)
 		id := put(t, s, claim("shop", "alice", ""))
 		time.Sleep(time.Minute)
@@ -65,16 +57,10 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 	} {
 		disk := &poorDisk{DB: databasetest.New(t), takes: tt.takes}
 		disk.full.Store(tt.full)
-		synctest.Test(t, func(t *testing.T) {
-			s := open(t, disk, 1)
-			ctx, cancel := context.WithCancel(t.Context())
-			var running sync.WaitGroup
-			defer running.Wait()
-			defer cancel()
-			running.Go(func() { s.Run(ctx) })
+		playOn(t, disk, func(t *testing.T, s *Store) {
 			waits := func(addr netip.AddrPort) time.Duration {
 				began := time.Now()
-				s.Saved(ctx, addr)
+				s.Saved(t.Context(), addr)
 				return time.Since(began)
 			}
 			for _, port := range []uint16{1, 2} {
@@ -101,13 +87,7 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 
 func TestProgramIsLateThoughTheDiskHangs(t *testing.T) {
 	disk := &poorDisk{DB: databasetest.New(t), takes: time.Hour}
-	synctest.Test(t, func(t *testing.T) {
-		s := open(t, disk, 1)
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		defer running.Wait()
-		defer cancel()
-		running.Go(func() { s.Run(ctx) })
+	playOn(t, disk, func(t *testing.T, s *Store) {
 		put(t, s, claim("shop", "alice", ""))
 		if time.Sleep(time.Minute); only(t, s).Liveness != fleet.Dead {
 			t.Errorf("it is %+v", only(t, s))

@@ -42,7 +42,12 @@ func open(t *testing.T, db override.DB, self byte) *Store {
 // play runs f in virtual time with a server that has run for a moment.
 func play(t *testing.T, f func(t *testing.T, s *Store)) {
 	t.Helper()
-	db := databasetest.New(t)
+	playOn(t, databasetest.New(t), f)
+}
+
+// playOn is play with the disk given.
+func playOn(t *testing.T, db override.DB, f func(t *testing.T, s *Store)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, db, 1)
 		ctx, cancel := context.WithCancel(t.Context())

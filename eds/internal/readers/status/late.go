@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// late notes endpoints that are served since they answer, although nobody renews their registration: one note for each
+// late notes endpoints that are served since they answer, although their registration is not renewed: one note for each
 // machine whose agent is silent, then one for each program.
 func (s *finder) late(snap *registry.Snapshot) {
 	var (
