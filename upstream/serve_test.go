@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -330,10 +331,12 @@ func (l *heldListener) isClosing() bool {
 	}
 }
 
-// freeAddr is an address on which nothing listens at the moment.
+// freeAddr is an address on which nothing listens, and that the kernel gives to no other test.
 func freeAddr(t *testing.T) net.Addr {
 	t.Helper()
-	ln := listen(t)
-	ln.Close()
-	return ln.Addr()
+	port, err := stage.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}
 }

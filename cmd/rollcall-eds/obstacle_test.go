@@ -3,7 +3,6 @@ package main
 import (
 	"crypto/tls"
 	"encoding/pem"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
 )
 
 func TestObstacleNamesTheFlag(t *testing.T) {
@@ -42,11 +42,10 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		s.Config.ErrorLog = nil
 		defer s.Close()
 	}
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	closed, err := stage.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secured.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
@@ -60,8 +59,8 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		tls    envoy.TLS
 		want   string
 	}{
-		{closed.Addr().String(), envoy.TLS{}, "connection refused (--eds"},
-		{closed.Addr().String(), trusted, "connection refused (--eds"},
+		{stage.Local(closed), envoy.TLS{}, "connection refused (--eds"},
+		{stage.Local(closed), trusted, "connection refused (--eds"},
 		{plain.Listener.Addr().String(), envoy.TLS{}, "an HTTP port (--eds"},
 		{plain.Listener.Addr().String(), trusted, "does not use TLS (leave out --tls-ca)"},
 		{secured.Listener.Addr().String(), envoy.TLS{}, "wants TLS (--tls-ca"},

@@ -41,8 +41,7 @@ func TestClosedPortIsToldFromAFirewall(t *testing.T) {
 				served := make(chan error)
 				go func() { served <- server.Serve(ln) }()
 				defer func() { server.Close(); <-served }()
-				p := running(t, Options{Challenge: func(context.Context, Target) bool { return true }}, target)
-				await(t, p, target.Key, Good, 5*time.Second)
+				p := betweenTwoProbes(t, target)
 				want := Refused
 				if firewall {
 					want = Contradicted
@@ -58,4 +57,30 @@ func TestClosedPortIsToldFromAFirewall(t *testing.T) {
 			})
 		}
 	}
+}
+
+// betweenTwoProbes watches a target whose process answers challenges, and returns when no probe is out and none
+// is due for a while: a host resets a connection with a request that it has not read, as a firewall does. The second
+// probe follows the first after a random time, and the third after a whole pause.
+func betweenTwoProbes(t *testing.T, target Target) *Prober {
+	t.Helper()
+	probed := make(chan struct{}, 2)
+	p := running(t, Options{
+		Challenge: func(context.Context, Target) bool { return true },
+		Probed: func(string, time.Duration) {
+			select {
+			case probed <- struct{}{}:
+			default:
+			}
+		},
+	}, target)
+	for range cap(probed) {
+		select {
+		case <-probed:
+		case <-time.After(10 * time.Second):
+			t.Fatal("it is not probed")
+		}
+	}
+	await(t, p, target.Key, Good, soon)
+	return p
 }

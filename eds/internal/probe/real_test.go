@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	demo "github.com/rollcall-fleet/rollcall/internal/demo/stage"
 )
 
 // soon is before the next probe would have found it, on most days.
@@ -61,9 +62,14 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 	return time.Since(began)
 }
 
+// listen opens a port that refuses once it is closed: the kernel gives it to no other test.
 func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := demo.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ln, err := net.Listen("tcp", demo.Local(port))
 	if err != nil {
 		t.Fatal(err)
 	}
