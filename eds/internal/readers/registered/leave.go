@@ -35,9 +35,7 @@ func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar)
 	if !was.Came.IsZero() {
 		reason += ", and renewed at " + was.Came.Format(time.RFC3339)
 	}
-	if err := f.Note(override.Done{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason}); err != nil {
-		f.Logger.Error("the end of a registration is not in the audit: check the disk of --data-dir", "err", err)
-	}
+	f.note(override.Done{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason})
 	return endpoint, true, nil
 }
 

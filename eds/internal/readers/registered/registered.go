@@ -65,7 +65,8 @@ type Options struct {
 // Follower follows Snapshots, and what clients acknowledge of them.
 type Follower struct {
 	Options
-	latest latest.Value[*registry.Snapshot]
+	latest  latest.Value[*registry.Snapshot]
+	unnoted chan entry
 
 	mu       sync.Mutex // guards the fields below
 	snap     *registry.Snapshot
@@ -98,7 +99,7 @@ type Watch struct {
 // New returns a Follower that has seen no Snapshot.
 func New(opts Options) *Follower {
 	return &Follower{
-		Options: opts, latest: latest.New[*registry.Snapshot](), snap: &registry.Snapshot{},
+		Options: opts, latest: latest.New[*registry.Snapshot](), unnoted: make(chan entry, maxUnnoted), snap: &registry.Snapshot{},
 		watching: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), next: make(chan struct{}), closed: make(chan struct{}),
 	}
 }
@@ -161,6 +162,9 @@ func (f *Follower) Closed() <-chan struct{} { return f.closed }
 
 // Run follows until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
+	var auditing sync.WaitGroup
+	defer auditing.Wait()
+	auditing.Go(func() { f.audit(ctx) })
 	servers := map[uuid.UUID]bool{}
 	tick := time.NewTicker(forgetEvery)
 	defer tick.Stop()

@@ -1,0 +1,55 @@
+package registered
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+)
+
+const (
+	notedWithin = time.Second // a disk that takes longer keeps no request waiting
+	maxUnnoted  = 1024        // entries that wait for the disk
+)
+
+var errBehind = errors.New("too many entries wait for the disk")
+
+// entry is on its way to the audit.
+type entry struct {
+	override.Done
+	tried chan struct{} // closed once its write has ended
+}
+
+// note adds to the audit, and waits a moment for the disk. Its caller may keep others from registering meanwhile.
+func (f *Follower) note(d override.Done) {
+	e := entry{Done: d, tried: make(chan struct{})}
+	select {
+	case f.unnoted <- e:
+	default:
+		f.missed(d, errBehind)
+		return
+	}
+	select {
+	case <-e.tried:
+	case <-time.After(notedWithin):
+	}
+}
+
+// audit writes entries until ctx ends, and then those that wait.
+func (f *Follower) audit(ctx context.Context) {
+	for ctx.Err() == nil || len(f.unnoted) > 0 {
+		select {
+		case e := <-f.unnoted:
+			if err := f.Note(e.Done); err != nil {
+				f.missed(e.Done, err)
+			}
+			close(e.tried)
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (f *Follower) missed(d override.Done, err error) {
+	f.Logger.Error("the end of a registration is not in the audit: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
+}
