@@ -55,6 +55,8 @@ func remarks(now time.Time, s client.Service) string {
 			what = fmt.Sprintf("left %s ago", age(now, l.Since))
 		case word == wordDown:
 			what = fmt.Sprintf("%s for %s: %s", word, age(now, l.Since), what)
+		default:
+			what = word + ": " + what
 		}
 		said = append(said, fmt.Sprintf("last endpoint %s %s", l.Host, what))
 	}

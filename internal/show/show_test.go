@@ -79,6 +79,17 @@ func gone() map[string]client.Service {
 	}
 }
 
+func TestLastEndpointThatLeavesIsOut(t *testing.T) {
+	last := &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "draining", Since: now, Cause: "it is about to leave"}
+	want(t, `
+SERVICE  MODE  SERVED  OVERRIDES
+web      auto  0 of 1  0
+    last endpoint 127.0.0.1:8101 out: it is about to leave
+`, func(w io.Writer) error {
+		return Services(w, now, map[string]client.Service{"web": {Mode: "auto", Of: 1, Last: last}}, nil)
+	})
+}
+
 func TestServicesAreATable(t *testing.T) {
 	want(t, `
 SERVICE  MODE  SERVED  OVERRIDES

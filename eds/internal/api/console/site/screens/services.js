@@ -73,7 +73,7 @@ export function troubleOf({ now }, s) {
   if (s.guard) return `${count(s.guard.held, 'silent endpoint')} kept for ${age(now, s.guard.since)}`
   if (s.last && t.served === 0) {
     const { word, reason } = conditionOf(s.last)
-    return `last endpoint ${s.last.host} ${word === 'down' ? `down for ${age(now, s.last.since)}: ${reason}` : reason}`
+    return `last endpoint ${s.last.host} ${word}${word === 'down' ? ` for ${age(now, s.last.since)}` : ''}: ${reason}`
   }
   if (s.refused) return `${count(s.refused.members, 'member')} refused: ${s.refused.reason}`
   return t.missing > t.out ? `${count(t.missing - t.out, 'endpoint')} not in service` : ''
