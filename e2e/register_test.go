@@ -2,11 +2,14 @@ package e2e
 
 import (
 	"bytes"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -144,5 +147,32 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 				t.Errorf("strangers have left %d KB", (after-before)>>10)
 			}
 		})
+	}
+}
+
+func TestStatusNamesAProgramUntilItsHealthCheckPasses(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	var ready atomic.Bool
+	program := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !ready.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer program.Close()
+	addr := program.Listener.Addr().String()
+	statusAfterPUT := func() string {
+		h.request(http.StatusOK, http.MethodPut, "/register/shop/"+addr, `{"health":"/healthz"}`)
+		_, out := rollcall(t, "status", "--server", "http://"+h.Addresses.HTTP)
+		return strings.Join(strings.Fields(out), " ") // lines end anywhere
+	}
+	note := "shop " + addr + " is not registered until its health check passes"
+	if _, failure, _ := strings.Cut(statusAfterPUT(), note); !strings.Contains(failure, "503") {
+		t.Errorf("rollcall status does not say %q, and why: %s", note, statusAfterPUT())
+	}
+	ready.Store(true)
+	if out := statusAfterPUT(); strings.Contains(out, note) {
+		t.Errorf("once it is registered, rollcall status says: %s", out)
 	}
 }

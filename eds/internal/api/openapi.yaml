@@ -2576,7 +2576,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, partition, split, refused, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking]
+          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, partition, split, refused, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
         service: { type: string }
         text: { type: string, description: A sentence for people. }
         command: { type: string, description: The command that shows more. }

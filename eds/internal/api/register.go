@@ -89,7 +89,9 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), triedWithin)
 		defer cancel()
-		if err := a.Try(ctx, c.Member); err != nil { // what does not serve yet would cost requests until a second check has failed
+		err := a.Try(ctx, c.Member)
+		a.Registered.Tried(service, addr, err)
+		if err != nil { // what does not serve yet would cost requests until a second check has failed
 			a.again.Info("a program is not registered until its health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
 			return answer(w, http.StatusOK, client.Registration{
 				Cause: fmt.Sprintf("it is registered once its health check passes: %v", err), Again: soonAgain, Expires: soonAgain, Servers: a.servers(r),

@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/register"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -42,6 +43,7 @@ type Store interface {
 	Gone(endpoint probe.Key)
 	Servers(alive map[uuid.UUID]bool)
 	Known(endpoint probe.Key) (stands, held bool)
+	Stands(service string, addr netip.AddrPort) bool
 	Since(endpoint probe.Key) (changed time.Time, known bool)
 	Hold(endpoint probe.Key) (release func())
 	End(service string, addr netip.AddrPort, by string) (was register.Registration, known bool, err error)
@@ -73,6 +75,7 @@ type Follower struct {
 	watching map[*Watch]bool
 	receipts map[uuid.UUID]fleet.Receipt // of endpoints that leave
 	next     chan struct{}               // closed when one has another receipt
+	unready  map[netip.AddrPort]status.UnreadyProgram
 
 	closed chan struct{} // the server stops
 	close  sync.Once
@@ -101,6 +104,7 @@ func New(opts Options) *Follower {
 	return &Follower{
 		Options: opts, latest: latest.New[*registry.Snapshot](), unnoted: make(chan entry, maxUnnoted), snap: &registry.Snapshot{},
 		watching: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), next: make(chan struct{}), closed: make(chan struct{}),
+		unready: make(map[netip.AddrPort]status.UnreadyProgram),
 	}
 }
 
@@ -214,6 +218,7 @@ func (f *Follower) refuse(snap *registry.Snapshot) {
 func (f *Follower) forget(now time.Time) {
 	f.mu.Lock()
 	snap := f.snap
+	f.forgetUnready(now)
 	f.mu.Unlock()
 	if !snap.Ready() || snap.Isolated {
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/table"
 	"github.com/rollcall-fleet/rollcall/internal/text"
 )
 
@@ -75,7 +76,7 @@ func (p place) String() string {
 }
 
 func placeOf(_ string, e *registry.Endpoint) place {
-	if name := e.Tags["machine"]; name != "" {
+	if name := e.Tags[table.TagMachine]; name != "" {
 		return place{name: name}
 	}
 	return place{ip: e.Addr.Addr()}

@@ -45,6 +45,7 @@ type Input struct {
 	MaxFailed float64                                           // the share of a service's requests that may fail; 0: any
 	Losses    Losses                                            // as a Memory has them
 	Ramps     []override.Ramp                                   // in force
+	Unready   []UnreadyProgram                                  // that have asked this server to register them
 	Every     bool                                              // name each problem, however many there are of a kind
 }
 
@@ -115,6 +116,7 @@ const (
 	NoName     Kind = "no_name"     // a service cannot have a name in DNS
 	DNSCut     Kind = "dns_cut"     // a service has more endpoints than a DNS message has room for
 	Late       Kind = "late"        // a program does not renew its registration
+	Unready    Kind = "unready"     // a program asks to be registered, and fails its health check
 	EndsSoon   Kind = "ends_soon"   // an override
 	WithoutEnd Kind = "without_end" // an override
 	CAEnds     Kind = "ca_ends"     // the fleet's own CA ends within a year

@@ -1,0 +1,28 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/text"
+)
+
+// UnreadyProgram asks to be registered, and fails its health check.
+type UnreadyProgram struct {
+	Service     string
+	Addr        netip.AddrPort
+	Failure     string
+	Since, Last time.Time // its first request, and its last
+}
+
+// unready notes programs that no list has, since they have never passed their health check.
+func (s *finder) unready(programs []UnreadyProgram) {
+	for i, p := range programs {
+		s.note(1+i, Unready, client.Finding{
+			Service: p.Service, Name: p.Addr.String(), Since: p.Since,
+			Text: fmt.Sprintf("%s %s is not registered until its health check passes: %s", p.Service, p.Addr, text.Clean(p.Failure)),
+		})
+	}
+}
