@@ -35,16 +35,10 @@ docker() { podman "$@"; }
 docker run -d -p 8080 --label rollcall.service=shop my/shop
 docker run -d -p 8080 --label rollcall.service=shop my/shop
 until [ -e replace ]; do sleep 0.05; done
-` + replaceAll + `
+. ./loop.sh
 echo replaced
 wait
 `
-
-// replaceAll is as docs/containers.md has it.
-const replaceAll = `for old in $(docker ps --quiet --filter label=rollcall.service=shop); do
-  docker run -d -p 8080 --label rollcall.service=shop my/shop || break
-  rollcall stop "$old"
-done`
 
 // TestContainersAreReplacedWithoutAFailedRequest has two Envoys, of which one reports no requests.
 func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
@@ -56,6 +50,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	m := newReadmeHosts(t, eds, machine, reports, silent)
 	for name, text := range map[string]string{
 		"replace.sh":      m.renames.Replace(replacing),
+		"loop.sh":         fencedWith(t, containersPage, "sh", "docker ps --quiet --filter"),
 		"containers.conf": "[containers]\ncgroups = \"disabled\"\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n", // a machine may lack the capability for an engine's groups
 		"storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers\"\ngraphroot = \"/var/lib/containers\"\n",
 	} {
