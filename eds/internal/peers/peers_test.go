@@ -188,6 +188,9 @@ func TestClocksAreCompared(t *testing.T) {
 		s.Now += time.Duration(ahead.Load()).Milliseconds()
 		return encode(s), nil
 	}
+	if p.here.SameTime(24 * time.Hour) {
+		t.Error("the clocks agree before another server was asked")
+	}
 	p.run(t, func() {
 		same := func(want bool, when string) {
 			t.Helper()
@@ -195,9 +198,6 @@ func TestClocksAreCompared(t *testing.T) {
 			if got := p.here.SameTime(24 * time.Hour); got != want {
 				t.Errorf("%s the clocks agree: %v", when, got)
 			}
-		}
-		if p.here.SameTime(24 * time.Hour) {
-			t.Error("the clocks agree before another server was asked")
 		}
 		same(true, "with the right time")
 		ahead.Store(int64(25 * time.Hour))
