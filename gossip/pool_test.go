@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
 )
 
 func TestMembersFindEachOtherThroughASeed(t *testing.T) {
@@ -149,9 +150,11 @@ func TestAMemberThatGoesWithoutAWordIsDead(t *testing.T) {
 
 func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
 	t.Parallel()
-	first := open(t, Options{})
-	addr := first.Self().Gossip
-	_ = first.Close()
+	port, err := stage.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := netip.MustParseAddrPort(stage.Local(port))
 	log := newBook(slog.LevelDebug)
 	p := open(t, Options{Seeds: []string{addr.String()}, Logger: log.logger()})
 	log.wait(t, "level=WARN", addr.String(), "connection refused")

@@ -178,11 +178,7 @@ func TestCloseLeavesThePoolAndTheListener(t *testing.T) {
 
 func TestSeedsThatAreAwayAreTriedUntilTheyCome(t *testing.T) {
 	t.Parallel()
-	seat := observe(t, gossip.Options{})
-	addr := seat.Self().Gossip
-	if err := seat.Close(); err != nil {
-		t.Fatal(err)
-	}
+	addr := netip.MustParseAddrPort(freeAddr(t).String())
 	reg := register(t, listen(t), shop, upstream.WithSeeds(addr.String()))
 	o := observe(t, gossip.Options{Bind: addr})
 	o.meet(t, reg)

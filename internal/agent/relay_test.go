@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
 	"github.com/rollcall-fleet/rollcall/internal/programs"
 )
 
@@ -48,6 +49,14 @@ func newRig(t *testing.T, ports Ports, h http.HandlerFunc) *rig {
 		r.asked <- request{asked, string(body), asked.Context()}
 		h(w, asked)
 	}))
+	port, err := stage.FreePort() // which goes to no other test once it is closed
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.eds.Listener.Close()
+	if r.eds.Listener, err = net.Listen("tcp", stage.Local(port)); err != nil {
+		t.Fatal(err)
+	}
 	r.eds.Config.Protocols = new(http.Protocols)
 	r.eds.Config.Protocols.SetUnencryptedHTTP2(true)
 	r.eds.Start()
