@@ -30,6 +30,9 @@ func (f *Follower) note(d override.Done) {
 		f.missed(d, errBehind)
 		return
 	}
+	if since := f.writing.Load(); since != nil && time.Since(*since) >= notedWithin {
+		return // the waits of all who follow would add up
+	}
 	select {
 	case <-e.tried:
 	case <-time.After(notedWithin):
@@ -41,12 +44,18 @@ func (f *Follower) audit(ctx context.Context) {
 	for ctx.Err() == nil || len(f.unnoted) > 0 {
 		select {
 		case e := <-f.unnoted:
-			if err := f.Note(e.Done); err != nil {
-				f.missed(e.Done, err)
-			}
-			close(e.tried)
+			f.write(e)
 		case <-ctx.Done():
 		}
+	}
+}
+
+func (f *Follower) write(e entry) {
+	defer close(e.tried)
+	f.writing.Store(new(time.Now()))
+	defer f.writing.Store(nil)
+	if err := f.Note(e.Done); err != nil {
+		f.missed(e.Done, err)
 	}
 }
 

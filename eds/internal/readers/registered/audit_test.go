@@ -13,7 +13,7 @@ import (
 
 func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 	play(t, func(r *rig) {
-		disk, noted := make(chan struct{}), make(chan override.Done, 1)
+		disk, noted := make(chan struct{}), make(chan override.Done, 3)
 		r.Logger = slog.New(slog.DiscardHandler)
 		r.Note = func(d override.Done) error {
 			select {
@@ -24,14 +24,17 @@ func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 			return nil
 		}
 		began := time.Now()
-		_, known, err := r.End("shop", r.key.Addr, sender.Registrar{Registered: fleet.Registered{By: "olaf"}, Operator: true})
-		if took := time.Since(began); err != nil || !known || took != time.Second {
-			r.t.Errorf("after %s: known %t, %v; want it ended after a second", took, known, err)
+		for range cap(noted) {
+			_, known, err := r.End("shop", r.key.Addr, sender.Registrar{Registered: fleet.Registered{By: "olaf"}, Operator: true})
+			if took := time.Since(began); err != nil || !known || took != time.Second {
+				r.t.Errorf("after %s: known %t, %v; want all ended after a second", took, known, err)
+			}
+			r.put()
 		}
 		close(disk)
 		synctest.Wait()
-		if len(noted) != 1 || (<-noted).Actor != "olaf" {
-			r.t.Error("it is not in the audit once the disk works again")
+		if len(noted) != cap(noted) || (<-noted).Actor != "olaf" {
+			r.t.Error("not all are in the audit once the disk works again")
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -69,6 +70,7 @@ type Follower struct {
 	Options
 	latest  latest.Value[*registry.Snapshot]
 	unnoted chan entry
+	writing atomic.Pointer[time.Time] // since when one of them is written; nil: none is
 
 	mu       sync.Mutex // guards the fields below
 	snap     *registry.Snapshot
