@@ -150,7 +150,7 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 	}
 }
 
-func TestStatusNamesAProgramUntilItsHealthCheckPasses(t *testing.T) {
+func TestCommandsNameAProgramUntilItsHealthCheckPasses(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
@@ -162,17 +162,16 @@ func TestStatusNamesAProgramUntilItsHealthCheckPasses(t *testing.T) {
 	}))
 	defer program.Close()
 	addr := program.Listener.Addr().String()
-	statusAfterPUT := func() string {
-		h.request(http.StatusOK, http.MethodPut, "/register/shop/"+addr, `{"health":"/healthz"}`)
-		_, out := rollcall(t, "status", "--server", "http://"+h.Addresses.HTTP)
-		return strings.Join(strings.Fields(out), " ") // lines end anywhere
-	}
-	note := "shop " + addr + " is not registered until its health check passes"
-	if _, failure, _ := strings.Cut(statusAfterPUT(), note); !strings.Contains(failure, "503") {
-		t.Errorf("rollcall status does not say %q, and why: %s", note, statusAfterPUT())
-	}
-	ready.Store(true)
-	if out := statusAfterPUT(); strings.Contains(out, note) {
-		t.Errorf("once it is registered, rollcall status says: %s", out)
+	note := "shop " + addr + " is not registered until a PUT finds its health check passing"
+	for _, passes := range []bool{false, true} {
+		ready.Store(passes)
+		h.request(http.StatusOK, http.MethodPut, "/register/shop/"+addr, `{"health":"/healthz?key=secret"}`)
+		for _, command := range []string{"status", "hosts shop", "why shop " + addr} {
+			_, out := rollcall(t, append(strings.Fields(command), "--server", "http://"+h.Addresses.HTTP)...)
+			_, failure, named := strings.Cut(strings.Join(strings.Fields(out), " "), note) // lines end anywhere
+			if named == passes || named && !strings.Contains(failure, "/healthz answers 503") {
+				t.Errorf("its check passes: %t, and rollcall %s says:\n%s", passes, command, out)
+			}
+		}
 	}
 }

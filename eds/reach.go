@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"strings"
 	"syscall"
 
 	"github.com/google/uuid"
@@ -221,17 +223,27 @@ func (r reach) try(ctx context.Context, m fleet.Member) error {
 	if end, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(end) // of an open connection
 	}
-	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: m.Probe.Path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
+	return askHealth(conn, addr, m.Probe.Path)
+}
+
+// maxHealthAnswer is how many bytes of the answer to a health check are read.
+const maxHealthAnswer = 128 << 10
+
+// askHealth asks for a health page. Viewers read its error, which so has no word of the program, and not the query: that may
+// have a secret.
+func askHealth(conn io.ReadWriter, addr, path string) error {
+	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
 	if err := request.Write(conn); err != nil {
 		return fmt.Errorf("%s takes no request", addr)
 	}
-	answer, err := http.ReadResponse(bufio.NewReader(conn), request)
+	shown, _, _ := strings.Cut(path, "?")
+	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHealthAnswer)), request)
 	if err != nil {
-		return fmt.Errorf("GET http://%s%s has no answer in time", addr, m.Probe.Path)
+		return fmt.Errorf("GET http://%s%s has no answer in time", addr, shown)
 	}
 	defer page.Finish(answer)
 	if !page.Healthy(answer) {
-		return fmt.Errorf("GET http://%s%s answers %s", addr, m.Probe.Path, answer.Status)
+		return fmt.Errorf("GET http://%s%s answers %s", addr, shown, strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode))))
 	}
 	return nil
 }

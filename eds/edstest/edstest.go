@@ -28,6 +28,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/register"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -69,7 +70,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	registered, err := register.New(register.Options{Self: uuid.UUID{1}, DB: db, Logger: logger}) // none, and no path to register one
+	registrations, err := register.New(register.Options{Self: uuid.UUID{1}, DB: db, Logger: logger}) // none, and no path to register one
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
 	handler := api.New(api.Options{
-		Registry: s.registry, Overrides: store, Registrations: registered, Discovery: discovery, Loads: reports, Clients: clients.Clients, Standings: discovery.Standings, Route: discovery.RouteStanding,
+		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, Standings: discovery.Standings, Route: discovery.RouteStanding,
 		Refuses: func(context.Context, netip.AddrPort) bool { return false }, Preview: discovery.Preview,
 		Acked: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
 			if behind := s.behind.Load(); behind != nil {
@@ -86,7 +87,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 			return true, int(s.clients.Load()), nil
 		},
 		Lost:  func() status.Losses { return status.Losses{} },
-		Edges: new(edges.Table),
+		Edges: new(edges.Table), Registered: registered.New(registered.Options{Store: registrations}),
 		Look: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients.Clients()), Failing: reports.Failing}

@@ -116,6 +116,17 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, a.viewRegistration(r, said, terms))
 }
 
+// unready goes on with a sentence that says that a service or its endpoint is unknown, if a program has asked in vain to be that.
+// An empty endpoint stands for any.
+func (a *api) unready(service, endpoint string) string {
+	for _, p := range a.Registered.Unready() {
+		if p.Service == service && (endpoint == "" || endpoint == p.Addr.String()) {
+			return ": " + p.Words(time.Now())
+		}
+	}
+	return ""
+}
+
 // registeredBy returns who has registered an endpoint by a request; nil if nobody has.
 func (a *api) registeredBy(endpoint probe.Key) *client.Registered {
 	r, ok := a.Registrations.Renewal(endpoint)

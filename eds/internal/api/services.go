@@ -234,6 +234,9 @@ func (a *api) find(name string) (registry.Service, error) {
 	if !snap.Settled {
 		return registry.Service{}, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether service %q exists: ask again", name)
 	}
+	if why := a.unready(name, ""); why != "" {
+		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides%s", name, why)
+	}
 	switch n := a.Standings(name).Clients(); n {
 	case 0:
 		return registry.Service{}, problemf(http.StatusNotFound, "service %q is unknown: it has no members and no overrides", name)

@@ -40,7 +40,7 @@ func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: said})
 		}
 	case m == nil:
-		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s", n.key.Service, n.key.Endpoint)
+		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s", n.key.Service, n.key.Endpoint, a.unready(n.key.Service, n.key.Endpoint))
 	case m.Quarantine != "":
 		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{{Rule: "admission", Result: m.Quarantine}}
 	default:

@@ -54,7 +54,7 @@ func findAll(in Input) finder {
 	s.succession(in.CA)
 	s.revoking(in.Revoking)
 	s.late(in.Snapshot)
-	s.unready(in.Unready)
+	s.unready(in.Now, in.Unready)
 	s.zones(in)
 	s.leftOut(in.DNS)
 	s.overrides(in)

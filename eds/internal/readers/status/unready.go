@@ -17,12 +17,18 @@ type UnreadyProgram struct {
 	Since, Last time.Time // its first request, and its last
 }
 
+// Words says why it is not registered.
+func (p UnreadyProgram) Words(now time.Time) string {
+	return fmt.Sprintf("%s %s is not registered until a PUT finds its health check passing; at the last one, %s ago: %s",
+		p.Service, p.Addr, round(now.Sub(p.Last)), text.Clean(p.Failure))
+}
+
 // unready notes programs that no list has, since they have never passed their health check.
-func (s *finder) unready(programs []UnreadyProgram) {
+func (s *finder) unready(now time.Time, programs []UnreadyProgram) {
 	for i, p := range programs {
 		s.note(1+i, Unready, client.Finding{
 			Service: p.Service, Name: p.Addr.String(), Since: p.Since,
-			Text: fmt.Sprintf("%s %s is not registered until its health check passes: %s", p.Service, p.Addr, text.Clean(p.Failure)),
+			Text: p.Words(now),
 		})
 	}
 }
