@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
 	"github.com/rollcall-fleet/rollcall/internal/leaks"
 )
 
@@ -37,12 +38,11 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 // closed is an address that refuses connections.
 func closed(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := stage.FreePort() // which the kernel gives to no other server
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return stage.Local(port)
 }
 
 func newClient(t *testing.T, servers ...string) *Client {
