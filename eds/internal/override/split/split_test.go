@@ -37,6 +37,9 @@ func parts(groups int, list []Endpoint, weights []uint32) []float64 {
 	return got
 }
 
+// ofAll turns a part of all requests into one of those that are not dropped, which the weights share out.
+func ofAll(part float64, r Result) float64 { return part * float64(Whole) / float64(Whole-r.Dropped) }
+
 func TestGroupsGetTheirShares(t *testing.T) { rapid.Check(t, groupsGetTheirShares) }
 
 func groupsGetTheirShares(t *rapid.T) {
@@ -59,7 +62,7 @@ func groupsGetTheirShares(t *rapid.T) {
 	got := parts(len(s.Groups), list, r.Weights)
 	for g, group := range s.Groups {
 		want := float64(group.Share) / float64(present)
-		off := max(want*0.0011, 0.00012)
+		off := max(want*0.0011, ofAll(0.00012, r))
 		if got[g] > 0 && !r.Off && (got[g] < want-off || got[g] > want+off) {
 			t.Fatalf("%s gets %.5f, want %.5f", s.Name(g), got[g], want)
 		}
@@ -103,10 +106,11 @@ func TestSharesAreMonotoneInTheMembers(t *testing.T) {
 		}
 		before, after := parts(len(s.Groups), list, was.Weights), parts(len(s.Groups), more, now.Weights)
 		for g := range before {
-			if off := max(before[g]*0.003, 0.0003); after[g] < before[g]-off || after[g] > before[g]+off {
+			if off := max(before[g]*0.003, ofAll(0.0003, was)); after[g] < before[g]-off || after[g] > before[g]+off {
 				t.Fatalf("%s: %.5f, then %.5f", s.Name(g), before[g], after[g])
 			}
 		}
+		least := ofAll(0.0003, was)
 		for g := range s.Groups { // the others there make room for it
 			of := func(weights []uint32) (sum float64) {
 				for i, e := range list {
@@ -122,7 +126,7 @@ func TestSharesAreMonotoneInTheMembers(t *testing.T) {
 				}
 				return sum
 			}
-			if was, now := of(was.Weights)/total(was.Weights), of(now.Weights)/total(now.Weights); now > was+max(was*0.003, 0.0003) {
+			if was, now := of(was.Weights)/total(was.Weights), of(now.Weights)/total(now.Weights); now > was+max(was*0.003, least) {
 				t.Fatalf("the same endpoints of %s get %.5f, then %.5f", s.Name(g), was, now)
 			}
 		}
