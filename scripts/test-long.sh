@@ -4,6 +4,7 @@
 # arguments of go test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export RAPID_SEED=${RAPID_SEED:-1} # property tests draw the same cases each time; 0: new ones
 
 folders=$(git ls-files '*_test.go' | xargs -n 1 dirname | sort -u | sed 's|^|./|')
 go test -p 1 -race -vet=off -trimpath -ldflags=-w -tags long -timeout 40m ${ARGS:-} $(scripts/virtual.sh $folders) &

@@ -6,6 +6,7 @@
 # ARGS are further arguments of go test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export RAPID_SEED=${RAPID_SEED:-1} # property tests draw the same cases each time; 0: new ones
 
 # As many packages at once as keep the machine busy although their tests wait, and the largest first: they take longest.
 plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 20m ${ARGS:-} "$@"; }
