@@ -47,6 +47,19 @@ func TestWhoLeavesALargePoolHasLeftForAll(t *testing.T) {
 	})
 }
 
+func TestAMemberThatHasMissedTheGossipOfADrainKnowsALeaveFromADeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		pools := w.fleet(6)
+		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 6))
+		missed := addrs(pools[1:2])
+		w.net.Cut(missed...)
+		time.AfterFunc(spread-time.Millisecond, func() { w.net.Heal(missed...) })
+		leaves(t, pools[5])
+		w.within(30*time.Second, "it has left", all(pools[:5], fleet.Left, 1))
+	})
+}
+
 func TestAnUpstreamLeavesAtOnceAndAllKnowThatItHasLeft(t *testing.T) {
 	for name, keys := range map[string][][]byte{"plain": nil, "encrypted": {make([]byte, 32)}} {
 		t.Run(name, func(t *testing.T) {

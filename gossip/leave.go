@@ -87,10 +87,22 @@ func (p *Pool) spreadLeave(ctx context.Context) error {
 	if stay.Err() != nil && ctx.Err() == nil {
 		return nil
 	}
+	p.tellAllOfDrain(ctx)
 	left := time.Now()
 	err := p.leave(ctx, stay)
 	p.pause(stay, time.Until(left.Add(linger)))
 	return err
+}
+
+// tellAllOfDrain sends each member a packet with this process's last metadata. Gossip alone misses a member about once in
+// some thousand leaves, and that one would take the process for dead.
+func (p *Pool) tellAllOfDrain(ctx context.Context) {
+	word := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: p.delegate.NodeMeta(0)}
+	for _, m := range p.members.list() {
+		if m.ID != p.id && m.Liveness == fleet.Alive && m.Quarantine == "" && ctx.Err() == nil {
+			p.sendPacket(m, word)
+		}
+	}
 }
 
 // handOver asks the EDS servers and some others to finish this upstream's leave, and reports
