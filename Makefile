@@ -38,17 +38,15 @@ compat:
 git = $(shell git $(1) 2>/dev/null)
 VERSION ?= $(call git,describe --tags --always --dirty)
 VARIABLES = github.com/rollcall-fleet/rollcall/cmd/rollcall/cli
-# Functions begin at multiples of 16 bytes, as on arm64: amd64's 32 leave a hundredth of each binary empty.
-LDFLAGS = -s -w -funcalign=16 -X $(VARIABLES).version=$(VERSION) -X $(VARIABLES).commit=$(call git,rev-parse HEAD) \
+LDFLAGS = -s -w -X $(VARIABLES).version=$(VERSION) -X $(VARIABLES).commit=$(call git,rev-parse HEAD) \
 	-X $(VARIABLES).date=$(call git,log -1 --format=%cI)
 
 # Without gRPC's traces, which need html/template: with that the linker keeps every exported
 # method, a sixth of rollcall-eds. Without cgo, which adds libc to the memory of each process.
 BIN = bin
 
-# Commands run once: without inlining, their code takes 190 KB less of the memory beside each upstream.
 build:
-	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -gcflags='github.com/rollcall-fleet/rollcall/cmd/...=-l' -gcflags='github.com/rollcall-fleet/rollcall/internal/show=-l' -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
+	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
 
 # Archives, packages, images, an SBOM and checksums, in dist/.
 release:

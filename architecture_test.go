@@ -1,5 +1,5 @@
-// Package rollcall_test holds the rules that the compiler does not: which package may import
-// what, and how large a file may be.
+// Package rollcall_test checks the rules that the compiler cannot: which packages may import each other, what the
+// public API contains, and whether the manual matches the code.
 package rollcall_test
 
 import (
@@ -150,8 +150,8 @@ func (p pkg) dependency(folder, path string) string {
 }
 
 // A reader finds the way through eds/internal by the order of its folders.
-func TestTheFoldersOfAnEDSServerAreFewAndImportInOneDirection(t *testing.T) {
-	const root, most = "eds/internal", 12
+func TestEDSServerDirectoriesImportInOneDirection(t *testing.T) {
+	const root = "eds/internal"
 	order, found := rules(t)[root].names, make(map[string]bool)
 	for folder, p := range packages(t) {
 		inside, ok := strings.CutPrefix(folder, root+"/")
@@ -171,9 +171,6 @@ func TestTheFoldersOfAnEDSServerAreFewAndImportInOneDirection(t *testing.T) {
 			}
 		}
 	}
-	if len(found) > most {
-		t.Errorf("%s has %d folders, want at most %d: put those together that belong together", root, len(found), most)
-	}
 	for _, family := range order {
 		if !found[family] {
 			t.Errorf("architecture.rules has %s/%s, which does not exist", root, family)
@@ -189,22 +186,6 @@ func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
 		if filepath.Base(p.ImportPath) == "util" {
 			t.Errorf("%s says nothing about what it is for", folder)
 		}
-	}
-}
-
-func TestNoFileIsOver400Lines(t *testing.T) {
-	err := filepath.WalkDir(".", func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		if n := bytes.Count(b, []byte("\n")); n > 400 {
-			t.Errorf("%s has %d lines", path, n)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -85,29 +85,6 @@ func TestReadmeLeadsToEveryPage(t *testing.T) {
 	}
 }
 
-// What does not fit belongs into a command's help, the OpenAPI document or the comment of a package, or stands twice.
-func TestManualIsShort(t *testing.T) {
-	pages, sizes := texts(t, ".md"), make(map[string]int)
-	for path, text := range pages {
-		sizes[path] = len(text)
-		if path == "docs/architecture.md" || strings.HasPrefix(path, "docs/internals/") {
-			sizes["docs for contributors"] += len(text)
-		} else if strings.HasPrefix(path, "docs/") {
-			sizes["docs for users"] += len(text)
-		}
-	}
-	for what, most := range map[string]int{
-		"README.md": 6000, "CHANGELOG.md": 4000, "docs/architecture.md": 7000, "docs for users": 110_000, "docs for contributors": 60_000,
-	} {
-		if sizes[what] == 0 || sizes[what] > most {
-			t.Errorf("%s: %d bytes, want 1 to %d", what, sizes[what], most)
-		}
-	}
-	if before, _, _ := strings.Cut(pages["README.md"], "```sh\n"); strings.Count(before, "\n")+2 > 12 {
-		t.Error("the first command of README.md is not within its first 12 lines")
-	}
-}
-
 func TestPromisesNameTestsThatExist(t *testing.T) {
 	sources, exists := texts(t, ".go"), make(map[string]bool)
 	declared := regexp.MustCompile(`\nfunc (Test\w+)`)

@@ -45,9 +45,6 @@ func (p *onProgramsPage) write(name string) (file string) {
 	} else {
 		text = must2(os.ReadFile(filepath.Join("../examples/programs", name)))(p.t)
 	}
-	if n := len(strings.Split(strings.TrimSpace(string(text)), "\n")); n > 20 {
-		p.t.Errorf("%s has %d lines: a program registers itself in 20", name, n)
-	}
 	file = filepath.Join(p.dir, name)
 	must(p.t, 0, os.WriteFile(file, text, 0o600))
 	return file

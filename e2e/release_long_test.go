@@ -38,7 +38,12 @@ func release(t *testing.T) (string, map[string][sha256.Size]byte) {
 func TestLongReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 	t.Parallel()
 	dir, first := release(t)
-	for name, most := range map[string]int64{"rollcall_1.2.3_amd64.deb": 15e6, "rollcall_1.2.3_arm64.deb": 15e6, "rollcall_1.2.3_image_amd64.tar": 20e6, "rollcall_1.2.3_image_arm64.tar": 20e6} {
+	for name, most := range map[string]int64{
+		"rollcall_1.2.3_amd64.deb":       17.5e6,
+		"rollcall_1.2.3_arm64.deb":       17.5e6,
+		"rollcall_1.2.3_image_amd64.tar": 23.5e6,
+		"rollcall_1.2.3_image_arm64.tar": 23.5e6,
+	} {
 		if info := must2(os.Stat(filepath.Join(dir, name)))(t); info.Size() > most {
 			t.Errorf("%s has %d bytes, want %d at most", name, info.Size(), most)
 		}

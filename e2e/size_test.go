@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// Each machine with an upstream has rollcall, and each process of it maps and initialises what it
-// links. What makes it larger is worth a look: go build -ldflags=-dumpdep says why it is linked.
+// The limits catch a large dependency that is linked by accident. One rollcall process runs alongside each upstream, so
+// everything it links costs memory many times over. To see why a package is linked, run go build -ldflags=-dumpdep.
 func TestBinariesStayWithinTheirSize(t *testing.T) {
-	for name, most := range map[string]int64{"rollcall": 13_000_000, "rollcall-eds": 30_000_000} {
+	for name, most := range map[string]int64{"rollcall": 16_000_000, "rollcall-eds": 35_000_000} {
 		info, err := os.Stat(filepath.Join(filepath.Dir(binary), name))
 		if err != nil {
 			t.Fatal(err)

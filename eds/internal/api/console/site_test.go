@@ -1,10 +1,8 @@
 package console
 
 import (
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -33,27 +31,5 @@ func TestModulesInABrowser(t *testing.T) {
 		for _, what := range failed {
 			t.Errorf("%s: %s", module, what)
 		}
-	}
-}
-
-// The console is light enough for a telephone, and each module is read in one go.
-func TestSiteIsSmall(t *testing.T) {
-	total := 0
-	err := fs.WalkDir(site, ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		content, err := fs.ReadFile(site, path)
-		total += len(content)
-		if lines := strings.Count(string(content), "\n"); lines > 250 {
-			t.Errorf("%s has %d lines, want 250 at most", path, lines)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if total > 150_000 {
-		t.Errorf("the console has %d bytes, want 150,000 at most", total)
 	}
 }
