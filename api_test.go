@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 // The packages that other modules may import; everything else is internal.

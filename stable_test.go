@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 // Names that users' scripts, dashboards, files on disk and other versions of rollcall

@@ -17,11 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 // serve starts a server on loopback until the test ends. It answers in JSON unless h sets
 // another type.
@@ -38,11 +38,11 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 // closed is an address that refuses connections.
 func closed(t *testing.T) string {
 	t.Helper()
-	port, err := stage.FreePort() // which the kernel gives to no other server
+	port, err := localfleet.FreePort() // which the kernel gives to no other server
 	if err != nil {
 		t.Fatal(err)
 	}
-	return stage.Local(port)
+	return localfleet.Local(port)
 }
 
 func newClient(t *testing.T, servers ...string) *Client {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // One of two containers is stopped, each of which gets 100 requests a second through an Envoy that does not repeat them. Its
@@ -36,7 +36,7 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 		var until []time.Duration
 		for range 5 {
 			for starts, listened := range map[string]*[]time.Duration{"0s": &atOnce, "500ms": &later} {
-				load := stage.StartLoad(within(t, patience), s.client, 200)
+				load := localfleet.StartLoad(within(t, patience), s.client, 200)
 				c := s.machines[0].runs(containerLine + " " + starts)
 				s.has(stays, c)
 				time.Sleep(300 * time.Millisecond) // for both to have requests
@@ -64,7 +64,7 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 }
 
 // firstAnswer returns how long the program that has started last had listened when its first answer came.
-func firstAnswer(t *testing.T, answers stage.Answers) (after time.Duration) {
+func firstAnswer(t *testing.T, answers localfleet.Answers) (after time.Duration) {
 	t.Helper()
 	last := int64(0)
 	for _, a := range answers {
@@ -89,7 +89,7 @@ func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	s := newShops(t, "")
 	m := s.machines[0]
 	s.has(m.runs(containerLine), m.runs(containerLine))
-	loads := faults.Loads{stage.StartLoad(within(t, 2*patience), s.client, 200)}
+	loads := faults.Loads{localfleet.StartLoad(within(t, 2*patience), s.client, 200)}
 	for range 5 {
 		m.sh(replaceLines)
 	}
@@ -102,8 +102,8 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 	for range containers / 10 {
 		s.machines[0].sh("for i in $(seq 10); do " + containerLine + "; done")
 	}
-	must(t, 0, stage.Eventually(within(t, patience), func(ctx context.Context) error {
-		usable, err := s.admin.Usable(ctx, stage.Backend)
+	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+		usable, err := s.admin.Usable(ctx, localfleet.Backend)
 		if err == nil && usable != containers {
 			err = fmt.Errorf("envoy has %d containers", usable)
 		}
@@ -147,7 +147,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	m := s.machines[0]
 	s.has(m.runs(containerLine), s.machines[1].runs(containerLine))
 	time.Sleep(10 * time.Second) // for what the start has left
-	before := must2(s.admin.Changes(t.Context(), stage.Backend))(t)
+	before := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
 	var others []int
 	for host, i := range s.index {
 		if host != m.host {
@@ -172,7 +172,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	} {
 		trouble()
 		time.Sleep(3 * time.Second)
-		after := must2(s.admin.Changes(t.Context(), stage.Backend))(t)
+		after := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
 		if after != before {
 			t.Errorf("%s: the endpoints of envoy changed %d times", what, after-before)
 		}

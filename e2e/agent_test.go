@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // What a person types: the one on each machine, the other for each container.
@@ -23,11 +23,11 @@ const killLines = "pid=$(docker inspect --format {{.State.Pid}} $c)\nkill -9 $pi
 // shops are two machines with a container engine and an agent, between two EDS servers and an Envoy on three more.
 type shops struct {
 	*readmeHosts
-	servers  []*stage.Process
+	servers  []*localfleet.Process
 	machines []*engineHost
-	agents   []*stage.Process
-	admin    *stage.Admin
-	client   *stage.Client
+	agents   []*localfleet.Process
+	admin    *localfleet.Admin
+	client   *localfleet.Client
 }
 
 // newShops has no container yet. The flags are those of Envoy.
@@ -46,7 +46,7 @@ func newShops(t *testing.T, flags string) *shops {
 		s.agents = append(s.agents, m.types(agentLine))
 	}
 	dial := s.network.Dialer(s.index[proxy])
-	s.admin, s.client = stage.NewAdminVia(stage.WellKnown().Admin, dial), stage.NewClientVia(stage.WellKnown().Listener, true, dial)
+	s.admin, s.client = localfleet.NewAdminVia(localfleet.WellKnown().Admin, dial), localfleet.NewClientVia(localfleet.WellKnown().Listener, true, dial)
 	t.Cleanup(s.client.Close)
 	must(t, 0, s.on(proxy, s.line("rollcall envoy run --eds")+" --service shop "+flags).Await(within(t, patience), s.admin.Ready))
 	return s
@@ -60,8 +60,8 @@ func (s *shops) has(want ...container) {
 		addrs = append(addrs, c.addr)
 	}
 	slices.Sort(addrs)
-	if err := stage.Eventually(within(s.t, patience), func(ctx context.Context) error {
-		got, err := s.admin.Healthy(ctx, stage.Backend)
+	if err := localfleet.Eventually(within(s.t, patience), func(ctx context.Context) error {
+		got, err := s.admin.Healthy(ctx, localfleet.Backend)
 		if err == nil && !slices.Equal(got, addrs) {
 			err = fmt.Errorf("envoy has %q, want %q", got, addrs)
 		}
@@ -77,7 +77,7 @@ func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	a, b := s.machines[0], s.machines[1]
 	a1 := a.runs(containerLine)
 	s.has(a1)
-	loads := faults.Loads{stage.StartLoad(within(t, 2*patience), s.client, 100)}
+	loads := faults.Loads{localfleet.StartLoad(within(t, 2*patience), s.client, 100)}
 	b1 := b.runs(containerLine)
 	s.has(a1, b1)
 
@@ -102,7 +102,7 @@ func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	s.has(a2, b2)
 
 	const steps = 8 // in which one came or went; a live one that had gone for a moment would make more
-	if changes := must2(s.admin.Changes(t.Context(), stage.Backend))(t); changes != steps {
+	if changes := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t); changes != steps {
 		t.Errorf("the endpoints of envoy changed %d times, want %d", changes, steps)
 	}
 	noneLost(t, loads)

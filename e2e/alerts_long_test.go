@@ -18,7 +18,7 @@ import (
 	statusv1 "google.golang.org/genproto/googleapis/rpc/status"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // alarm is a Prometheus with the packaged rules.
@@ -31,7 +31,7 @@ type alarm struct {
 // last for minutes has to last for a second.
 func (h *harness) newAlarm(servers ...string) alarm {
 	h.t.Helper()
-	dir, port := h.t.TempDir(), must2(stage.FreePort())(h.t)
+	dir, port := h.t.TempDir(), must2(localfleet.FreePort())(h.t)
 	rules := must2(os.ReadFile("../packaging/prometheus/rules.yaml"))(h.t)
 	rules = regexp.MustCompile(`for: [1-9]\w+`).ReplaceAll(rules, []byte("for: 1s"))
 	config := fmt.Sprintf("global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\n"+
@@ -39,11 +39,11 @@ func (h *harness) newAlarm(servers ...string) alarm {
 	for name, content := range map[string][]byte{"rules.yaml": rules, "prometheus.yml": []byte(config)} {
 		must(h.t, 0, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
-	p := must2(stage.Start(stage.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
-		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", stage.Local(port),
+	p := must2(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
+		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.Local(port),
 	}}))(h.t)
 	h.t.Cleanup(p.Kill)
-	return alarm{h, "http://" + stage.Local(port) + "/api/v1/"}
+	return alarm{h, "http://" + localfleet.Local(port) + "/api/v1/"}
 }
 
 func (a alarm) get(ctx context.Context, path string, data any) error {
@@ -140,11 +140,11 @@ func TestLongAlertsOfSilence(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	server := h.eds()
-	var ups []*stage.Upstream
+	var ups []*localfleet.Upstream
 	for range 5 {
 		ups = append(ups, h.upstream())
 	}
-	signal := func(sig syscall.Signal, ups ...*stage.Upstream) {
+	signal := func(sig syscall.Signal, ups ...*localfleet.Upstream) {
 		t.Helper()
 		for _, u := range ups {
 			must(t, 0, u.Signal(sig))
@@ -167,16 +167,16 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	withClock, set := setClock(t)
-	start := func(args ...string) *stage.Process {
+	start := func(args ...string) *localfleet.Process {
 		ordinary := h.Binary
 		h.Binary = withClock
 		defer func() { h.Binary = ordinary }()
 		return h.eds(args...)
 	}
-	other := must2(stage.Fresh())(t)
-	api := stage.NewAPI(other.HTTP)
+	other := must2(localfleet.Fresh())(t)
+	api := localfleet.NewAPI(other.HTTP)
 	a := h.newAlarm(h.Addresses.HTTP, other.HTTP)
-	drain := func(api *stage.API, host string) {
+	drain := func(api *localfleet.API, host string) {
 		t.Helper()
 		must2(api.Expect(within(t, patience), http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/"+host, `{"state":"drain"}`))(t)
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // alike lists the API's answers that are the same on all servers of a pool, with the fields that may
@@ -173,11 +173,11 @@ func TestTheServersOfAPoolSayTheSame(t *testing.T) {
 	p.patch(1, a.ID, `{"reason":"try again"}`)
 	p.patch(1, "10.9.9.9:80", `{"state":"drain"}`)
 	p.overridden(a.ID, "10.9.9.9:80")
-	at(1, http.StatusCreated, "POST", "/edsservice/other?reason=more", stage.HostList(c.Port, 9))
+	at(1, http.StatusCreated, "POST", "/edsservice/other?reason=more", localfleet.HostList(c.Port, 9))
 	p.overridden(a.ID, "10.9.9.9:80", "")
-	at(1, http.StatusOK, "PUT", "/edsservice/other?reason=less&expires_in=1s", stage.HostList(c.Port))
+	at(1, http.StatusOK, "PUT", "/edsservice/other?reason=less&expires_in=1s", localfleet.HostList(c.Port))
 	p.overridden(a.ID, "10.9.9.9:80") // the list has expired
-	at(0, http.StatusOK, "PUT", "/edsservice/"+p.Service, stage.HostList(a.Port, b.Port))
+	at(0, http.StatusOK, "PUT", "/edsservice/"+p.Service, localfleet.HostList(a.Port, b.Port))
 	p.overridden(a.ID, "10.9.9.9:80", "")
 	p.sayTheSame(a.ID)
 	at(0, http.StatusNoContent, "DELETE", "/edsservice/"+p.Service+"/hosts/10.9.9.9:80", "")

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // writer changes overrides over HTTP and records the answers. The reason identifies each write.
 type writer struct {
-	api   *stage.API
+	api   *localfleet.API
 	name  string
 	count int
 
@@ -37,11 +37,11 @@ func (w *writer) nth(n int, reason string) (method, path, body string) {
 	case 0:
 		return http.MethodPatch, host, fmt.Sprintf(`{"state":"drain","reason":%q}`, reason)
 	case 1:
-		return http.MethodPost, list + query, stage.HostList(1)
+		return http.MethodPost, list + query, localfleet.HostList(1)
 	case 2:
 		return http.MethodPatch, host, fmt.Sprintf(`{"load_balancing_weight":5,"reason":%q}`, reason)
 	case 3:
-		return http.MethodPut, list + query, stage.HostList(1, 2)
+		return http.MethodPut, list + query, localfleet.HostList(1, 2)
 	case 4:
 		return http.MethodDelete, host + query, ""
 	default:
@@ -127,7 +127,7 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 	var writers []*writer
 	for i := range 4 {
 		writers = append(writers, &writer{
-			api: stage.NewAPI(h.Addresses.HTTP), name: fmt.Sprintf("w%d", i),
+			api: localfleet.NewAPI(h.Addresses.HTTP), name: fmt.Sprintf("w%d", i),
 			latest: make(map[string]string), since: make(map[string][]string),
 		})
 	}

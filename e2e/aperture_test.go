@@ -20,7 +20,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // furtherClients has n clients follow the service at an EDS server, and acknowledge all, until leave is called.
@@ -49,7 +49,7 @@ func (h *harness) furtherClients(xds string, n int) (leave func()) {
 func (h *harness) part(n int) (ports []int) {
 	h.t.Helper()
 	h.eventually("envoy's part", func(ctx context.Context) (err error) {
-		if ports, err = h.Admin.Hosts(ctx, stage.Backend); err == nil && len(ports) != n {
+		if ports, err = h.Admin.Hosts(ctx, localfleet.Backend); err == nil && len(ports) != n {
 			err = fmt.Errorf("envoy has %d endpoints, want %d", len(ports), n)
 		}
 		return err
@@ -66,7 +66,7 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 		t.Cleanup(s.Close)
 		all = append(all, s.Listener.Addr().(*net.TCPAddr).Port)
 	}
-	p.operate(http.StatusCreated, http.MethodPost, stage.HostList(all...))
+	p.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(all...))
 	p.envoy(envoy.ADS, "--no-retries")
 	p.rollcall("aperture", p.Service, "3", "--wait")
 	p.part(13) // it is the only client
@@ -78,23 +78,23 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 	for port, want := range map[int]bool{had[0]: true, other: false} {
 		p.eventually("the other server names who has an endpoint", func(ctx context.Context) error {
 			var why client.Why
-			err := p.api[1].Get(ctx, "/why/"+p.Service+"/"+stage.Local(port), &why)
+			err := p.api[1].Get(ctx, "/why/"+p.Service+"/"+localfleet.Local(port), &why)
 			if h := why.Holders; err == nil && (h == nil || h.Of != 200 || h.Have < 20 || h.Have > 80 || slices.Contains(h.Nodes, envoy.DefaultNodeID) != want) {
 				err = fmt.Errorf("%+v", h)
 			}
 			return err
 		})
 	}
-	if _, out := rollcall(t, "why", p.Service, stage.Local(had[0]), "--server", "http://"+p.Addresses.HTTP); !strings.Contains(out, "of 200 Envoys: envoy, further-") {
+	if _, out := rollcall(t, "why", p.Service, localfleet.Local(had[0]), "--server", "http://"+p.Addresses.HTTP); !strings.Contains(out, "of 200 Envoys: envoy, further-") {
 		t.Errorf("why says:\n%s", out)
 	}
 
-	updates := must2(p.Admin.Updates(t.Context(), stage.Backend))(t)
-	p.rollcall("drain", p.Service, stage.Local(other), "--wait")
-	if now := must2(p.Admin.Updates(t.Context(), stage.Backend))(t); now != updates {
+	updates := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t)
+	p.rollcall("drain", p.Service, localfleet.Local(other), "--wait")
+	if now := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t); now != updates {
 		t.Errorf("envoy has received %d updates for an endpoint that it does not have", now-updates)
 	}
-	p.rollcall("drain", p.Service, stage.Local(had[0]), "--wait")
+	p.rollcall("drain", p.Service, localfleet.Local(had[0]), "--wait")
 	if has := p.part(3); slices.Contains(has, had[0]) || !slices.Contains(has, had[1]) || !slices.Contains(has, had[2]) {
 		t.Errorf("envoy has %v after the first of %v was drained", has, had)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // browses sends a request as a browser does for a hostile page, and returns the status.
@@ -38,7 +38,7 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 	h.serves(one)
 
 	load := h.load()
-	path, body := "/edsservice/"+h.Service, stage.HostList(9)
+	path, body := "/edsservice/"+h.Service, localfleet.HostList(9)
 	for _, c := range []struct {
 		method, path, host string
 		headers            map[string]string
@@ -76,7 +76,7 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 }
 
 // isUnderWay waits until l has made enough requests to show an effect.
-func (h *harness) isUnderWay(l *stage.Load) {
+func (h *harness) isUnderWay(l *localfleet.Load) {
 	h.t.Helper()
 	h.eventually("the load", func(context.Context) error {
 		if n := len(l.Answers()); n < 100 {

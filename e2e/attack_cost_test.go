@@ -23,11 +23,11 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // costs fails the test if attack takes an EDS server more than so many megabytes of memory at some time.
-func (h *harness) costs(eds *stage.Process, most int, attack func()) {
+func (h *harness) costs(eds *localfleet.Process, most int, attack func()) {
 	h.t.Helper()
 	must(h.t, 0, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", eds.PID()), []byte("5"), 0)) // the peak begins here: see proc_pid_clear_refs(5)
 	before := h.peak(eds)
@@ -40,7 +40,7 @@ func (h *harness) costs(eds *stage.Process, most int, attack func()) {
 }
 
 // peak returns the most memory that a process had, in megabytes.
-func (h *harness) peak(p *stage.Process) (mb int) {
+func (h *harness) peak(p *localfleet.Process) (mb int) {
 	h.t.Helper()
 	status := string(must2(os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID())))(h.t))
 	_, peak, _ := strings.Cut(status, "VmHWM:")

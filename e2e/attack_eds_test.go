@@ -23,8 +23,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // secrets are the files of a pool with a gossip key, which all members have, and a key of the EDS
@@ -72,15 +72,15 @@ func (h *harness) impostor(s secrets, id uuid.UUID, seeds ...string) *gossip.Poo
 }
 
 // gossiping starts an upstream with a known gossip address.
-func (h *harness) gossiping(args ...string) (*stage.Upstream, words.Member) {
+func (h *harness) gossiping(args ...string) (*localfleet.Upstream, words.Member) {
 	h.t.Helper()
-	at := stage.Local(must2(stage.FreePort())(h.t))
+	at := localfleet.Local(must2(localfleet.FreePort())(h.t))
 	u := h.upstream(append(args, "--gossip", at)...)
 	return u, words.Member{ID: uuid.MustParse(u.ID), Gossip: netip.MustParseAddrPort(at)}
 }
 
 // serverAt returns the EDS server that gossips at addr, from api.
-func serverAt(t *testing.T, api *stage.API, addr string) words.Member {
+func serverAt(t *testing.T, api *localfleet.API, addr string) words.Member {
 	t.Helper()
 	var got struct {
 		Members []struct{ ID, Gossip, Role string }
@@ -228,16 +228,16 @@ func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
 }
 
 // another starts another EDS server, and waits until it is ready.
-func (h *harness) another(args ...string) (stage.Addresses, *stage.API) {
+func (h *harness) another(args ...string) (localfleet.Addresses, *localfleet.API) {
 	h.t.Helper()
-	at := must2(stage.Fresh())(h.t)
+	at := must2(localfleet.Fresh())(h.t)
 	p := must2(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.t)
-	api := stage.NewAPI(at.HTTP)
+	api := localfleet.NewAPI(at.HTTP)
 	must(h.t, 0, p.Await(within(h.t, patience), api.Ready))
 	return at, api
 }
 
-func change(t *testing.T, api *stage.API, method, path, body string) {
+func change(t *testing.T, api *localfleet.API, method, path, body string) {
 	t.Helper()
 	if status, answer, err := api.Do(within(t, patience), method, path, body); err != nil || status/100 != 2 {
 		t.Fatalf("%s %s: status %d, %s, error %v", method, path, status, answer, err)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 // crowd invents members at addresses where no process runs.
@@ -43,7 +43,7 @@ func (c *crowd) packets(t *testing.T, pool, to string, key []byte, n int) {
 	defer conn.Close()
 	for i := range n {
 		name, at := c.next()
-		_, _ = conn.Write(must2(swim.Sealed(pool, key, swim.Alive(pool, name, at, 1, c.meta)))(t))
+		_, _ = conn.Write(must2(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
 		if i%100 == 0 {
 			time.Sleep(time.Millisecond) // so that most of them are read
 		}
@@ -56,9 +56,9 @@ func (c *crowd) join(t *testing.T, pool, to string, key []byte, n int) {
 	var listed [][]byte
 	for range n {
 		name, at := c.next()
-		listed = append(listed, swim.Listed(name, at, 1, c.meta))
+		listed = append(listed, swimwire.Listed(name, at, 1, c.meta))
 	}
-	stream := must2(swim.PushPull(pool, key, listed...))(t)
+	stream := must2(swimwire.PushPull(pool, key, listed...))(t)
 	conn := must2(net.Dial("tcp", to))(t)
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience))

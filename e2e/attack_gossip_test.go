@@ -15,8 +15,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 // metric reads one of the EDS server's metrics by its name with its labels.
@@ -24,7 +24,7 @@ func (h *harness) metric(ctx context.Context, name string) (float64, error) {
 	return metricOf(ctx, h.API, name)
 }
 
-func metricOf(ctx context.Context, api *stage.API, name string) (float64, error) {
+func metricOf(ctx context.Context, api *localfleet.API, name string) (float64, error) {
 	body, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 	if err != nil {
 		return 0, err
@@ -65,13 +65,13 @@ func TestFakeMembersAreRefusedAndReplaceNoMember(t *testing.T) {
 
 	load := h.load()
 	elsewhere := netip.MustParseAddrPort("127.1.0.1:9")
-	_, _ = conn.Write(swim.Alive(h.Pool, one.ID, elsewhere, 1000, meta))
+	_, _ = conn.Write(swimwire.Alive(h.Pool, one.ID, elsewhere, 1000, meta))
 	h.refusedByGossip("conflict", 1)
 	sent := 0
 	h.eventually("gossip refuses a thousand members", func(ctx context.Context) error { // those that it has read: a busy server reads few
 		for range 1000 {
 			at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1, byte(sent >> 8), byte(sent)}), 9)
-			_, _ = conn.Write(swim.Alive(h.Pool, uuid.NewString(), at, 1, meta))
+			_, _ = conn.Write(swimwire.Alive(h.Pool, uuid.NewString(), at, 1, meta))
 			sent++
 		}
 		n, err := h.metric(ctx, `rollcall_gossip_refused_total{cause="members"}`)

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestOversizedRequestsAreRefused(t *testing.T) {
@@ -83,7 +83,7 @@ func TestOneAddressHasSoManyConnectionsAndOthersAreServed(t *testing.T) {
 	dir := t.TempDir()
 	http8080, xds := net.JoinHostPort(network.Addr(0), "8080"), net.JoinHostPort(network.Addr(0), "18000")
 	path, args := network.Command(0, binary, "eds", "--insecure", "--http", http8080, "--xds", xds, "--data-dir", dir, "--max-connections", fmt.Sprint(most))
-	eds := must2(stage.Start(stage.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")}))(t)
+	eds := must2(localfleet.Start(localfleet.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(eds.Kill)
 	other := &http.Client{Transport: &http.Transport{DialContext: network.Dialer(2)}}
 	metrics := func(ctx context.Context) (string, error) {

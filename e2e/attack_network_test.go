@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The attacker has the key. It joins members that accept everyone, and these announce it to the EDS
@@ -21,7 +21,7 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 	m := machinesOf(t, faults.Options{Members: s.member(), Server: []string{"--allow-cidr", "10.77.0.0/30"}, Spare: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
 	must(t, 0, m.Upstream(3, "--join", m.Net.Addr(1)+":7946"))
-	must(t, 0, stage.Eventually(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
 		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="stranger"}`)
 		if err == nil && n < 2 { // directly, and through other members
 			err = fmt.Errorf("%v strangers are counted", n)
@@ -55,11 +55,11 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 		"--http":   {"8080", "--http-cert FILE --http-key FILE with --http-tokens FILE (rollcall keygen token) or --http-client-ca FILE"},
 	} {
 		at := net.JoinHostPort(here, c.port)
-		start := func(args ...string) *stage.Process {
+		start := func(args ...string) *localfleet.Process {
 			t.Helper()
 			dir := t.TempDir()
 			path, all := network.Command(0, binary, append([]string{"eds", flag, at, "--data-dir", dir}, args...)...)
-			p := must2(stage.Start(stage.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
+			p := must2(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
 			t.Cleanup(p.Kill)
 			return p
 		}

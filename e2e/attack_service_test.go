@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // serviceKey creates a key pair, and returns the file of the private key and the public line.
@@ -39,7 +39,7 @@ func TestAServiceIsServedOnlyByWhoHasItsKey(t *testing.T) {
 
 	load := h.load()
 	none, wrong := h.upstream(), h.upstream("--service-key", another)
-	for _, u := range []*stage.Upstream{none, wrong} {
+	for _, u := range []*localfleet.Upstream{none, wrong} {
 		h.eventually("a member without the key", func(ctx context.Context) error {
 			var got struct {
 				Members []struct{ ID, Quarantine string }

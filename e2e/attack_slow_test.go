@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // slowloris is many connections to one port that begin a request, continue with a byte from time to
@@ -107,7 +107,7 @@ func TestSlowConnectionsAreClosedAndDelayNoOtherClient(t *testing.T) {
 
 // areCutOff fails the test unless the server closes all attacking connections and answers other
 // clients meanwhile: requests to an upstream, the API, and a new upstream.
-func (h *harness) areCutOff(one *stage.Upstream, attacks ...slowloris) {
+func (h *harness) areCutOff(one *localfleet.Upstream, attacks ...slowloris) {
 	h.t.Helper()
 	load := h.load()
 	var cutOff []func()

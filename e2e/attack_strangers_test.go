@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // beginning is the start of an encrypted message with its length. memberlist 0.7.0 reads the whole
@@ -67,7 +67,7 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 		t.Errorf("memory went from %.0f to %.0f bytes", before, most)
 	}
 	t.Logf("memory went from %.0f to %.0f MB", before/1e6, most/1e6)
-	must(t, 0, stage.Eventually(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
 		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="connections"}`)
 		if err == nil && n == 0 {
 			err = fmt.Errorf("no connection was refused")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Envoy is stopped while it has both a large response to read and a ping to send, and again while it reads.
@@ -26,7 +26,7 @@ func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 	}
 	h.operate(http.StatusCreated, http.MethodPost, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
 	bootstrap := h.write("edited.yaml", h.bootstrapWith("--api", string(envoy.Delta), "--service", h.Service, "--eds", h.Addresses.XDS))
-	p := must2(stage.Start(stage.Command{
+	p := must2(localfleet.Start(localfleet.Command{
 		Name: "envoy", Path: must2(envoy.Find(""))(t), LogFile: h.write("envoy.log", ""),
 		Args: []string{"--config-path", bootstrap, "--use-dynamic-base-id", "--concurrency", "1"},
 	}))(t)
@@ -45,7 +45,7 @@ func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 		time.Sleep(30 * time.Millisecond) // a quarter of what it needs
 		stop(1500*time.Millisecond, func() {})
 		h.eventually("envoy has the change", func(ctx context.Context) error {
-			n, err := h.Admin.Updates(ctx, stage.Backend)
+			n, err := h.Admin.Updates(ctx, localfleet.Backend)
 			if err == nil && n < i+2 {
 				err = fmt.Errorf("%d updates", n)
 			}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // warmWithin is how long a cluster that CDS changed may wait for its endpoints. Envoy
@@ -60,7 +60,7 @@ type cds struct {
 func (h *harness) cds(api envoy.API) cds {
 	h.t.Helper()
 	boot := h.bootstrap(api)
-	cluster := boot.cluster(stage.Backend)
+	cluster := boot.cluster(localfleet.Backend)
 	if api == envoy.DeltaADS {
 		eds, _ := cluster["eds_cluster_config"].(map[string]any)["eds_config"].(map[string]any)
 		eds["initial_fetch_timeout"] = "1s"
@@ -99,7 +99,7 @@ func (c cds) bootstrap() string {
 }
 
 // warms waits until Envoy uses the latest version of a cluster, with u as its endpoint.
-func (h *harness) warms(what string, u *stage.Upstream, cluster string, timeout int) {
+func (h *harness) warms(what string, u *localfleet.Upstream, cluster string, timeout int) {
 	h.t.Helper()
 	began := time.Now()
 	h.eventually(what, func(ctx context.Context) error {
@@ -107,7 +107,7 @@ func (h *harness) warms(what string, u *stage.Upstream, cluster string, timeout 
 		if err != nil || len(ports) != 1 || ports[0] != u.Port {
 			return fmt.Errorf("cluster %s has ports %v: %w", cluster, ports, err)
 		}
-		dump, err := stage.NewAPI(h.Addresses.Admin).Expect(ctx, 200, "GET", "/config_dump?resource=dynamic_active_clusters", "")
+		dump, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, 200, "GET", "/config_dump?resource=dynamic_active_clusters", "")
 		if err != nil {
 			return err
 		}

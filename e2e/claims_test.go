@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // claimant is a member that announces "SERVICE ROUTE ROUTE", and the address of an endpoint that
@@ -61,7 +61,7 @@ func (h *harness) routesOfEnvoy(ctx context.Context) (list []string, err error) 
 			} `json:"route_config"`
 		}
 	}
-	err = stage.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump?resource=dynamic_route_configs", &dump)
+	err = localfleet.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump?resource=dynamic_route_configs", &dump)
 	for _, c := range dump.Configs {
 		for _, host := range c.Config.Hosts {
 			for _, r := range host.Routes {
@@ -153,9 +153,9 @@ func TestServiceChangesItsProtocolWithoutAFailure(t *testing.T) {
 	old := h.upstream("--service", "shop")
 	h.reaches("shop", old)
 	load := h.loadOn("shop")
-	var broken []*stage.Process
+	var broken []*localfleet.Process
 	for range 2 {
-		broken = append(broken, h.command(t.TempDir(), "register", "--service", "shop", "--protocol", "h2", "--address", stage.Local(must2(stage.FreePort())(t)),
+		broken = append(broken, h.command(t.TempDir(), "register", "--service", "shop", "--protocol", "h2", "--address", localfleet.Local(must2(localfleet.FreePort())(t)),
 			"--health", "exec:true", "--join", h.Addresses.Gossip, "--fleet", h.Pool))
 	}
 	h.counts(`rollcall_members_refused{cause="protocol"}`, 2)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // rollcall runs the binary and returns its exit code and all output.
@@ -39,7 +39,7 @@ func rollcall(t *testing.T, args ...string) (int, string) {
 // occupy listens on a free address, TCP and UDP, until the test ends.
 func occupy(t *testing.T) string {
 	t.Helper()
-	addr := stage.Local(must2(stage.FreePort())(t))
+	addr := localfleet.Local(must2(localfleet.FreePort())(t))
 	tcp := must2(net.Listen("tcp", addr))(t)
 	udp := must2(net.ListenPacket("udp", addr))(t)
 	t.Cleanup(func() { tcp.Close(); udp.Close() })
@@ -48,7 +48,7 @@ func occupy(t *testing.T) string {
 
 func TestTakenAddressEndsTheProcessAndIsNamed(t *testing.T) {
 	t.Parallel()
-	free := func() string { return stage.Local(must2(stage.FreePort())(t)) }
+	free := func() string { return localfleet.Local(must2(localfleet.FreePort())(t)) }
 	eds := func(flag, taken string) []string {
 		flags := map[string]string{"--http": free(), "--xds": free(), "--gossip": free(), "--data-dir": t.TempDir()}
 		flags[flag] = taken
@@ -140,7 +140,7 @@ func TestSignalsStopEveryVerbCleanly(t *testing.T) {
 			u := h.upstream()
 			h.serves(u)
 			// The EDS server is stopped first: it must not wait for open streams.
-			for _, p := range []*stage.Process{eds, u.Process, proxy} {
+			for _, p := range []*localfleet.Process{eds, u.Process, proxy} {
 				if err := p.Signal(sig); err != nil {
 					t.Fatal(err)
 				}
@@ -158,7 +158,7 @@ func TestJSONLogs(t *testing.T) {
 	eds := h.eds("--log-format", "json")
 	u := h.upstream("--log-format", "json")
 	h.lists(u)
-	for _, p := range []*stage.Process{eds, u.Process} {
+	for _, p := range []*localfleet.Process{eds, u.Process} {
 		for line := range strings.Lines(p.Log()) {
 			if !strings.HasPrefix(line, `{"time":`) || !strings.Contains(line, `"level":`) {
 				t.Errorf("%s wrote a line that is not a JSON log record: %s", p.Name, line)
@@ -169,7 +169,7 @@ func TestJSONLogs(t *testing.T) {
 
 func TestRegisterEndsWhenNothingAnswersInTime(t *testing.T) {
 	t.Parallel()
-	free := stage.Local(must2(stage.FreePort())(t))
+	free := localfleet.Local(must2(localfleet.FreePort())(t))
 	code, out := rollcall(t, "register", "--service", "s", "--address", free, "--health", "tcp", "--start-timeout", "1s")
 	if code != 1 || !strings.Contains(out, "has not passed within 1s") {
 		t.Errorf("exit code %d, want 1 and why:\n%s", code, out)
@@ -197,7 +197,7 @@ while :; do sleep 0.01; done
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	no(cmd.Start())
 	for _, name := range []string{"up", "signalled"} {
-		no(stage.Eventually(ctx, func(context.Context) error { _, err := os.Stat(filepath.Join(dir, name)); return err }))
+		no(localfleet.Eventually(ctx, func(context.Context) error { _, err := os.Stat(filepath.Join(dir, name)); return err }))
 		no(cmd.Process.Signal(syscall.SIGTERM))
 	}
 	no(os.WriteFile(filepath.Join(dir, "go"), nil, 0o600))

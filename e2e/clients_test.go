@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // make test has the same for Go and Python.
@@ -72,7 +72,7 @@ func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 	p := &payments{harness: newHarness(t), programs: programs(t, languages...), callers: make(map[string]caller)}
 	server := p.eds()
 	for _, weight := range []string{"1", "1", "8"} {
-		p.start(must2(stage.FreePort())(t), "--weight", weight)
+		p.start(must2(localfleet.FreePort())(t), "--weight", weight)
 	}
 	p.served()
 	for _, language := range languages {
@@ -104,7 +104,7 @@ func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 		p.backends = p.backends[1:]
 		p.served()
 	})
-	p.start(must2(stage.FreePort())(t))
+	p.start(must2(localfleet.FreePort())(t))
 	for _, c := range p.callers {
 		c.settles(p.addresses()...)
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // compiling lets a second test find in Go's cache what the first one has compiled.
@@ -60,25 +60,25 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 	ordinary := h.Binary
 	withClock, set := setClock(t)
 	h.Binary = withClock
-	other := must2(stage.Fresh())(t)
+	other := must2(localfleet.Fresh())(t)
 	h.eds("--join", other.Gossip)
 	h.Binary = ordinary
 	second := must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
-	apis := []*stage.API{h.API, stage.NewAPI(other.HTTP)}
+	apis := []*localfleet.API{h.API, localfleet.NewAPI(other.HTTP)}
 	if err := second.Await(within(t, patience), apis[1].Ready); err != nil {
 		t.Fatal(err)
 	}
-	change := func(api *stage.API, method, path, body string, want int) {
+	change := func(api *localfleet.API, method, path, body string, want int) {
 		t.Helper()
 		must2(api.Expect(within(t, patience), want, method, path, body))(t)
 	}
 	// inForce waits until the servers agree whether the override is in force, and returns how long
 	// it took.
-	inForce := func(service string, want bool, of ...*stage.API) time.Duration {
+	inForce := func(service string, want bool, of ...*localfleet.API) time.Duration {
 		t.Helper()
 		began := time.Now()
 		for _, api := range of {
-			if err := stage.Eventually(within(t, patience), func(ctx context.Context) error {
+			if err := localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
 				body, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/overrides", "")
 				if err == nil && strings.Contains(body, `"`+service+`"`) != want {
 					err = fmt.Errorf("want %q in force: %v, got %s", service, want, body)

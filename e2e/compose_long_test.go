@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const twoReplicas = `name: web
@@ -58,7 +58,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		s.has(replicas...)
 	}
 	deploys("1", "up.sh")
-	loads := faults.Loads{stage.StartLoad(within(t, 3*patience), s.client.Posting(), 200)}
+	loads := faults.Loads{localfleet.StartLoad(within(t, 3*patience), s.client.Posting(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
 	}

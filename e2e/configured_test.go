@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // configured is what an Envoy says that EDS servers have sent it, but for endpoints.
@@ -111,7 +111,7 @@ func (h virtualHost) lines() (list []string) {
 }
 
 func (h *harness) configured(ctx context.Context) (c configured, err error) {
-	return c, stage.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump", &c)
+	return c, localfleet.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump", &c)
 }
 
 // isConfigured waits until Envoy has exactly these clusters and routes.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // sharedBrowser serves all tests: it costs more to start than what they do with it.
@@ -124,7 +124,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	c.shows("3 of 3 in service")
 
 	// change does what to the endpoint of u, and waits until every Envoy has it.
-	change := func(u *stage.Upstream, what, preview string) {
+	change := func(u *localfleet.Upstream, what, preview string) {
 		t.Helper()
 		c.click(local(u.Port), "Change")
 		c.click("What", what)
@@ -158,7 +158,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	h.serves(d)
 
 	c.open("#/overrides")
-	for _, u := range []*stage.Upstream{a, b} {
+	for _, u := range []*localfleet.Upstream{a, b} {
 		c.click(local(u.Port), "End")
 		c.shows("endpoints in service afterwards")
 		c.done("End it")
@@ -202,12 +202,12 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	must(t, 0, c.page.Until(within(t, patience), "!document.querySelector('main').innerText.includes('shop.example.org')"))
 
 	c.open("#/")
-	for _, u := range []*stage.Upstream{a, b} {
+	for _, u := range []*localfleet.Upstream{a, b} {
 		must(t, 0, u.Signal(syscall.SIGSTOP))
 	}
 	c.click("", "They are dead: remove them")
 	h.eventually("envoy lets go of them", func(ctx context.Context) error {
-		healthy, err := h.Admin.Healthy(ctx, stage.Backend)
+		healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
 		if err == nil && len(healthy) != 1 {
 			err = fmt.Errorf("envoy uses %q", healthy)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestConsulsClientRegisters(t *testing.T) {
@@ -36,12 +36,12 @@ var noRetries = []string{"--no-retries"} // of an Envoy
 func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	t.Helper()
 	h := newHarness(t)
-	consul := stage.Local(must2(stage.FreePort())(t))
+	consul := localfleet.Local(must2(localfleet.FreePort())(t))
 	eds := h.eds("--consul-http", consul)
 	h.envoy("grpc", envoy...)
-	start := func() (*stage.Process, string) {
-		port, id, dir := strconv.Itoa(must2(stage.FreePort())(t)), uuid.NewString(), t.TempDir()
-		p := must2(stage.Start(stage.Command{
+	start := func() (*localfleet.Process, string) {
+		port, id, dir := strconv.Itoa(must2(localfleet.FreePort())(t)), uuid.NewString(), t.TempDir()
+		p := must2(localfleet.Start(localfleet.Command{
 			Name: "program", Path: must2(exec.LookPath(command[0]))(t), Dir: dir, LogFile: filepath.Join(dir, "log"),
 			Args: slices.Concat(command[1:], []string{consul, h.Service, port, id}),
 		}))(t)

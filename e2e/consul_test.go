@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // buildClient builds a program that has Consul's own client into dir.
@@ -39,7 +39,7 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		}
 		return err
 	})
-	reader := must2(stage.Start(stage.Command{
+	reader := must2(localfleet.Start(localfleet.Command{
 		Name: "reader", Path: filepath.Join(dir, "consul"), Args: []string{h.Addresses.HTTP, h.Service}, LogFile: filepath.Join(dir, "log"),
 	}))(t)
 	t.Cleanup(func() {
@@ -47,11 +47,11 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 			t.Logf("the reader:\n%s", reader.Tail(25))
 		}
 	})
-	serving := func(us ...*stage.Upstream) {
+	serving := func(us ...*localfleet.Upstream) {
 		t.Helper()
 		var want []string
 		for _, u := range us {
-			want = append(want, stage.Local(u.Port)+"=passing")
+			want = append(want, localfleet.Local(u.Port)+"=passing")
 		}
 		slices.Sort(want)
 		h.eventually(fmt.Sprintf("the reader has %q", want), func(context.Context) error {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // One of two EDS servers crashes, and its Envoy finds the other one. Envoys may need 4 s for that: an
@@ -24,7 +24,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 			p := newPair(t)
 			p.args[0], p.args[1] = nil, nil
 			times := []time.Duration{1, 5} // in seconds after the crash
-			programs := make([]*stage.Process, len(times))
+			programs := make([]*localfleet.Process, len(times))
 			for i := range programs {
 				dir, port := p.pythonApp()
 				programs[i] = p.command(dir, "run", "--service", p.Service, "--port", port, "--health", "/health",

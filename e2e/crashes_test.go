@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // All upstreams of a service crash at once and restart on their ports, seven times in a row.
@@ -13,7 +13,7 @@ import (
 func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 	const most = 3 * time.Second // without an endpoint that answers; damping's fourth wait is 4 s
 	f := fleet(t, "grpc", 2)
-	client := stage.NewClient(f.Addresses.Listener, false)
+	client := localfleet.NewClient(f.Addresses.Listener, false)
 	var took []time.Duration
 	for range 7 {
 		for _, u := range f.Upstreams {
@@ -25,7 +25,7 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 			f.Upstreams[i] = must(t, again, err)
 		}
 		answers := time.Now()
-		must(t, 0, stage.Eventually(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
+		must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
 		took = append(took, time.Since(answers))
 	}
 	limit(t, "upstreams answer → Envoy serves", most, took)

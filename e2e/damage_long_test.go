@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Each copy of a real database is damaged in another way. The server starts, or refuses with a
@@ -73,7 +73,7 @@ func damagePages(whole []byte, seed uint64) []byte {
 
 // damagedCopy starts a server on b, and reports whether it refused.
 func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
-	addrs := must2(stage.Fresh())(t)
+	addrs := must2(localfleet.Fresh())(t)
 	_, port, _ := strings.Cut(addrs.HTTP, ":")
 	dir := filepath.Join(h.Dir, "eds-"+port)
 	path := filepath.Join(dir, "rollcall.db")
@@ -83,8 +83,8 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	api := stage.NewAPI(addrs.HTTP)
-	p := must2(h.StartEDSAt(addrs, "--fleet", stage.OwnPool()))(t)
+	api := localfleet.NewAPI(addrs.HTTP)
+	p := must2(h.StartEDSAt(addrs, "--fleet", localfleet.OwnPool()))(t)
 	deadline := time.Now().Add(patience)
 	for api.Ready(within(t, time.Second)) != nil {
 		select {
@@ -101,7 +101,7 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 		}
 	}
 	if refused {
-		p = must2(h.StartEDSAt(addrs, "--fleet", stage.OwnPool(), "--recover"))(t)
+		p = must2(h.StartEDSAt(addrs, "--fleet", localfleet.OwnPool(), "--recover"))(t)
 		if err := p.Await(within(t, patience), api.Ready); err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // With a damaged database the server refuses to start, and one line says where the database is and
@@ -21,15 +21,15 @@ import (
 func TestDamagedDatabaseIsOneLineAndRecoverGetsOverridesFromTheOtherServer(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	other := must2(stage.Fresh())(t)
+	other := must2(localfleet.Fresh())(t)
 	join := []string{"--join", other.Gossip}
 	p := h.eds(join...)
 	second := must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
-	api := stage.NewAPI(other.HTTP)
+	api := localfleet.NewAPI(other.HTTP)
 	if err := second.Await(within(t, patience), api.Ready); err != nil {
 		t.Fatal(err)
 	}
-	overridden := func(a *stage.API) func(context.Context) error {
+	overridden := func(a *localfleet.API) func(context.Context) error {
 		return func(ctx context.Context) error {
 			body, err := a.Expect(ctx, http.StatusOK, http.MethodGet, "/overrides", "")
 			if err == nil && !strings.Contains(body, "10.1.2.3:80") {
@@ -79,7 +79,7 @@ func databaseOf(h *harness) string {
 }
 
 // refuses fails the test unless p soon exits with 1 after one line that contains the words.
-func refuses(t *testing.T, p *stage.Process, words ...string) {
+func refuses(t *testing.T, p *localfleet.Process, words ...string) {
 	t.Helper()
 	select {
 	case <-p.Done():
@@ -124,7 +124,7 @@ func TestDatabaseThatBreaksUnderTheServerStopsNeitherDiscoveryNorTheStop(t *test
 		}
 		return err
 	})
-	for _, u := range []*stage.Upstream{up, other} {
+	for _, u := range []*localfleet.Upstream{up, other} {
 		if err := u.Stop(within(t, patience)); err != nil {
 			t.Error(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/machine"
+	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
 )
 
 // deployPage has the commands that these tests run.
@@ -16,11 +16,11 @@ const deployPage = "docs/deploy.md"
 
 // bare boots a machine without rollcall, with a network of its own, as soon as no other test has one,
 // and returns it with what runs a line of a shell there.
-func bare(t *testing.T) (m *machine.Machine, sh func(line string) string) {
+func bare(t *testing.T) (m *systemdhost.Machine, sh func(line string) string) {
 	t.Helper()
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := machine.Boot(within(t, patience), machine.Options{Dir: t.TempDir(), Network: true})
+	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), Network: true})
 	must(t, m, err)
 	t.Cleanup(func() { m.Kill() })
 	sh = func(line string) string {

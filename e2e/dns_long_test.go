@@ -12,24 +12,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // readers are programs that follow a service by DNS, with the files in examples/proxies.
 type readers struct {
 	coredns        int // its ports
 	haproxy, caddy string
-	log            *stage.Process // of HAProxy
+	log            *localfleet.Process // of HAProxy
 }
 
 func startReaders(t *testing.T, h *harness, port int) (r readers) {
 	t.Helper()
 	dir := t.TempDir()
-	start := func(name, path, config string, args ...string) *stage.Process {
+	start := func(name, path, config string, args ...string) *localfleet.Process {
 		t.Helper()
-		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", stage.Local(port)), "payments", h.Service)
+		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.Local(port)), "payments", h.Service)
 		must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
-		p := must2(stage.Start(stage.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
+		p := must2(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
 		t.Cleanup(p.Kill)
 		return p
 	}
@@ -38,26 +38,26 @@ func startReaders(t *testing.T, h *harness, port int) (r readers) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "coredns", "-o", coredns).CombinedOutput(); err != nil {
 		t.Fatalf("build CoreDNS: %v\n%s", err, out)
 	}
-	r.coredns = must2(stage.FreePort())(t)
+	r.coredns = must2(localfleet.FreePort())(t)
 	start("Corefile", coredns, strings.Replace(example("Corefile"), "rollcall {", fmt.Sprintf("rollcall:%d {\n    bind 127.0.0.1", r.coredns), 1), "-conf", "Corefile")
-	r.haproxy = stage.Local(must2(stage.FreePort())(t))
+	r.haproxy = localfleet.Local(must2(localfleet.FreePort())(t))
 	r.log = start("haproxy.cfg", "haproxy", strings.Replace(example("haproxy.cfg"), "127.0.0.1:8002", r.haproxy, 1), "-f", "haproxy.cfg")
-	r.caddy = stage.Local(must2(stage.FreePort())(t))
+	r.caddy = localfleet.Local(must2(localfleet.FreePort())(t))
 	start("Caddyfile", "caddy", "{\n\tadmin off\n}\n"+strings.Replace(example("Caddyfile"), "127.0.0.1:8003", r.caddy, 1), "run", "--config", "Caddyfile", "--adapter", "caddyfile")
 	return r
 }
 
 func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 	t.Parallel()
-	h, port := newHarness(t), must2(stage.FreePort())(t)
-	h.eds("--dns", stage.Local(port))
-	up := []*stage.Upstream{h.upstream(), h.upstream(), h.upstream()}
+	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	h.eds("--dns", localfleet.Local(port))
+	up := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
 	r := startReaders(t, h, port)
 	served := func() {
 		t.Helper()
 		for _, addr := range []string{r.haproxy, r.caddy} {
 			h.eventually(fmt.Sprintf("%d upstreams answer through %s", len(up), addr), func(ctx context.Context) error {
-				client, ids := stage.NewClient(addr, false), []string(nil)
+				client, ids := localfleet.NewClient(addr, false), []string(nil)
 				defer client.Close()
 				for _, u := range up {
 					ids = append(ids, u.ID)
@@ -91,15 +91,15 @@ func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 }
 
 // load sends requests to a proxy that is no Envoy.
-func load(t *testing.T, addr string) *stage.Load {
+func load(t *testing.T, addr string) *localfleet.Load {
 	t.Helper()
-	client := stage.NewClient(addr, false)
+	client := localfleet.NewClient(addr, false)
 	t.Cleanup(client.Close)
-	return stage.StartLoad(within(t, patience), client, 100)
+	return localfleet.StartLoad(within(t, patience), client, 100)
 }
 
 // lastFailure stops l, and returns how long after since a request has failed; 0 if none has.
-func lastFailure(l *stage.Load, since time.Time) time.Duration {
+func lastFailure(l *localfleet.Load, since time.Time) time.Duration {
 	failed := l.Stop().Failed()
 	if len(failed) == 0 {
 		return 0
@@ -108,7 +108,7 @@ func lastFailure(l *stage.Load, since time.Time) time.Duration {
 }
 
 // losesByDNS waits until the DNS server at port does not know u. It asks without a pause, to see how soon.
-func (h *harness) losesByDNS(port int, u *stage.Upstream) {
+func (h *harness) losesByDNS(port int, u *localfleet.Upstream) {
 	h.t.Helper()
 	for ctx := within(h.t, patience); ; {
 		got, err := dig(ctx, port, fmt.Sprintf("_%s._tcp.rollcall", h.Service), "SRV")

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // dig asks the DNS port for the records of a name, with the program dig, and returns their data, sorted.
@@ -23,8 +23,8 @@ func dig(ctx context.Context, port int, name, kind string, args ...string) ([]st
 
 func TestDigSeesWhoIsInService(t *testing.T) {
 	t.Parallel()
-	h, port := newHarness(t), must2(stage.FreePort())(t)
-	h.eds("--dns", stage.Local(port))
+	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	h.eds("--dns", localfleet.Local(port))
 	first, second := h.upstream("--weight", "5"), h.upstream()
 	shows := func(kind, name string, args []string, want ...string) {
 		t.Helper()
@@ -50,8 +50,8 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 // More endpoints have the misspelt name than the right one, so that a new server could take it for the right one.
 func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	t.Parallel()
-	h, port := newHarness(t), must2(stage.FreePort())(t)
-	eds := h.eds("--dns", stage.Local(port))
+	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	eds := h.eds("--dns", localfleet.Local(port))
 	first := h.upstream()
 	keeps := func(when string) {
 		t.Helper()
@@ -68,6 +68,6 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	h.upstream("--service", "MyService")
 	keeps("at first")
 	eds.Kill()
-	h.eds("--dns", stage.Local(port))
+	h.eds("--dns", localfleet.Local(port))
 	keeps("after a restart")
 }

@@ -16,22 +16,22 @@
 // all then: TestOnlyAnEDSServerAsksForKeys in gossip.
 //
 // A holder of an invitation joins once, in its role, before it ends, at the server that made it:
-// TestTokenCountsAsOftenAsItIsFor and TestTokenIsRefusedWithTheReason in eds/internal/web/join. Who answers in place of that
-// server gets no secret: TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joined. Nor does who listens or reads the
+// TestTokenCountsAsOftenAsItIsFor and TestTokenIsRefusedWithTheReason in eds/internal/joinserver. Who answers in place of that
+// server gets no secret: TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient. Nor does who listens or reads the
 // log: TestNoSecretIsReadableOnTheWayOrInTheLog in eds.
 //
 // A machine that has joined does what its role may, for each row of the table, and is out at each port of each server once it
 // is revoked: TestEachRoleOfAMachineMayDoSoMuch and TestRevokedMachineIsCutOffAtEachPortOfEachServer in eds,
-// TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in eds/internal/web/join. It
+// TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in eds/internal/joinserver. It
 // cannot pass for another one: TestMachineIsFoundByItsName and TestNoMachineHasANameThatStandsForSomethingElse, there. Another
 // CA that signs its id counts for nothing: TestMachinesAreNotMixedWithCertificatesOfAnotherCA in eds.
 //
 // A revoked machine gets no new gossip key, and joins neither by a token that it has used nor by one that it has made:
-// TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine and TestRevokedMachineComesBackByNoTokenThatItHas in eds/internal/web/join.
+// TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine and TestRevokedMachineComesBackByNoTokenThatItHas in eds/internal/joinserver.
 //
 // Who may start containers registers endpoints at that machine's address alone: TestAgentRegistersAtItsOwnAddressAlone and
-// TestAgentBringsSoManyEndpoints in eds/internal/readers/machines. The agent only reads from the engine: TestPodman in
-// internal/agent/containers runs it behind a filter.
+// TestAgentBringsSoManyEndpoints in eds/internal/registration/agentserver. The agent only reads from the engine: TestPodman in
+// cmd/internal/agent/containers runs it behind a filter.
 //
 // A member of another service serves nothing under a name that has a key: TestServiceWithAKeyIsServedFromItsHoldersOnly in
 // eds/internal/decide/admit. It gets no request for a route that a service with members has, nor for a host that neither a key
@@ -43,7 +43,7 @@
 // An Envoy reads what the policy lists, though it need not forget what it was given, and costs no more than the bounds:
 // TestAnEnvoyReadsOnlyWhatThePolicySays, TestAHundredHostileClientsCostLittle, TestLargePollsCostLittle,
 // TestPollsWithLongNamesCostLittle, TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn. Alone it takes no endpoint from
-// other Envoys: TestSingleMachineIsBelievedOnlyWhereThereIsNoOther in eds/internal/decide/witness,
+// other Envoys: TestSingleMachineIsBelievedOnlyWhereThereIsNoOther in eds/internal/decide/outlier,
 // TestBelievedClientsLeaveTheServiceEndpoints in eds/internal/registry.
 //
 // A viewer changes nothing, hears nothing once its token is revoked, and keeps no other reader waiting:
@@ -55,7 +55,7 @@
 // TestARegistrarDoesNothingElse in eds/internal/web/middleware, TestRegistrationNeedsANameForAServiceWithAKey in
 // eds/internal/decide/admit. At Consul's API it also reads no other machine's registrations, and has a check ask no other
 // address: TestWhoRegistersAsAtConsulIsARegistrar in eds/internal/web/middleware; TestARegistrationBelongsToItsToken,
-// TestErrorsHaveConsulsStatusAndText and TestServiceWithoutATTLComesBackAfterAnOutage in eds/internal/readers/consul/agent.
+// TestErrorsHaveConsulsStatusAndText and TestServiceWithoutATTLComesBackAfterAnOutage in eds/internal/registration/consulapi.
 //
 // An operator is named in the audit, and changes nothing once its certificate has expired:
 // TestExpiredCertificateCannotMakeChanges, TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember. It may end any registration: TestOperatorEndsARegistrationOfAnotherMachine

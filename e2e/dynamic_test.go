@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // dynamicEnvoy starts an Envoy that knows no service, and waits until it serves.
-func (h *harness) dynamicEnvoy(api envoy.API, args ...string) *stage.Process {
+func (h *harness) dynamicEnvoy(api envoy.API, args ...string) *localfleet.Process {
 	h.t.Helper()
 	p, err := h.StartDynamicEnvoy(string(api), args...)
 	must(h.t, p, err)
@@ -23,15 +23,15 @@ func (h *harness) dynamicEnvoy(api envoy.API, args ...string) *stage.Process {
 }
 
 // loadOn is load for one service.
-func (h *harness) loadOn(service string) *stage.Load {
+func (h *harness) loadOn(service string) *localfleet.Load {
 	h.t.Helper()
-	client := stage.NewClient(h.Addresses.Listener, true)
+	client := localfleet.NewClient(h.Addresses.Listener, true)
 	h.t.Cleanup(client.Close)
-	return stage.StartLoad(within(h.t, 3*time.Minute), client.To(service), 100)
+	return localfleet.StartLoad(within(h.t, 3*time.Minute), client.To(service), 100)
 }
 
 // reaches waits until exactly these upstreams answer requests for a service.
-func (h *harness) reaches(service string, us ...*stage.Upstream) {
+func (h *harness) reaches(service string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {

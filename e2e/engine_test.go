@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // engineFiles give a host a container engine that leaves nothing behind, on this machine's disk or in its network. The shell
@@ -57,7 +57,7 @@ func (m *readmeHosts) engines(hosts ...string) []*engineHost {
 		m.t.Fatalf("%v:\n%s", err, out)
 	}
 	with := fmt.Sprintf("env --chdir=%[1]s PATH=%[1]s/bin:$PATH CONTAINERS_CONF=%[1]s/containers.conf CONTAINERS_STORAGE_CONF=%[1]s/storage.conf ", m.home)
-	var started []*stage.Process
+	var started []*localfleet.Process
 	for i, host := range hosts {
 		started = append(started, m.on(host, fmt.Sprintf("%sunshare --pid --mount --ipc --uts --fork --kill-child sh engine.sh machine-%d", with, i+1)))
 	}
@@ -70,7 +70,7 @@ func (m *readmeHosts) engines(hosts ...string) []*engineHost {
 }
 
 // types runs a command line on the host.
-func (e *engineHost) types(line string) *stage.Process {
+func (e *engineHost) types(line string) *localfleet.Process {
 	e.t.Helper()
 	return e.on(e.host, e.inside+line)
 }

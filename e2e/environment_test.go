@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Kubernetes sets ROLLCALL_PORT in pods if a Service is called rollcall, and charts may leave
@@ -24,13 +24,13 @@ func TestVariablesOfAPodStopNoProcess(t *testing.T) {
 	cmd := exec.CommandContext(ctx, binary, "upstream", "--address", "127.0.0.9", "--insecure")
 	cmd.Env = append(os.Environ(), "ROLLCALL_PORT=tcp://10.96.0.7:8080", "ROLLCALL_SERVICE_HOST=10.96.0.7", "ROLLCALL_SERVICE_PORT=8080",
 		"ROLLCALL_SERVICE_PORT_HTTP=8080", "ROLLCALL_PORT_8080_TCP=tcp://10.96.0.7:8080", "ROLLCALL_PORT_8080_TCP_PORT=8080",
-		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+stage.OwnPool())
+		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+localfleet.OwnPool())
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	must(t, 0, cmd.Start())
-	direct := stage.NewClient("127.0.0.9:8081", false) // the default port, not that of the variable
+	direct := localfleet.NewClient("127.0.0.9:8081", false) // the default port, not that of the variable
 	defer direct.Close()
-	err := stage.Eventually(ctx, func(ctx context.Context) error { return direct.Get(ctx).Failure() })
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return direct.Get(ctx).Failure() })
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	if ended := cmd.Wait(); err != nil || ended != nil {
 		t.Fatalf("it answers with %v and ends with %v:\n%s", err, ended, log.String())
@@ -45,7 +45,7 @@ func TestAProgramThatCannotStartHasTheExitCodeOfAShell(t *testing.T) {
 	plain := filepath.Join(t.TempDir(), "plain")
 	must(t, 0, os.WriteFile(plain, []byte("no program\n"), 0o600))
 	for program, want := range map[string]int{"no-such-program": 127, plain + "-missing": 127, plain: 126} {
-		code, out := rollcall(t, "run", "--service", "s", "--port", "1", "--join", stage.Local(1), "--", program)
+		code, out := rollcall(t, "run", "--service", "s", "--port", "1", "--join", localfleet.Local(1), "--", program)
 		if code != want || !strings.Contains(out, program) {
 			t.Errorf("run -- %s ends with %d, want %d:\n%s", program, code, want, out)
 		}
@@ -58,7 +58,7 @@ func TestAProgramUnderRunRegistersAnotherService(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	dir, port := h.pythonApp()
-	admin := must2(stage.FreePort())(t)
+	admin := must2(localfleet.FreePort())(t)
 	config := fmt.Sprintf("service: admin\naddress: 127.0.0.1:%d\njoin: %s\nfleet: %s\n", admin, h.Addresses.Gossip, h.Pool)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "admin.yaml"), []byte(config), 0o600))
 	run := h.command(dir, "run", "--service", "main", "--port", port, "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "sh", "-c",

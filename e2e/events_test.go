@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // event is a server-sent event.
@@ -152,7 +152,7 @@ func listOf(n int) string {
 	for i := range ports {
 		ports[i] = 1 + i
 	}
-	return stage.HostList(ports...)
+	return localfleet.HostList(ports...)
 }
 
 func TestReaderThatWasAwayTooLongGetsAReset(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A server that dies of SIGTERM at once, whatever it is doing. It answers /slow after 3 s, and says
@@ -34,7 +34,7 @@ func TestProgramEndsOnlyAfterTheRequestsToAPortThatItRegisters(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	dir, port := h.pythonApp()
-	main := strconv.Itoa(must2(stage.FreePort())(t))
+	main := strconv.Itoa(must2(localfleet.FreePort())(t))
 	const serve = "http.server.ThreadingHTTPServer(("
 	app := strings.Replace(lateServer, serve, `import threading
 threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[2])), H).serve_forever, daemon=True).start()
@@ -55,7 +55,7 @@ func TestEnvoyReportsTheRequestsAtTheLastEndpointThatDrains(t *testing.T) {
 	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(lateServer), 0o600))
 	p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
 	h.answers(200, "python")
-	slow := make(chan stage.Answer, 1)
+	slow := make(chan localfleet.Answer, 1)
 	go func() { slow <- h.Client.At("/slow").Get(within(t, patience)) }()
 	h.requests(h.Service, func(s client.Service) bool { return s.Load.InFlight == 1 })
 	must(t, 0, p.Signal(syscall.SIGTERM))
@@ -85,7 +85,7 @@ func (h *harness) endsAfterItsRequests(dir, app string, command ...string) {
 	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(app), 0o600))
 	p := h.command(dir, command...)
 	h.answers(200, "python")
-	slow := make(chan stage.Answer, 1)
+	slow := make(chan localfleet.Answer, 1)
 	go func() { slow <- h.Client.At("/slow").Get(within(t, patience)) }()
 	logs(t, p, "asked")
 	logs(t, h.upstream().Process, "endpoint in service") // half of them may then be unhealthy

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A removed host that answers health checks may get requests for this long.
@@ -25,7 +25,7 @@ const (
 func (h *harness) checking(api envoy.API, args ...string) string {
 	h.t.Helper()
 	boot := h.bootstrap(api, append(args, "--no-retries")...)
-	cluster := boot.cluster(stage.Backend)
+	cluster := boot.cluster(localfleet.Backend)
 	delete(cluster, "ignore_health_on_host_removal")
 	delete(cluster, "common_lb_config")
 	cluster["health_checks"] = []any{map[string]any{
@@ -43,12 +43,12 @@ func TestARemovalIsFirmThoughEnvoyChecksHealth(t *testing.T) {
 		h.eds()
 		h.ownEnvoy(h.checking(api, "--refresh-delay", "100ms"))
 		a, b, c, d := h.upstream(), h.upstream(), h.stranger(), h.upstream()
-		h.operate(http.StatusOK, http.MethodPut, stage.HostList(a.Port, b.Port, c.Port, d.Port))
+		h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(a.Port, b.Port, c.Port, d.Port))
 		h.serves(a, b, c, d)
 
 		load := h.load()
-		h.remains(load, firmWithin, []*stage.Upstream{a, b, c}, d)
-		h.remains(load, firmWithin, []*stage.Upstream{a}, b, c) // more than half are unhealthy for a moment
+		h.remains(load, firmWithin, []*localfleet.Upstream{a, b, c}, d)
+		h.remains(load, firmWithin, []*localfleet.Upstream{a}, b, c) // more than half are unhealthy for a moment
 		h.noneFailed(load)
 	})
 }
@@ -61,11 +61,11 @@ func TestARemovalIsFirmForAnEnvoyThatPollsSeldom(t *testing.T) {
 	h.eds()
 	h.ownEnvoy(h.checking(envoy.REST))
 	a, b, c := h.upstream(), h.upstream(), h.upstream()
-	h.operate(http.StatusOK, http.MethodPut, stage.HostList(a.Port, b.Port, c.Port))
+	h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(a.Port, b.Port, c.Port))
 	h.serves(a, b, c)
 
 	load := h.load()
-	h.remains(load, firmWithinPoll, []*stage.Upstream{a, b}, c)
+	h.remains(load, firmWithinPoll, []*localfleet.Upstream{a, b}, c)
 	h.noneFailed(load)
 }
 
@@ -80,10 +80,10 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 			h := newHarness(t)
 			h.eds()
 			boot := h.bootstrap(api, "--no-retries", "--refresh-delay", "3s")
-			delete(boot.cluster(stage.Backend), "common_lb_config")
+			delete(boot.cluster(localfleet.Backend), "common_lb_config")
 			h.ownEnvoy(h.write("panic.yaml", boot))
 			stopped := h.beside(envoy.GRPC)
-			us := []*stage.Upstream{h.upstream(), h.upstream(), h.upstream(), h.upstream(), h.upstream()}
+			us := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream(), h.upstream(), h.upstream()}
 			h.serves(us...)
 
 			must(t, 0, syscall.Kill(stopped, syscall.SIGSTOP))
@@ -92,10 +92,10 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 			for _, u := range us[:3] {
 				must(t, 0, u.Signal(syscall.SIGKILL))
 			}
-			want := []string{stage.Local(us[3].Port), stage.Local(us[4].Port)}
+			want := []string{localfleet.Local(us[3].Port), localfleet.Local(us[4].Port)}
 			slices.Sort(want)
 			h.eventually("envoy has the deaths", func(ctx context.Context) error {
-				healthy, err := h.Admin.Healthy(ctx, stage.Backend)
+				healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
 				if err == nil && !slices.Equal(healthy, want) {
 					err = fmt.Errorf("healthy are %v, want %v", healthy, want)
 				}
@@ -119,22 +119,22 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 // beside starts a second Envoy and returns its process id.
 func (h *harness) beside(api envoy.API, args ...string) int {
 	h.t.Helper()
-	at := must2(stage.Fresh())(h.t)
+	at := must2(localfleet.Fresh())(h.t)
 	at.HTTP, at.XDS, at.Gossip = h.Addresses.HTTP, h.Addresses.XDS, h.Addresses.Gossip
 	return childOf(h.t, newHarnessAt(h.t, at).envoy(api, args...).PID())
 }
 
 // remains makes us the hosts of the service, and fails the test if a removed one gets requests for
 // longer than most after the answer.
-func (h *harness) remains(load *stage.Load, most time.Duration, us []*stage.Upstream, gone ...*stage.Upstream) {
+func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*localfleet.Upstream, gone ...*localfleet.Upstream) {
 	h.t.Helper()
 	ports := portsOf(us)
 	for _, u := range gone {
-		if _, err := load.First(within(h.t, patience), func(a stage.Answer) bool { return a.ID() == u.ID }); err != nil {
+		if _, err := load.First(within(h.t, patience), func(a localfleet.Answer) bool { return a.ID() == u.ID }); err != nil {
 			h.t.Fatalf("no request to a host that is about to be removed: %v", err)
 		}
 	}
-	h.operate(http.StatusOK, http.MethodPut, stage.HostList(ports...))
+	h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(ports...))
 	answered := time.Now()
 	time.Sleep(most + 2*time.Second) // while requests continue
 	for _, u := range gone {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // takeOver serves at a killed upstream's port, as an unrelated program would, and counts the
@@ -18,8 +18,8 @@ func takeOver(t *testing.T, port int) *atomic.Int32 {
 	t.Helper()
 	var lc net.ListenConfig
 	var ln net.Listener
-	err := stage.Eventually(within(t, patience), func(ctx context.Context) (err error) {
-		ln, err = lc.Listen(ctx, "tcp", stage.Local(port))
+	err := localfleet.Eventually(within(t, patience), func(ctx context.Context) (err error) {
+		ln, err = lc.Listen(ctx, "tcp", localfleet.Local(port))
 		return err
 	})
 	must(t, 0, err)

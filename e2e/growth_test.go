@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // growth is a fleet that grows from nothing to so many services, while its two EDS servers
@@ -37,9 +37,9 @@ func (g growth) run(t *testing.T) {
 	p.dynamicEnvoy(g.api, "--eds", p.at[1].XDS, "--node-id", "web")
 	join := []string{"--join", p.at[0].Gossip, "--join", p.at[1].Gossip}
 
-	var loads []*stage.Load
+	var loads []*localfleet.Load
 	clusters, routes := []string{}, []string{"split.example/ s0=1 s1=1"}
-	services := make([]*stage.Upstream, g.services)
+	services := make([]*localfleet.Upstream, g.services)
 	for i := range services {
 		name := fmt.Sprintf("s%d", i)
 		services[i] = p.upstream(append(join, "--service", name, "--route", name+".example/api", "--route", "www."+name+".example")...)
@@ -77,7 +77,7 @@ func (g growth) run(t *testing.T) {
 		p.noneFailed(load)
 	}
 	const wrong = "/stats?filter=update_rejected|init_fetch_timeout&usedonly" // no cluster waited for its endpoints in vain
-	if stats, err := stage.NewAPI(p.Addresses.Admin).Expect(t.Context(), http.StatusOK, http.MethodGet, wrong, ""); strings.TrimSpace(stats) != "" || err != nil {
+	if stats, err := localfleet.NewAPI(p.Addresses.Admin).Expect(t.Context(), http.StatusOK, http.MethodGet, wrong, ""); strings.TrimSpace(stats) != "" || err != nil {
 		t.Errorf("Envoy counts %s, error %v", stats, err)
 	}
 }

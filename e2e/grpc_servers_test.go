@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestGRPCProgramsFollowADeploymentAfterTheDeathOfAnEDSServer(t *testing.T) {
@@ -24,18 +24,18 @@ func followAfterADeath(t *testing.T, languages ...string) {
 	t.Helper()
 	built, h := programs(t, languages...), newHarness(t)
 	_, port, _ := net.SplitHostPort(h.Addresses.XDS)
-	second := must2(stage.Fresh())(t)
+	second := must2(localfleet.Fresh())(t)
 	second.XDS = "127.0.0.2:" + port
 	p := h.pairWith(second)
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	must(t, 0, os.WriteFile(hosts, []byte("127.0.0.1 localhost\n127.0.0.1 eds.example.org\n127.0.0.2 eds.example.org\n"), 0o600))
 
 	deploy := func() callers.Backend {
-		b := must2(built.StartBackend(h.Fleet, "payments", must2(stage.FreePort())(t), "--join", second.Gossip))(t)
+		b := must2(built.StartBackend(h.Fleet, "payments", must2(localfleet.FreePort())(t), "--join", second.Gossip))(t)
 		t.Cleanup(b.Kill)
 		must(t, 0, b.Await(within(t, patience), func(ctx context.Context) error {
 			s, err := p.api[1].Service(ctx, "payments")
-			if !slices.ContainsFunc(s.Hosts, func(h stage.Host) bool { return h.Served && fmt.Sprintf("%s:%d", h.IP, h.Port) == b.Addr }) {
+			if !slices.ContainsFunc(s.Hosts, func(h localfleet.Host) bool { return h.Served && fmt.Sprintf("%s:%d", h.IP, h.Port) == b.Addr }) {
 				return fmt.Errorf("%s is not in service: %v, %w", b.Addr, s.Hosts, err)
 			}
 			return nil

@@ -21,7 +21,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // grpcPrograms serve all tests: they cost more to build than what a test does with them.
@@ -217,7 +217,7 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	must(t, 0, os.WriteFile(filepath.Join(dir, "gossip.key"), key, 0o600))
 	h.eds("--gossip-key-file", filepath.Join(dir, "gossip.key"))
 
-	port := must2(stage.FreePort())(t)
+	port := must2(localfleet.FreePort())(t)
 	source := strings.NewReplacer("127.0.0.1:7946", h.Addresses.Gossip, ":9002", fmt.Sprint(":", port)).Replace(string(must2(os.ReadFile("../examples/programs/payments.go"))(t)))
 	must(t, 0, os.WriteFile(filepath.Join(dir, "server.go"), []byte(source), 0o600))
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "grpcnotrace", "-o", filepath.Join(dir, "server"), filepath.Join(dir, "server.go"))
@@ -225,7 +225,7 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	server := must2(stage.Start(stage.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
+	server := must2(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(server.Kill)
 	logs(t, server, "speaks HTTP/2 alone")
 	time.Sleep(3 * time.Second) // several checks

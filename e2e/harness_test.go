@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // patience limits waiting for what takes a few seconds at most on an idle machine. A busy one took more than
@@ -19,7 +19,7 @@ const patience = time.Minute
 
 // harness is a fleet that fails its test when it fails, and stops with it.
 type harness struct {
-	*stage.Fleet
+	*localfleet.Fleet
 	t      *testing.T
 	called connections // to backends
 }
@@ -27,18 +27,18 @@ type harness struct {
 func newHarness(t *testing.T) *harness {
 	t.Helper()
 	turns.await(t)
-	addrs, err := stage.Fresh()
+	addrs, err := localfleet.Fresh()
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := newHarnessAt(t, addrs)
-	h.Pool = stage.OwnPool()
+	h.Pool = localfleet.OwnPool()
 	return h
 }
 
-func newHarnessAt(t *testing.T, addrs stage.Addresses) *harness {
+func newHarnessAt(t *testing.T, addrs localfleet.Addresses) *harness {
 	t.Helper()
-	h := &harness{t: t, Fleet: stage.NewFleet(stage.Options{
+	h := &harness{t: t, Fleet: localfleet.NewFleet(localfleet.Options{
 		Binary: binary, Envoy: envoyPath, Dir: t.TempDir(), Addresses: addrs,
 	})}
 	t.Cleanup(func() {
@@ -71,7 +71,7 @@ func must[T any](t *testing.T, v T, err error) T {
 }
 
 // logs waits until the process has logged what.
-func logs(t *testing.T, p *stage.Process, what string) {
+func logs(t *testing.T, p *localfleet.Process, what string) {
 	t.Helper()
 	err := p.Await(within(t, patience), func(context.Context) error {
 		if !strings.Contains(p.Log(), what) {
@@ -85,14 +85,14 @@ func logs(t *testing.T, p *stage.Process, what string) {
 }
 
 // eds starts the EDS server and waits until it is ready.
-func (h *harness) eds(args ...string) *stage.Process {
+func (h *harness) eds(args ...string) *localfleet.Process {
 	h.t.Helper()
 	p, err := h.EDS(within(h.t, patience), args...)
 	return must(h.t, p, err)
 }
 
 // envoy starts Envoy with api and waits until it serves.
-func (h *harness) envoy(api envoy.API, args ...string) *stage.Process {
+func (h *harness) envoy(api envoy.API, args ...string) *localfleet.Process {
 	h.t.Helper()
 	if api == envoy.REST {
 		args = append(args, "--refresh-delay", "100ms")
@@ -112,16 +112,16 @@ func (h *harness) ownEnvoy(bootstrap string) {
 }
 
 // upstream starts an upstream on a free port and waits until it answers.
-func (h *harness) upstream(args ...string) *stage.Upstream {
+func (h *harness) upstream(args ...string) *localfleet.Upstream {
 	h.t.Helper()
-	port := must2(stage.FreePort())(h.t)
+	port := must2(localfleet.FreePort())(h.t)
 	u, err := h.Upstream(within(h.t, patience), port, args...)
 	return must(h.t, u, err)
 }
 
 // stranger starts an upstream of another service: no request is routed to it until an operator
 // lists it.
-func (h *harness) stranger() *stage.Upstream {
+func (h *harness) stranger() *localfleet.Upstream {
 	h.t.Helper()
 	return h.upstream("--service", "other")
 }
@@ -137,13 +137,13 @@ func must2[T any](v T, err error) func(*testing.T) T {
 // eventually fails the test unless check returns nil in time.
 func (h *harness) eventually(what string, check func(context.Context) error) {
 	h.t.Helper()
-	if err := stage.Eventually(within(h.t, patience), check); err != nil {
+	if err := localfleet.Eventually(within(h.t, patience), check); err != nil {
 		h.t.Fatalf("%s: %v", what, err)
 	}
 }
 
 // serves waits until exactly these upstreams answer through Envoy.
-func (h *harness) serves(us ...*stage.Upstream) {
+func (h *harness) serves(us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {
@@ -167,10 +167,10 @@ func (h *harness) servesNone() {
 }
 
 // letsGoOf waits until Envoy has removed the host on u's port.
-func (h *harness) letsGoOf(u *stage.Upstream) {
+func (h *harness) letsGoOf(u *localfleet.Upstream) {
 	h.t.Helper()
 	h.eventually("envoy lets go of a host", func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, stage.Backend)
+		ports, err := h.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && slices.Contains(ports, u.Port) {
 			err = fmt.Errorf("envoy still has port %d", u.Port)
 		}
@@ -200,15 +200,15 @@ func (h *harness) operate(want int, method, body string) string {
 }
 
 // load sends requests through Envoy until noneFailed.
-func (h *harness) load() *stage.Load {
+func (h *harness) load() *localfleet.Load {
 	h.t.Helper()
-	client := stage.NewClient(h.Addresses.Listener, true)
+	client := localfleet.NewClient(h.Addresses.Listener, true)
 	h.t.Cleanup(client.Close)
-	return stage.StartLoad(within(h.t, 3*time.Minute), client, 200)
+	return localfleet.StartLoad(within(h.t, 3*time.Minute), client, 200)
 }
 
 // noneFailed stops l and fails the test unless an upstream answered every request.
-func (h *harness) noneFailed(l *stage.Load) stage.Answers {
+func (h *harness) noneFailed(l *localfleet.Load) localfleet.Answers {
 	h.t.Helper()
 	time.Sleep(600 * time.Millisecond) // failures can be late
 	h.isUnderWay(l)
@@ -221,7 +221,7 @@ func (h *harness) noneFailed(l *stage.Load) stage.Answers {
 }
 
 // logs waits until p has logged a line that contains each of the parts.
-func (h *harness) logs(p *stage.Process, parts ...string) {
+func (h *harness) logs(p *localfleet.Process, parts ...string) {
 	h.t.Helper()
 	h.eventually(p.Name+" logs", func(context.Context) error {
 		for line := range strings.Lines(p.Log()) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // An Envoy that polls every eighth second, or less often, gets changes at once while its long poll
@@ -32,7 +32,7 @@ func TestNewsReachesAnEnvoyWhosePollIsHeld(t *testing.T) {
 	}
 
 	began := time.Now()
-	h.operate(http.StatusOK, http.MethodPut, stage.HostList(two.Port))
+	h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(two.Port))
 	h.serves(two)
 	if took := time.Since(began); took >= delay {
 		t.Errorf("envoy got it after %s: when it polled again", took)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // history is that of the fleet's service, oldest first.
@@ -26,7 +26,7 @@ func (h *harness) history() []client.StateChange {
 }
 
 // states are those that an upstream had.
-func states(u *stage.Upstream, changes []client.StateChange) string {
+func states(u *localfleet.Upstream, changes []client.StateChange) string {
 	var had []string
 	for _, c := range changes {
 		if c.ID == u.ID {
@@ -41,7 +41,7 @@ func TestHistoryOutlivesAnEDSServerThatCrashes(t *testing.T) {
 	h := newHarness(t)
 	server := h.eds()
 	stays, dies := h.upstream(), h.upstream()
-	has := func(u *stage.Upstream, want string) {
+	has := func(u *localfleet.Upstream, want string) {
 		t.Helper()
 		h.eventually("history", func(context.Context) error {
 			if got := states(u, h.history()); got != want {

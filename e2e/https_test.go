@@ -22,7 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const httpsPage = "docs/https.md"
@@ -89,8 +89,8 @@ func (c *callersOfHTTPS) dial(ctx context.Context, _, _ string) (net.Conn, error
 }
 
 // asks returns a client for a host, which keeps its connections.
-func (c *callersOfHTTPS) asks(host string) *stage.Client {
-	client := stage.NewSecureClient(host, true, c.trusted, c.dial)
+func (c *callersOfHTTPS) asks(host string) *localfleet.Client {
+	client := localfleet.NewSecureClient(host, true, c.trusted, c.dial)
 	c.t.Cleanup(client.Close)
 	return client
 }
@@ -174,7 +174,7 @@ func TestHTTPSForEachHostLosesNothingAtARenewal(t *testing.T) {
 	client := c.asks("shop.example.test")
 	must(t, 0, client.Get(within(t, patience)).Failure())
 	connected := c.connected.Load()
-	load := stage.StartLoad(within(t, 3*patience), client, 100)
+	load := localfleet.StartLoad(within(t, 3*patience), client, 100)
 
 	c.issue("shop.example.test", "www.shop.example.test")
 	c.issue("*.apps.example.test")
@@ -242,7 +242,7 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 	certbot := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "answer to "+r.URL.Path) }))
 	t.Cleanup(certbot.Close)
 	h.eds()
-	plain := stage.Local(must2(stage.FreePort())(t))
+	plain := localfleet.Local(must2(localfleet.FreePort())(t))
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--redirect", plain, "--acme", strings.TrimPrefix(certbot.URL, "http://"), "--hsts", "365d")
 	c.shows("shop.example.test", "shop.example.test", nil)
 	_, port, _ := net.SplitHostPort(h.Addresses.Listener)
@@ -255,7 +255,7 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 			t.Errorf("%s: %d to %q, want %q", host, resp.StatusCode, got, want)
 		}
 	}
-	client := stage.NewClient(plain, false)
+	client := localfleet.NewClient(plain, false)
 	if a := client.At("/.well-known/acme-challenge/x").Get(within(t, patience)); a.Body != "answer to /.well-known/acme-challenge/x" {
 		t.Errorf("the challenge is answered with %d %q, error %v", a.Status, a.Body, a.Err)
 	}

@@ -14,21 +14,21 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // incidents is a fleet in which something goes wrong, and is put right again. Its service has an endpoint in each of the
 // zones a, b and c, and another service has one in b. The second EDS server has no Envoy, as after a restart.
 type incidents struct {
 	*paged
-	in   map[string]*stage.Upstream // by zone
-	cart *stage.Upstream
+	in   map[string]*localfleet.Upstream // by zone
+	cart *localfleet.Upstream
 }
 
 // Who is paged asks any EDS server that lives, or looks at its page. With -v the test says how long that takes.
 func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 	t.Parallel()
-	f := incidents{paged: newPair(t).paged(), in: make(map[string]*stage.Upstream)}
+	f := incidents{paged: newPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
 	f.cart = f.upstream("--service", "cart", "--az", "b")
 	f.starts("a", "b", "c")
 	f.envoy(envoy.GRPC)
@@ -98,7 +98,7 @@ func (f incidents) endpointFails() {
 }
 
 func (f incidents) zoneFallsSilent() {
-	zone := []*stage.Upstream{f.in["b"], f.cart}
+	zone := []*localfleet.Upstream{f.in["b"], f.cart}
 	for _, u := range zone {
 		must(f.t, 0, u.Signal(syscall.SIGSTOP))
 	}
@@ -109,7 +109,7 @@ func (f incidents) zoneFallsSilent() {
 }
 
 func (f incidents) envoyRefuses() {
-	at := must2(stage.Fresh())(f.t)
+	at := must2(localfleet.Fresh())(f.t)
 	boot := f.bootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", f.at[0].XDS, "--listen", at.Listener, "--admin", at.Admin)
 	node, _ := boot["node"].(map[string]any)
 	node["id"], node["metadata"] = "edge-3", map[string]any{"rollcall": map[string]any{"listen": []any{"192.0.2.1:80"}}} // another machine's
@@ -121,7 +121,7 @@ func (f incidents) envoyRefuses() {
 // A release replaces the endpoint to which a list is pinned.
 func (f incidents) pinnedAreGone() {
 	pinned := f.in["a"]
-	f.rollcall("pin", f.Service, stage.Local(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
+	f.rollcall("pin", f.Service, localfleet.Local(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
 	f.starts("a")
 	must(f.t, 0, pinned.Stop(within(f.t, patience)))
 	f.names(bothServers, "no endpoint of the list that ann pinned", "(bad deploy) answers", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
@@ -133,7 +133,7 @@ func (f incidents) canaryDies() {
 	f.serves(f.in["a"], f.in["b"], f.in["c"], canary)
 	f.rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
 	canary.Kill()
-	takenBack := []string{"version=2 gets no requests any more: its ramp was taken back", stage.Local(canary.Port), "rollcall hosts " + f.Service}
+	takenBack := []string{"version=2 gets no requests any more: its ramp was taken back", localfleet.Local(canary.Port), "rollcall hosts " + f.Service}
 	f.names(bothServers, takenBack...)
 	f.eventually("gossip has lost the canary", func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // joining are machines that have nothing of each other but what the manual types.
@@ -23,7 +23,7 @@ func (j joining) folder(host string) string {
 }
 
 // on runs a command line on a host, with folders of its own.
-func (j joining) on(host, line string) *stage.Process {
+func (j joining) on(host, line string) *localfleet.Process {
 	j.t.Helper()
 	return j.readmeHosts.on(host, "ROLLCALL_JOINED="+j.folder(host)+" "+line)
 }
@@ -51,9 +51,9 @@ func (j joining) joins(host, at, invite string) {
 }
 
 // answers waits until an Envoy on a host answers for myservice.
-func (j joining) answers(p *stage.Process, host string) {
+func (j joining) answers(p *localfleet.Process, host string) {
 	j.t.Helper()
-	client := stage.NewClientVia(stage.WellKnown().Listener, false, j.network.Dialer(j.index[host])).To("myservice")
+	client := localfleet.NewClientVia(localfleet.WellKnown().Listener, false, j.network.Dialer(j.index[host])).To("myservice")
 	j.t.Cleanup(client.Close)
 	if err := p.Await(within(j.t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		j.t.Fatal(err)
@@ -95,7 +95,7 @@ func TestMachinesJoinByTheLinesOfTheManual(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for host, p := range map[string]*stage.Process{first: server, second: other, web: upstream, edge: envoy} {
+	for host, p := range map[string]*localfleet.Process{first: server, second: other, web: upstream, edge: envoy} {
 		j.says(host, fmt.Sprint("rollcall security check --pid ", p.PID()))
 	}
 	for _, host := range []string{edge, desk} {
@@ -129,7 +129,7 @@ func TestRevokedMachineIsOutOfThePool(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	var last *stage.Process
+	var last *localfleet.Process
 	for _, host := range []string{stays, lost} {
 		j.says(host, j.says(first, "rollcall invite")+" --name on-"+host)
 		last = j.on(host, "rollcall upstream -p 8081")

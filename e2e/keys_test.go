@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // keys waits until all members have said which keys they have, and the list is as it should be. On a
@@ -100,7 +100,7 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	after := h.upstream("--gossip-key-file", upstreamFile) // in the order of the file
 	h.serves(u, after)
 	h.noneFailed(load)
-	if n := must2(h.Admin.Changes(within(t, patience), stage.Backend))(t); n != 2 {
+	if n := must2(h.Admin.Changes(within(t, patience), localfleet.Backend))(t); n != 2 {
 		t.Errorf("the hosts of envoy changed %d times, want 2: a member was lost meanwhile", n)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {

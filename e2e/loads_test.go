@@ -7,7 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // requests waits until the load of the fleet's service fits.
@@ -35,7 +35,7 @@ func TestEnvoysReportTheirRequests(t *testing.T) {
 	u := h.upstream()
 	h.envoy(envoy.DeltaADS)
 	h.serves(u)
-	h.operate(201, "POST", stage.HostList(1)) // refuses connections
+	h.operate(201, "POST", localfleet.HostList(1)) // refuses connections
 	load := h.load()
 	h.requests(h.Service, func(s client.Service) bool {
 		good, bad := s.Hosts[1].Load, s.Hosts[0].Load

@@ -21,7 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // program starts a program whose health check passes whatever its other answers are. It answers gRPC, too.
@@ -61,7 +61,7 @@ func (h *harness) list(programs ...netip.AddrPort) {
 // becomes waits until the endpoint is in a state, in service or not.
 func (h *harness) becomes(at netip.AddrPort, state string, served bool) {
 	h.t.Helper()
-	err := stage.Eventually(within(h.t, 2*time.Minute), func(ctx context.Context) error { // one that is out is tried again after 30 s
+	err := localfleet.Eventually(within(h.t, 2*time.Minute), func(ctx context.Context) error { // one that is out is tried again after 30 s
 		var s client.Service
 		if err := h.API.Get(ctx, "/edsservice/"+h.Service, &s); err != nil {
 			return err
@@ -117,11 +117,11 @@ func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 	bad, good := program(t, func(r *http.Request) bool { return r.URL.Path == "/b" }), program(t, func(*http.Request) bool { return false })
 	h.list(bad, good)
 	h.envoy(envoy.GRPC, "--zone", "a", "--no-retries")
-	other := must2(stage.Fresh())(t)
+	other := must2(localfleet.Fresh())(t)
 	must2(h.StartEnvoy(string(envoy.GRPC), "--listen", other.Listener, "--admin", other.Admin, "--zone", "b", "--no-retries"))(t)
-	h.eventually("the Envoy in zone b", stage.NewAdmin(other.Admin).Ready)
+	h.eventually("the Envoy in zone b", localfleet.NewAdmin(other.Admin).Ready)
 	here := h.load()
-	there := stage.StartLoad(within(t, 3*time.Minute), stage.NewClient(other.Listener, true).At("/b"), 200)
+	there := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).At("/b"), 200)
 	h.eventually("zone b uses the endpoint last", func(ctx context.Context) error {
 		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/status", "")
 		if err == nil && !strings.Contains(body, fmt.Sprintf("all requests from zone b to %s fail, those from elsewhere do not; clients there use it last", bad)) {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
@@ -74,7 +74,7 @@ func TestOperatorsPages(t *testing.T) {
 	eds := terminal(t, home, "rollcall eds")
 	err := eds.Await(within(t, patience), func(ctx context.Context) error {
 		for name, want := range hosts {
-			if s, err := stage.NewAPI(stage.WellKnown().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
+			if s, err := localfleet.NewAPI(localfleet.WellKnown().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
 				return fmt.Errorf("want %d hosts of %s, got %+v, %w", want, name, s.Hosts, err)
 			}
 		}
@@ -219,7 +219,7 @@ func TestNotifyPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := terminal(t, home, lines[last]).Await(within(t, patience), stage.NewAPI(stage.WellKnown().HTTP).Ready); err != nil {
+	if err := terminal(t, home, lines[last]).Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready); err != nil {
 		t.Error(err)
 	}
 }

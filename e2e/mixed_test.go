@@ -17,7 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // before is the last commit whose members refuse unknown metadata fields.
@@ -66,15 +66,15 @@ func extract(commit, dir string) error {
 }
 
 // wrapped starts a program with rollcall run, as an upstream whose process answers.
-func (h *harness) wrapped() *stage.Upstream {
+func (h *harness) wrapped() *localfleet.Upstream {
 	h.t.Helper()
-	dir, port := h.t.TempDir(), must2(stage.FreePort())(h.t)
+	dir, port := h.t.TempDir(), must2(localfleet.FreePort())(h.t)
 	id := uuid.NewString()
 	app := strings.ReplaceAll(pythonServer, `b"python"`, "sys.argv[2].encode()")
 	must(h.t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(app), 0o600))
 	p := h.command(dir, "run", "--service", h.Service, "--port", strconv.Itoa(port), "--health", "/health",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", strconv.Itoa(port), id)
-	return &stage.Upstream{Process: p, Port: port, ID: id}
+	return &localfleet.Upstream{Process: p, Port: port, ID: id}
 }
 
 func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
@@ -100,7 +100,7 @@ func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
 			must(t, 0, wrapped.Signal(syscall.SIGTERM))
 			<-wrapped.Done()
 			h.noneFailed(load)
-			for _, p := range []*stage.Process{stopped.Process, wrapped.Process} {
+			for _, p := range []*localfleet.Process{stopped.Process, wrapped.Process} {
 				logs(t, p, "msg=drained")
 			}
 			h.serves(killed, stays)
@@ -123,7 +123,7 @@ func TestMemberWithUnknownFieldsIsServed(t *testing.T) {
 	h.envoy(envoy.GRPC)
 	u := must2(faults.NewLater(h.Pool, h.Addresses.Gossip, h.Service))(t)
 	t.Cleanup(u.Close)
-	h.serves(&stage.Upstream{ID: u.ID.String()})
+	h.serves(&localfleet.Upstream{ID: u.ID.String()})
 	var got struct {
 		Members []struct{ Quarantine string }
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Envoy ignores a cluster of CDS that has the name of a static one: requests for such a service would reach what
@@ -31,7 +31,7 @@ func TestNoServiceHasTheNameOfAReservedStaticCluster(t *testing.T) {
 	h.logs(refused.Process, "--reserved-names")
 	h.answersFor("collector", http.StatusNotFound, "")
 	for _, answer := range []string{
-		h.request(http.StatusBadRequest, http.MethodPost, "/edsservice/collector", stage.HostList(shop.Port)),
+		h.request(http.StatusBadRequest, http.MethodPost, "/edsservice/collector", localfleet.HostList(shop.Port)),
 		h.request(http.StatusBadRequest, http.MethodPut, "/routes/shop.example.org?ahead=true", `{"service":"other"}`),
 	} {
 		if !strings.Contains(answer, "--reserved-names") {
@@ -64,7 +64,7 @@ func TestEnvoyStartsWith1000ServicesWithoutATimeout(t *testing.T) {
 	for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
 		p := h.dynamicEnvoy(api)
 		h.eventually("each cluster has its endpoint", func(ctx context.Context) error {
-			body, err := stage.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
+			body, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
 			if have := strings.Count(body, "::127.0.0.1:1::cx_active"); err == nil && have != n {
 				err = fmt.Errorf("%d of %d clusters have it", have, n)
 			}

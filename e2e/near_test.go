@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestEnvoyUsesTheEndpointsOfItsZoneFirst(t *testing.T) {
@@ -34,7 +34,7 @@ func TestRequestsStayInTheZoneWhileItsEndpointsLeave(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds("--near", "zone")
-	var stay []*stage.Upstream
+	var stay []*localfleet.Upstream
 	for _, leaves := range []string{"no", "no", "yes", "yes"} {
 		stay = append(stay, h.upstream("--az", "a", "--tag", "leaves="+leaves))
 	}

@@ -10,24 +10,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // notifier is an EDS server that notifies.
 type notifier struct {
-	*stage.Process
+	*localfleet.Process
 	gossip string
 }
 
 // notifiers starts two EDS servers that notify so, each with a client, and one upstream.
-func (h *harness) notifiers(yaml string) (servers [2]notifier, u *stage.Upstream) {
+func (h *harness) notifiers(yaml string) (servers [2]notifier, u *localfleet.Upstream) {
 	h.t.Helper()
-	file, at := notifying(h.t, yaml), must2(stage.Fresh())(h.t)
+	file, at := notifying(h.t, yaml), must2(localfleet.Fresh())(h.t)
 	servers[0] = notifier{h.eds("--notify", file), h.Addresses.Gossip}
 	servers[1] = notifier{must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip, "--notify", file))(h.t), at.Gossip}
 	u = h.upstream()
 	h.eventually("both EDS servers serve the service", func(ctx context.Context) error {
-		if err := servesOne(ctx, stage.NewAPI(at.HTTP)); err != nil {
+		if err := servesOne(ctx, localfleet.NewAPI(at.HTTP)); err != nil {
 			return err
 		}
 		return servesOne(ctx, h.API)
@@ -61,16 +61,16 @@ func TestLongOneOfTwoServersNotifies(t *testing.T) {
 func TestLongAlertmanagerFollowsTwoServers(t *testing.T) {
 	t.Parallel()
 	h, hook := newHarness(t), newWebhook(t)
-	dir, port := t.TempDir(), must2(stage.FreePort())(t)
+	dir, port := t.TempDir(), must2(localfleet.FreePort())(t)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "alertmanager.yml"), []byte(`
 route: {receiver: test, group_by: [alertname], group_wait: 0s, group_interval: 1s}
 receivers: [{name: test, webhook_configs: [{url: "`+hook.url+`"}]}]
 `), 0o600))
-	am := must2(stage.Start(stage.Command{Name: "alertmanager", Path: "prometheus-alertmanager", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
-		"--config.file", "alertmanager.yml", "--storage.path", "data", "--web.listen-address", stage.Local(port), "--cluster.listen-address=",
+	am := must2(localfleet.Start(localfleet.Command{Name: "alertmanager", Path: "prometheus-alertmanager", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
+		"--config.file", "alertmanager.yml", "--storage.path", "data", "--web.listen-address", localfleet.Local(port), "--cluster.listen-address=",
 	}}))(t)
 	t.Cleanup(am.Kill)
-	servers, u := h.notifiers("alertmanagers: [http://" + stage.Local(port) + "]\nfor: 10s")
+	servers, u := h.notifiers("alertmanagers: [http://" + localfleet.Local(port) + "]\nfor: 10s")
 	u.Kill()
 	hook.told(`"status":"firing"`, `"alertname":"RollcallServiceHasNoEndpoint"`, `"service":"`+h.Service+`"`)
 	servers[1].Kill()

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // send sends a request with these headers, and returns the ETag and the body of the answer. The
@@ -46,7 +46,7 @@ func (h *harness) override(want int, method, host, body string, headers ...strin
 func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
 // weights waits until Envoy has the host on u's port with this weight.
-func (h *harness) weights(u *stage.Upstream, weight int) {
+func (h *harness) weights(u *localfleet.Upstream, weight int) {
 	h.t.Helper()
 	h.eventually("the weight in envoy", func(ctx context.Context) error {
 		var dump struct {
@@ -62,12 +62,12 @@ func (h *harness) weights(u *stage.Upstream, weight int) {
 				} `json:"host_statuses"`
 			} `json:"cluster_statuses"`
 		}
-		if err := stage.NewAPI(h.Addresses.Admin).Get(ctx, "/clusters?format=json", &dump); err != nil {
+		if err := localfleet.NewAPI(h.Addresses.Admin).Get(ctx, "/clusters?format=json", &dump); err != nil {
 			return err
 		}
 		for _, c := range dump.Clusters {
 			for _, host := range c.Hosts {
-				if c.Name == stage.Backend && host.Address.Socket.Port == u.Port && host.Weight == weight {
+				if c.Name == localfleet.Backend && host.Address.Socket.Port == u.Port && host.Weight == weight {
 					return nil
 				}
 			}
@@ -122,7 +122,7 @@ func TestForcedHostIsAlwaysServed(t *testing.T) {
 	h.serves(b)
 	has := func(want bool) {
 		h.eventually("the dead host in envoy", func(ctx context.Context) error {
-			healthy, err := h.Admin.Healthy(ctx, stage.Backend)
+			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
 			if got := strings.Contains(strings.Join(healthy, " "), local(a.Port)); err == nil && got != want {
 				err = fmt.Errorf("envoy uses %q, want %s among them: %v", healthy, local(a.Port), want)
 			}
@@ -149,19 +149,19 @@ func TestRequestsInFlightFinishOnADrainedHost(t *testing.T) {
 		}))
 		t.Cleanup(slow.Close)
 		addr := netip.MustParseAddrPort(slow.Listener.Addr().String())
-		h.operate(http.StatusCreated, http.MethodPost, stage.HostList(int(addr.Port())))
+		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(int(addr.Port())))
 		h.eventually("envoy has the host", func(ctx context.Context) error {
-			healthy, err := h.Admin.Healthy(ctx, stage.Backend)
+			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
 			if err == nil && len(healthy) != 1 {
 				err = fmt.Errorf("envoy uses %q", healthy)
 			}
 			return err
 		})
-		answers := make(chan stage.Answer, 1)
+		answers := make(chan localfleet.Answer, 1)
 		go func() { answers <- h.Client.Get(t.Context()) }()
 		<-arrived
 		h.override(200, "PATCH", addr.String(), fmt.Sprintf(`{"state":%q}`, state))
-		h.letsGoOf(&stage.Upstream{Port: int(addr.Port())})
+		h.letsGoOf(&localfleet.Upstream{Port: int(addr.Port())})
 		close(finish)
 		if a := <-answers; a.Status != http.StatusOK || a.Body != "done" {
 			t.Errorf("%s: the request in flight got %d %q, %v", state, a.Status, a.Body, a.Err)
@@ -196,7 +196,7 @@ func TestOverrideWaitsForItsAddress(t *testing.T) {
 	h.envoy(envoy.GRPC)
 	b := h.upstream()
 	h.serves(b)
-	port := must2(stage.FreePort())(t)
+	port := must2(localfleet.FreePort())(t)
 	h.override(200, "PATCH", local(port), `{"state":"drain","reason":"not yet"}`)
 	c := must2(h.Upstream(within(t, patience), port))(t)
 	h.lists(b, c)

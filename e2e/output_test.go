@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // writesTo redirects the output of the fleet's processes as a shell does.
@@ -24,7 +24,7 @@ func (h *harness) writesTo(redirection string) {
 func (h *harness) has(n int) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("envoy has %d hosts", n), func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, stage.Backend)
+		ports, err := h.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {
 			err = fmt.Errorf("it has %v", ports)
 		}
@@ -33,7 +33,7 @@ func (h *harness) has(n int) {
 }
 
 // allAnswered is noneFailed for answers that come from a program and have no uuid.
-func (h *harness) allAnswered(l *stage.Load) {
+func (h *harness) allAnswered(l *localfleet.Load) {
 	h.t.Helper()
 	answers := l.Stop()
 	for _, a := range answers {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // received is what Envoy has for a host.
@@ -24,7 +24,7 @@ type received struct {
 }
 
 // received waits until Envoy has this for u's host.
-func (h *harness) received(u *stage.Upstream, want received) {
+func (h *harness) received(u *localfleet.Upstream, want received) {
 	h.t.Helper()
 	h.eventually("what envoy holds of a host", func(ctx context.Context) error {
 		got, err := h.holds(ctx, u.Port)
@@ -62,7 +62,7 @@ func (h *harness) holds(ctx context.Context, port int) (received, error) {
 			} `json:"static_endpoint_configs"`
 		}
 	}
-	if err := stage.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump?include_eds", &dump); err != nil {
+	if err := localfleet.NewAPI(h.Addresses.Admin).Get(ctx, "/config_dump?include_eds", &dump); err != nil {
 		return received{}, err
 	}
 	for _, c := range dump.Configs {
@@ -150,10 +150,10 @@ func TestAListEndsByItself(t *testing.T) {
 		method, mode string
 		status       int
 		hosts        string
-		meanwhile    []*stage.Upstream
+		meanwhile    []*localfleet.Upstream
 	}{
-		{http.MethodPut, "pin", http.StatusOK, stage.HostList(b.Port), []*stage.Upstream{b}},
-		{http.MethodPost, "merge", http.StatusCreated, stage.HostList(other.Port), []*stage.Upstream{a, b, other}},
+		{http.MethodPut, "pin", http.StatusOK, localfleet.HostList(b.Port), []*localfleet.Upstream{b}},
+		{http.MethodPost, "merge", http.StatusCreated, localfleet.HostList(other.Port), []*localfleet.Upstream{a, b, other}},
 	} {
 		h.request(list.status, list.method, "/edsservice/"+h.Service+"?expires_in=6s&reason=a+"+list.mode, list.hosts)
 		h.serves(list.meanwhile...)
@@ -216,7 +216,7 @@ func TestOverridesAreListedShownAndRevokedByID(t *testing.T) {
 	h.serves(a, b)
 	began := time.Now()
 	h.override(200, "PATCH", a.ID, `{"state":"drain","load_balancing_weight":9,"tags":{"canary":true},"reason":"disk","expires_in":"1h"}`, "X-Rollcall-Actor", "ann")
-	h.send(201, "POST", "/edsservice/"+h.Service+"?reason=more", stage.HostList(b.Port), "X-Rollcall-Actor", "bob")
+	h.send(201, "POST", "/edsservice/"+h.Service+"?reason=more", localfleet.HostList(b.Port), "X-Rollcall-Actor", "bob")
 	h.serves(b)
 
 	all := h.overrides("")
@@ -284,7 +284,7 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
 	h.serves(a, b)
-	path, onlyA, onlyB := "/edsservice/"+h.Service, stage.HostList(a.Port), stage.HostList(b.Port)
+	path, onlyA, onlyB := "/edsservice/"+h.Service, localfleet.HostList(a.Port), localfleet.HostList(b.Port)
 	lists := func(want int, method, body, match string) string {
 		t.Helper()
 		tag, _ := h.send(want, method, path, body, "If-Match", match)
@@ -328,14 +328,14 @@ func TestOneOfManyOperatorsIsFirst(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	h.envoy(envoy.GRPC)
-	us := []*stage.Upstream{h.upstream(), h.upstream(), h.upstream()}
+	us := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
 	h.serves(us...)
 	seen, _ := h.send(200, "GET", "/edsservice/"+h.Service, "")
 	won := make([]int, len(us))
 	var mu sync.Mutex
 	var operators sync.WaitGroup
 	for i := range 4 * len(us) {
-		req := must2(http.NewRequestWithContext(within(t, patience), "PUT", "http://"+h.Addresses.HTTP+"/edsservice/"+h.Service, strings.NewReader(stage.HostList(us[i%len(us)].Port))))(t)
+		req := must2(http.NewRequestWithContext(within(t, patience), "PUT", "http://"+h.Addresses.HTTP+"/edsservice/"+h.Service, strings.NewReader(localfleet.HostList(us[i%len(us)].Port))))(t)
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("If-Match", seen)
 		operators.Go(func() {

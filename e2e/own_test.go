@@ -13,7 +13,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // own is the sample of a user's own bootstrap, with the fleet's addresses.
@@ -21,7 +21,7 @@ func (h *harness) own() bootstrap {
 	h.t.Helper()
 	text := string(must2(os.ReadFile("../envoy/own.yaml"))(h.t))
 	for well, here := range map[string]string{
-		stage.WellKnown().Admin: h.Addresses.Admin, stage.WellKnown().Listener: h.Addresses.Listener, stage.WellKnown().XDS: h.Addresses.XDS,
+		localfleet.WellKnown().Admin: h.Addresses.Admin, localfleet.WellKnown().Listener: h.Addresses.Listener, localfleet.WellKnown().XDS: h.Addresses.XDS,
 	} {
 		from, to := strings.Split(well, ":")[1], strings.Split(here, ":")[1]
 		if strings.Count(text, "port_value: "+from+"}") != 1 {
@@ -33,7 +33,7 @@ func (h *harness) own() bootstrap {
 	if err := yaml.Unmarshal([]byte(text), &boot); err != nil {
 		h.t.Fatal(err)
 	}
-	boot.cluster(stage.Backend)["eds_cluster_config"].(map[string]any)["service_name"] = h.Service
+	boot.cluster(localfleet.Backend)["eds_cluster_config"].(map[string]any)["service_name"] = h.Service
 	return boot
 }
 
@@ -42,7 +42,7 @@ func (h *harness) own() bootstrap {
 func (b bootstrap) grow(n int) {
 	clusters, _ := b.static()["clusters"].([]any)
 	for i := 1; i < n; i++ {
-		cluster := maps.Clone(b.cluster(stage.Backend))
+		cluster := maps.Clone(b.cluster(localfleet.Backend))
 		cluster["name"] = fmt.Sprintf("cluster-%d", i)
 		clusters = append(clusters, cluster)
 	}
@@ -59,7 +59,7 @@ func TestAnOwnEnvoyHasTheEndpointsOf1100Clusters(t *testing.T) {
 	boot.grow(1100)
 	h.ownEnvoy(h.write("own.yaml", boot))
 	h.eventually("each cluster has the endpoint", func(ctx context.Context) error {
-		body, err := stage.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
+		body, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
 		if n := strings.Count(body, fmt.Sprintf("::127.0.0.1:%d::cx_active", u.Port)); err == nil && n != 1100 {
 			err = fmt.Errorf("%d of 1100 clusters have the endpoint", n)
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // TestPagesRunOnOneMachine runs all commands of these pages, each page in its order on a machine of its own.
@@ -29,7 +29,7 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 			const host = "10.0.0.5"
 			m := newReadmeHosts(t, host)
 			must(t, 0, terminal(t, m.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(within(t, patience)))
-			running := make(map[string]*stage.Process)
+			running := make(map[string]*localfleet.Process)
 			for _, line := range slices.Concat(before, lines) {
 				m.types(host, line, running)
 			}
@@ -38,7 +38,7 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 }
 
 // types runs a line of a page. A program that runs until it is stopped takes the place of the one before, of which it may have the ports.
-func (m *readmeHosts) types(host, line string, running map[string]*stage.Process) {
+func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Process) {
 	m.t.Helper()
 	for _, program := range []string{"rollcall eds", "rollcall envoy run"} {
 		if !strings.HasPrefix(line, program) {
@@ -49,7 +49,7 @@ func (m *readmeHosts) types(host, line string, running map[string]*stage.Process
 		}
 		ready := m.api(host).Ready
 		if program == "rollcall envoy run" {
-			ready = stage.NewAdminVia(stage.WellKnown().Admin, m.network.Dialer(m.index[host])).Ready
+			ready = localfleet.NewAdminVia(localfleet.WellKnown().Admin, m.network.Dialer(m.index[host])).Ready
 		}
 		running[program] = m.on(host, line)
 		must(m.t, 0, running[program].Await(within(m.t, patience), ready))
@@ -68,7 +68,7 @@ func (m *readmeHosts) types(host, line string, running map[string]*stage.Process
 	case program == "dig":
 		line = `sh -c "` + line + ` | grep 'ANSWER SECTION'"`
 	}
-	err := stage.Eventually(within(m.t, patience), func(ctx context.Context) error { // what it is about may have started just before
+	err := localfleet.Eventually(within(m.t, patience), func(ctx context.Context) error { // what it is about may have started just before
 		p := m.on(host, line)
 		if err := p.Wait(ctx); err != nil {
 			return fmt.Errorf("%w: %s", err, p.Log())

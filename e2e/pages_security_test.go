@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // All commands of the page run in their order, beside an EDS server that has a gossip key.
@@ -17,7 +17,7 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	j := joining{newReadmeHosts(t, host)}
 	keys := func(want int) (fingerprints []string) {
 		t.Helper()
-		must(t, 0, stage.Eventually(within(t, patience), func(context.Context) error {
+		must(t, 0, localfleet.Eventually(within(t, patience), func(context.Context) error {
 			list := j.says(host, "rollcall keys list")
 			if fingerprints = regexp.MustCompile(`(?m)^[0-9a-f]{4}`).FindAllString(strings.Split(list, "\n\n")[0], -1); len(fingerprints) != want {
 				return fmt.Errorf("want %d keys:\n%s", want, list)
@@ -27,7 +27,7 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 		return fingerprints
 	}
 	must(t, 0, terminal(t, j.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(within(t, patience)))
-	running := make(map[string]*stage.Process)
+	running := make(map[string]*localfleet.Process)
 	j.types(host, "rollcall eds --gossip-key-file gossip.key", running)
 	old := keys(1)[0]
 	for _, line := range commandsOf(t, "docs/security.md") {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
@@ -83,7 +83,7 @@ func TestStartPageAddsAService(t *testing.T) {
 	terminal(t, home, "rollcall upstream -p 8081")
 	proxy := terminal(t, home, commandsStarting(t, startPage, "rollcall envoy run --dynamic")[0])
 	terminal(t, home, commandsStarting(t, startPage, "rollcall upstream -p 8084 --service shop")[0])
-	client := stage.NewClient(a.Listener, false).To("shop")
+	client := localfleet.NewClient(a.Listener, false).To("shop")
 	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestStartPageRemovesEverything(t *testing.T) {
 	home := t.TempDir()
 	wellKnown(t)
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), stage.NewAPI(stage.WellKnown().HTTP).Ready))
+	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready))
 	must(t, 0, terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(within(t, patience)))
 	must(t, 0, eds.Stop(within(t, patience)))
 	left := func() (files []string) {
@@ -135,10 +135,10 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 	must(t, 0, os.WriteFile(filepath.Join(home, "healthz"), nil, 0o600))
 	program := terminal(t, home, "python3 -m http.server --bind 127.0.0.1 9000")
 	must(t, 0, program.Await(within(t, patience), func(ctx context.Context) error {
-		return stage.NewClient("127.0.0.1:9000", false).Get(ctx).Err
+		return localfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
 	}))
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), stage.NewAPI(stage.WellKnown().HTTP).Ready))
+	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready))
 	for _, line := range commandsStarting(t, programsPage, "curl -X") {
 		if status, body := curl(t, line); status != http.StatusOK {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)

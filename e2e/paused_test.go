@@ -23,7 +23,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 var portValue = regexp.MustCompile(`"port(?:_value)?": ?(\d+)`)
@@ -39,7 +39,7 @@ func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
 	}
 	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
 	gone.Kill()
-	want := portsOf([]*stage.Upstream{stays, p.upstream()})
+	want := portsOf([]*localfleet.Upstream{stays, p.upstream()})
 	p.eventually("the other server knows", func(ctx context.Context) error { return p.polled(ctx, 0, want) })
 
 	ctx := within(t, patience)
@@ -67,7 +67,7 @@ func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
 }
 
 // hasPorts waits until the i-th server serves exactly these upstreams.
-func (p *pair) hasPorts(i int, us ...*stage.Upstream) {
+func (p *pair) hasPorts(i int, us ...*localfleet.Upstream) {
 	p.t.Helper()
 	p.eventually("upstreams in service", func(ctx context.Context) error { return p.polled(ctx, i, portsOf(us)) })
 }
@@ -131,7 +131,7 @@ func (p *pair) streamed(ctx context.Context, i int) (ports []int) {
 func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
-	us := []*stage.Upstream{p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream()}
+	us := []*localfleet.Upstream{p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream()}
 	p.envoyOfBoth(envoy.REST)
 	p.hasHosts(us...)
 	hung := int(must2(netip.ParseAddrPort(p.at[1].HTTP))(t).Port())

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // key writes a new gossip key to a file and returns its name.
@@ -46,7 +46,7 @@ func (h *harness) hosts(ctx context.Context) ([]int, error) {
 }
 
 // portsOf returns the ports of upstreams, sorted.
-func portsOf(us []*stage.Upstream) []int {
+func portsOf(us []*localfleet.Upstream) []int {
 	var ports []int
 	for _, u := range us {
 		ports = append(ports, u.Port)
@@ -56,7 +56,7 @@ func portsOf(us []*stage.Upstream) []int {
 }
 
 // lists waits until the API lists exactly these upstreams for the fleet's service.
-func (h *harness) lists(us ...*stage.Upstream) {
+func (h *harness) lists(us ...*localfleet.Upstream) {
 	h.t.Helper()
 	want := portsOf(us)
 	h.eventually("hosts in the API", func(ctx context.Context) error {
@@ -109,7 +109,7 @@ func TestUpstreamServesWithoutItsSeedAndJoinsItLater(t *testing.T) {
 func TestOneOfSeveralSeedsIsEnough(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	away := stage.Local(must2(stage.FreePort())(t))
+	away := localfleet.Local(must2(localfleet.FreePort())(t))
 	h.eds()
 	u := h.upstream("--join", away+","+h.Addresses.Gossip, "--join", away)
 	h.lists(u)
@@ -118,9 +118,9 @@ func TestOneOfSeveralSeedsIsEnough(t *testing.T) {
 func TestUpstreamsFindEachOtherThroughAnyMember(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	port := must2(stage.FreePort())(t)
-	first := h.upstream("--gossip", stage.Local(port))
-	h.eds("--join", stage.Local(port))
+	port := must2(localfleet.FreePort())(t)
+	first := h.upstream("--gossip", localfleet.Local(port))
+	h.eds("--join", localfleet.Local(port))
 	h.lists(first)
 }
 
@@ -139,7 +139,7 @@ func TestMemberWithGarbageMetadataIsQuarantined(t *testing.T) {
 	eds := h.eds("--fleet", "quarantine")
 	good := h.upstream("--fleet", "quarantine")
 
-	port := must2(stage.FreePort())(t)
+	port := must2(localfleet.FreePort())(t)
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Label = "garbage-member", "quarantine"
 	conf.BindAddr, conf.BindPort, conf.AdvertisePort = "127.0.0.1", port, port
@@ -170,16 +170,16 @@ func TestTwoEDSServersServeTheSameVersion(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	second := must2(stage.Fresh())(t)
+	second := must2(localfleet.Fresh())(t)
 	p := must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-	other := stage.NewAPI(second.HTTP)
+	other := localfleet.NewAPI(second.HTTP)
 	if err := p.Await(within(t, patience), other.Ready); err != nil {
 		t.Fatal(err)
 	}
 	a, b := h.upstream("--az", "zone-a", "--weight", "7"), h.upstream("--canary", "--tag", "track=blue")
 	h.lists(a, b)
 
-	discover := func(ctx context.Context, api *stage.API) (string, error) {
+	discover := func(ctx context.Context, api *localfleet.API) (string, error) {
 		return api.Expect(ctx, http.StatusOK, http.MethodPost, "/v3/discovery:endpoints",
 			`{"node":{"id":"test"},"resource_names":["`+h.Service+`"]}`)
 	}
@@ -195,7 +195,7 @@ func TestTwoEDSServersServeTheSameVersion(t *testing.T) {
 		if one != two || !strings.Contains(one, "version_info") && !strings.Contains(one, "versionInfo") {
 			return fmt.Errorf("answers differ:\n%s\n%s", one, two)
 		}
-		for _, u := range []*stage.Upstream{a, b} {
+		for _, u := range []*localfleet.Upstream{a, b} {
 			if !strings.Contains(one, u.ID) {
 				return fmt.Errorf("%s is not in %s", u.ID, one)
 			}

@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // inner returns the process id of process 1 in the namespace that p, an unshare, created.
-func inner(t *testing.T, p *stage.Process) int {
+func inner(t *testing.T, p *localfleet.Process) int {
 	t.Helper()
 	b := must2(os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.PID())))(t)
 	return must2(strconv.Atoi(strings.TrimSpace(string(b))))(t)
@@ -60,12 +60,12 @@ func TestProcess1OfAContainer(t *testing.T) {
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--",
 		"sh", "-c", "for i in 1 2 3 4 5 6 7 8 9 10; do (setsid sleep 0.3 &); done; exec python3 app.py "+port)
 	h.has(2)
-	for _, p := range []*stage.Process{run, one.Process, envoy, eds} {
+	for _, p := range []*localfleet.Process{run, one.Process, envoy, eds} {
 		h.leavesNoZombie(p.Name, inner(t, p))
 	}
 	load := h.load()
 	h.isUnderWay(load)
-	for _, p := range []*stage.Process{run, one.Process, envoy, eds} {
+	for _, p := range []*localfleet.Process{run, one.Process, envoy, eds} {
 		if p == one.Process {
 			h.allAnswered(load)
 		}

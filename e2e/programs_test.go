@@ -17,7 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // documented are the programs that docs/programs.md has or names: what runs them, and their file.
@@ -51,10 +51,10 @@ func (p *onProgramsPage) write(name string) (file string) {
 }
 
 // start runs a program at an address of its own.
-func (p *onProgramsPage) start(name string, command ...string) (program *stage.Process, addr string) {
+func (p *onProgramsPage) start(name string, command ...string) (program *localfleet.Process, addr string) {
 	p.t.Helper()
-	addr = stage.Local(must2(stage.FreePort())(p.t))
-	program = must2(stage.Start(stage.Command{
+	addr = localfleet.Local(must2(localfleet.FreePort())(p.t))
+	program = must2(localfleet.Start(localfleet.Command{
 		Name: name, Path: must2(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir, Env: append(p.env, "ADDRESS="+addr, "PYTHONUNBUFFERED=1"), LogFile: filepath.Join(p.dir, name+".log"),
 	}))(p.t)
 	p.t.Cleanup(func() {
@@ -67,7 +67,7 @@ func (p *onProgramsPage) start(name string, command ...string) (program *stage.P
 }
 
 // stop ends a program, which has to wait until no client has a request there.
-func (p *onProgramsPage) stop(program *stage.Process) {
+func (p *onProgramsPage) stop(program *localfleet.Process) {
 	p.t.Helper()
 	must(p.t, 0, program.Signal(syscall.SIGTERM))
 	select {
@@ -84,7 +84,7 @@ func (p *onProgramsPage) stop(program *stage.Process) {
 func (p *onProgramsPage) has() {
 	p.t.Helper()
 	p.eventually("the endpoints of Envoy", func(ctx context.Context) error {
-		got, err := p.Admin.Healthy(ctx, stage.Backend)
+		got, err := p.Admin.Healthy(ctx, localfleet.Backend)
 		if slices.Sort(got); err == nil && !slices.Equal(got, p.expect) {
 			err = fmt.Errorf("it has %v, not %v", got, p.expect)
 		}
@@ -98,10 +98,10 @@ func (p *onProgramsPage) expects(addr string) {
 }
 
 // play runs all programs, has the first EDS server die, and stops them one after the other. No request may fail.
-func (p *onProgramsPage) play(eds *stage.Process) {
+func (p *onProgramsPage) play(eds *localfleet.Process) {
 	t := p.t
 	t.Helper()
-	programs, addrs := make(map[string]*stage.Process), make(map[string]string)
+	programs, addrs := make(map[string]*localfleet.Process), make(map[string]string)
 	for name, how := range documented {
 		programs[name], addrs[name] = p.start(name, how[0], p.write(how[1]))
 		p.expects(addrs[name])
@@ -118,7 +118,7 @@ func (p *onProgramsPage) play(eds *stage.Process) {
 	p.expects(addr)
 	p.has()
 
-	load := stage.StartLoad(within(t, 3*time.Minute), stage.NewClient(p.Addresses.Listener, true), 30) // Python's server has room for five that come at once
+	load := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30) // Python's server has room for five that come at once
 	run("sh", "-c", restart+" 2>&1")
 	t.Cleanup(func() {
 		var pid int
@@ -150,10 +150,10 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		t.Parallel()
 		h := newHarness(t)
 		h.Service = "shop"
-		second := must2(stage.Fresh())(t)
+		second := must2(localfleet.Fresh())(t)
 		eds := h.eds("--join", second.Gossip)
 		must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-		h.eventually("the other server runs", stage.NewAPI(second.HTTP).Ready)
+		h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
 		h.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		(&onProgramsPage{harness: h, dir: t.TempDir(), env: []string{"EDS=http://" + h.Addresses.HTTP}}).play(eds)
 	})
@@ -170,7 +170,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		if out, err := trust.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		second, lock := must2(stage.Fresh())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
+		second, lock := must2(localfleet.Fresh())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
 		eds := l.eds(append(lock, "--join", second.Gossip)...)
 		must2(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
 		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
@@ -186,17 +186,17 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.Service = "shop"
-	second := must2(stage.Fresh())(t)
+	second := must2(localfleet.Fresh())(t)
 	eds := h.eds("--join", second.Gossip)
 	must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-	h.eventually("the other server runs", stage.NewAPI(second.HTTP).Ready)
+	h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
 	p := &onProgramsPage{harness: h, dir: t.TempDir(), env: []string{"EDS=http://" + h.Addresses.HTTP}}
-	programs := make(map[string]*stage.Process) // by address
+	programs := make(map[string]*localfleet.Process) // by address
 	for name, how := range documented {
 		program, addr := p.start(name, how[0], p.write(how[1]))
 		programs[addr] = program
 	}
-	heardBy := func(api *stage.API, addr string) func(context.Context) error {
+	heardBy := func(api *localfleet.API, addr string) func(context.Context) error {
 		return func(ctx context.Context) error {
 			var svc client.Service
 			err := api.Get(ctx, "/edsservice/"+h.Service, &svc)
@@ -213,7 +213,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	}
 	must(t, 0, eds.Signal(syscall.SIGSTOP))
 	for addr, program := range programs {
-		h.eventually(program.Name+" finds the second server", heardBy(stage.NewAPI(second.HTTP), addr))
+		h.eventually(program.Name+" finds the second server", heardBy(localfleet.NewAPI(second.HTTP), addr))
 	}
 	for _, program := range programs {
 		p.stop(program)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // prometheusConfig is that of docs/metrics.md, with other addresses.
@@ -42,7 +42,7 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	h := newHarness(t)
 	eds, first, second := h.eds(), h.upstream(), h.upstream()
 	shows := h.prometheus("prometheus", strings.Replace(prometheusConfig, "127.0.0.1:8080", h.Addresses.HTTP, 1))
-	one, two := stage.Local(first.Port)+" myservice ", stage.Local(second.Port)+" myservice "
+	one, two := localfleet.Local(first.Port)+" myservice ", localfleet.Local(second.Port)+" myservice "
 	shows(one+"healthy", two+"healthy")
 	killed := time.Now()
 	first.Kill()
@@ -62,7 +62,7 @@ func (h *harness) program(path, config string, args ...string) {
 	for i := range args {
 		args[i] = strings.NewReplacer("DIR", dir, "FILE", file).Replace(args[i])
 	}
-	p := must2(stage.Start(stage.Command{Name: filepath.Base(path), Path: path, Dir: dir, LogFile: filepath.Join(dir, "log"), Args: args}))(h.t)
+	p := must2(localfleet.Start(localfleet.Command{Name: filepath.Base(path), Path: path, Dir: dir, LogFile: filepath.Join(dir, "log"), Args: args}))(h.t)
 	h.t.Cleanup(func() {
 		if p.Kill(); h.t.Failed() {
 			h.t.Logf("%s:\n%s", p.Name, p.Tail(25))
@@ -73,8 +73,8 @@ func (h *harness) program(path, config string, args ...string) {
 // prometheus starts one. It returns what waits until these are its targets.
 func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
 	h.t.Helper()
-	port := must2(stage.FreePort())(h.t)
-	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+stage.Local(port))
+	port := must2(localfleet.FreePort())(h.t)
+	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.Local(port))
 	return func(want ...string) {
 		h.t.Helper()
 		slices.Sort(want)
@@ -90,7 +90,7 @@ func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
 
 // targetsOf returns the address, service and state of each target, sorted.
 func targetsOf(ctx context.Context, port int) (list []string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+stage.Local(port)+"/api/v1/targets", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+localfleet.Local(port)+"/api/v1/targets", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
@@ -80,12 +80,12 @@ func TestRampOfAVersionThatFailsIsTakenBack(t *testing.T) {
 	h.request(201, "POST", "/edsservice/"+h.Service, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%d,"tags":{"version":"2"}}]}`, addr.IP, addr.Port))
 	load := h.load()
 	h.rollcall("split", h.Service, "version=2", "--ramp", "5%/1h,100%")
-	p := &pair{harness: h, at: [2]stage.Addresses{h.Addresses}}
+	p := &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses}}
 	p.atStep(0, "after its errors", 0)
 	if answers := load.Stop(); len(answers.Failed()) == 0 {
 		t.Errorf("none of %d requests reached the bad version", len(answers))
 	}
-	h.letsGoOf(&stage.Upstream{Port: addr.Port})
+	h.letsGoOf(&localfleet.Upstream{Port: addr.Port})
 	h.says(5, []string{"problem: " + h.Service + ": version=2 gets no requests any more: its ramp was taken back ", "→ rollcall hosts " + h.Service}, "status")
 	if failed := h.share(300, 0, 0); failed > 0 {
 		t.Errorf("%.1f %% of the requests fail after that", failed)

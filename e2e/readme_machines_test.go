@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // readmeHosts are the machines in the manual, each with the default ports for itself. Their
@@ -57,7 +57,7 @@ func (m *readmeHosts) line(prefix string) string {
 }
 
 // on runs a command line on a host.
-func (m *readmeHosts) on(host, line string) *stage.Process {
+func (m *readmeHosts) on(host, line string) *localfleet.Process {
 	m.t.Helper()
 	program, args := m.network.Command(m.index[host], "", "")
 	own := "env XDG_STATE_HOME=" + filepath.Join(m.home, host) // the rest of the folder is the same on all hosts, as after copying
@@ -65,12 +65,12 @@ func (m *readmeHosts) on(host, line string) *stage.Process {
 }
 
 // api returns the API of an EDS server on a host.
-func (m *readmeHosts) api(host string) *stage.API {
-	return stage.NewAPIVia(stage.WellKnown().HTTP, m.network.Dialer(m.index[host]))
+func (m *readmeHosts) api(host string) *localfleet.API {
+	return localfleet.NewAPIVia(localfleet.WellKnown().HTTP, m.network.Dialer(m.index[host]))
 }
 
 // serves waits, while p runs, until the only host of a service has this address.
-func (m *readmeHosts) serves(p *stage.Process, api *stage.API, service, addr string) {
+func (m *readmeHosts) serves(p *localfleet.Process, api *localfleet.API, service, addr string) {
 	m.t.Helper()
 	err := p.Await(within(m.t, patience), func(ctx context.Context) error {
 		s, err := api.Service(ctx, service)
@@ -92,7 +92,7 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var servers []*stage.Process
+	var servers []*localfleet.Process
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
 		p := m.on(host, m.line("rollcall eds --gossip "+host))
 		if err := p.Await(within(t, patience), m.api(host).Ready); err != nil {
@@ -104,12 +104,12 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
 		m.serves(upstream, m.api(host), "myservice", m.addr("10.0.0.7"))
 	}
-	admin := stage.NewAdminVia(stage.WellKnown().Admin, m.network.Dialer(m.index["10.0.0.8"]))
+	admin := localfleet.NewAdminVia(localfleet.WellKnown().Admin, m.network.Dialer(m.index["10.0.0.8"]))
 	envoy := m.on("10.0.0.8", m.line("rollcall envoy run --eds"))
 	has := func(want int) {
 		t.Helper()
 		err := envoy.Await(within(t, patience), func(ctx context.Context) error {
-			served, err := admin.Healthy(ctx, stage.Backend)
+			served, err := admin.Healthy(ctx, localfleet.Backend)
 			if err == nil && len(served) != want {
 				err = fmt.Errorf("envoy has %v, want %d", served, want)
 			}

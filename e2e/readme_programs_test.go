@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The Go server of the page, and a program that rollcall run starts, answer through Envoy, and are removed when they are stopped.
@@ -51,7 +51,7 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 }
 
 // goTerminal is a terminal that uses the compiler's caches of the user who runs the tests.
-func goTerminal(t *testing.T, dir, line string) *stage.Process {
+func goTerminal(t *testing.T, dir, line string) *localfleet.Process {
 	t.Helper()
 	caches := strings.Fields(string(must2(exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE").Output())(t)))
 	// Go ignores a go.mod in the folder for temporary files.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // readmeCommands maps each command in README.md to the test that runs it. A comment at the end is
@@ -194,7 +194,7 @@ func TestReadmeOverruling(t *testing.T) {
 	wellKnown(t)
 	home := t.TempDir()
 	eds := terminal(t, home, "rollcall eds")
-	api := stage.NewAPI(stage.WellKnown().HTTP)
+	api := localfleet.NewAPI(localfleet.WellKnown().HTTP)
 	if err := eds.Await(within(t, patience), api.Ready); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func TestReadmePageStartsAndKillsAServer(t *testing.T) {
 	terminal(t, home, "rollcall eds")
 	terminal(t, home, "rollcall upstream -p 8081")
 	proxy := terminal(t, home, "rollcall envoy run")
-	client := stage.NewClient(a.Listener, false)
+	client := localfleet.NewClient(a.Listener, false)
 	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // registering is a fleet of n programs that register themselves by requests, behind an Envoy that hides no failure.
@@ -29,7 +29,7 @@ func registering(t *testing.T, by string, n int) *faults.Fleet {
 // It runs beside no other test, whose requests would have to be answered first.
 func TestProgramIsServedAsSoonAsItRegisters(t *testing.T) {
 	f := fleetAlone(t, "grpc", 2)
-	u := must2(faults.StartProgram(within(t, patience), f.Fleet, must2(stage.FreePort())(t)))(t)
+	u := must2(faults.StartProgram(within(t, patience), f.Fleet, must2(localfleet.FreePort())(t)))(t)
 	t.Cleanup(u.Kill)
 	var took []time.Duration
 	for range 15 {
@@ -54,9 +54,9 @@ func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := registering(t, tt.by, 5)
 			if tt.pair {
-				second := must2(stage.Fresh())(t)
+				second := must2(localfleet.Fresh())(t)
 				must2(f.StartEDSAt(second, "--join", f.Addresses.Gossip))(t)
-				must(t, 0, stage.Eventually(within(t, patience), stage.NewAPI(second.HTTP).Ready))
+				must(t, 0, localfleet.Eventually(within(t, patience), localfleet.NewAPI(second.HTTP).Ready))
 			}
 			var took []time.Duration
 			for range 10 {
@@ -130,7 +130,7 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
-			debug := stage.Local(must2(stage.FreePort())(t))
+			debug := localfleet.Local(must2(localfleet.FreePort())(t))
 			args := []string{"--debug", debug, "--http-rate", "0"}
 			if locked {
 				tokens, _ := h.token("operator", "alice")

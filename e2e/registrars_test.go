@@ -14,11 +14,11 @@ import (
 	"time"
 
 	words "github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // registrar registers a program on port, and waits until the EDS server has it.
-func (h *harness) registrar(port int, args ...string) *stage.Process {
+func (h *harness) registrar(port int, args ...string) *localfleet.Process {
 	h.t.Helper()
 	known := func(ctx context.Context) (ids []string) {
 		svc, err := h.API.Service(ctx, h.Service)
@@ -29,7 +29,7 @@ func (h *harness) registrar(port int, args ...string) *stage.Process {
 		return ids
 	}
 	before := known(within(h.t, patience)) // one that has just ended may be among them
-	p := h.command(h.t.TempDir(), append([]string{"register", "--service", h.Service, "--address", stage.Local(port),
+	p := h.command(h.t.TempDir(), append([]string{"register", "--service", h.Service, "--address", localfleet.Local(port),
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool}, args...)...)
 	h.eventually("a registrar is known", func(ctx context.Context) error {
 		for _, id := range known(ctx) {
@@ -127,8 +127,8 @@ class Shared(http.server.ThreadingHTTPServer):
 class H(`, 1)
 	shared = strings.Replace(shared, "http.server.ThreadingHTTPServer((", "Shared((", 1)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(shared), 0o600))
-	program := func(name string) *stage.Process {
-		p := must2(stage.Start(stage.Command{Name: name, Path: must2(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)}))(t)
+	program := func(name string) *localfleet.Process {
+		p := must2(localfleet.Start(localfleet.Command{Name: name, Path: must2(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)}))(t)
 		t.Cleanup(p.Kill)
 		return p
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Programs of a machine without an EDS server register as on one that has it: they know no address but the usual one on loopback.
@@ -20,12 +20,12 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	m := newReadmeHosts(t, "10.0.0.5", "10.0.0.6", machine)
 	must(t, 0, os.WriteFile(filepath.Join(m.home, "app.py"), []byte(fencedWith(t, programsPage, "python", "urllib")), 0o600))
 	buildClient(t, m.home, "./register")
-	eds := func(host, flags string) *stage.Process {
+	eds := func(host, flags string) *localfleet.Process {
 		p := m.on(host, "rollcall eds --insecure --consul --gossip "+host+":7946"+flags)
 		must(t, 0, p.Await(within(t, patience), m.api(host).Ready))
 		return p
 	}
-	servers := map[string]*stage.Process{"10.0.0.5": eds("10.0.0.5", ""), "10.0.0.6": eds("10.0.0.6", " --join 10.0.0.5")}
+	servers := map[string]*localfleet.Process{"10.0.0.5": eds("10.0.0.5", ""), "10.0.0.6": eds("10.0.0.6", " --join 10.0.0.5")}
 	agent := m.on(machine, "rollcall agent --insecure --containers none --join 10.0.0.5,10.0.0.6 --http 127.0.0.1:8080 --consul-http 127.0.0.1:8500")
 	const hears = "an EDS server hears this agent"
 	logs(t, agent, hears)

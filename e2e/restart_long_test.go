@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
@@ -41,8 +41,8 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 			}
 			began := time.Now()
 			again := must2(f.EDS(within(t, patience)))(t)
-			err := stage.Eventually(within(t, patience), func(ctx context.Context) error {
-				hosts, err := f.Admin.Healthy(ctx, stage.Backend)
+			err := localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+				hosts, err := f.Admin.Healthy(ctx, localfleet.Backend)
 				if err == nil && len(hosts) != 2 {
 					err = fmt.Errorf("envoy may use %d endpoints", len(hosts))
 				}

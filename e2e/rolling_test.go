@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // noneLost stops the loads and fails the test unless every request was answered.
 func noneLost(t *testing.T, loads faults.Loads) {
 	t.Helper()
-	must(t, 0, stage.Eventually(within(t, patience), loads.Enough))
+	must(t, 0, localfleet.Eventually(within(t, patience), loads.Enough))
 	made, failed := loads.Stop()
 	for i, err := range failed {
 		if i < 5 {

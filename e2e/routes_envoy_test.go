@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 // The parts of Envoy's own configuration that are about what operators set are in a file, as
@@ -35,7 +35,7 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 		}
 	}
 	set := make(map[string]any)
-	admin := stage.NewAPI(h.Addresses.Admin)
+	admin := localfleet.NewAPI(h.Addresses.Admin)
 	must(t, 0, admin.Get(within(t, patience), "/config_dump?resource=dynamic_active_clusters", &dump))
 	for _, c := range dump.Configs {
 		if c.Cluster["name"] == "shop" {
@@ -66,7 +66,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	t.Cleanup(breaks.Close)
-	h.send(201, "POST", "/edsservice/bad", stage.HostList(int(netip.MustParseAddrPort(breaks.Listener.Addr().String()).Port())))
+	h.send(201, "POST", "/edsservice/bad", localfleet.HostList(int(netip.MustParseAddrPort(breaks.Listener.Addr().String()).Port())))
 	h.rollcall("route", "set", "shop", "bad", "--wait")
 	h.eventually("Envoy has the endpoint", func(ctx context.Context) error {
 		if hosts, err := h.Admin.Hosts(ctx, "bad"); err != nil || len(hosts) != 1 {
@@ -75,7 +75,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 		return nil
 	})
 	for _, tt := range []struct {
-		client *stage.Client
+		client *localfleet.Client
 		want   int32
 	}{{h.Client.To("shop").Posting(), 1}, {h.Client.To("shop"), 4}} {
 		received.Store(0)
@@ -97,7 +97,7 @@ func TestOperatorSetsTheProtocolOfAService(t *testing.T) {
 	speaks.Config.Protocols.SetUnencryptedHTTP2(true)
 	speaks.Start()
 	t.Cleanup(speaks.Close)
-	h.send(201, "POST", "/edsservice/shop", stage.HostList(int(netip.MustParseAddrPort(speaks.Listener.Addr().String()).Port())))
+	h.send(201, "POST", "/edsservice/shop", localfleet.HostList(int(netip.MustParseAddrPort(speaks.Listener.Addr().String()).Port())))
 	h.answersFor("shop", http.StatusOK, "HTTP/1.1")
 	for _, set := range [][2]string{{"h2", "HTTP/2.0"}, {"auto", "HTTP/1.1"}} {
 		if code, out := rollcall(t, "protocol", "shop", set[0], "--server", "http://"+h.Addresses.HTTP); code != 0 {

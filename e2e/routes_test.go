@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // reachesAt is reaches for a path.
-func (h *harness) reachesAt(host, path string, us ...*stage.Upstream) {
+func (h *harness) reachesAt(host, path string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {
@@ -83,14 +83,14 @@ func TestAcknowledgedRouteIsAtTheEnvoysOfAllServers(t *testing.T) {
 	var edges [2]*harness
 	var pid int
 	for i, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
-		at := must2(stage.Fresh())(t)
+		at := must2(localfleet.Fresh())(t)
 		at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 		edges[i] = newHarnessAt(t, at)
 		pid = childOf(t, edges[i].dynamicEnvoy(api, "--node-id", "edge-"+string(api)).PID())
 		edges[i].reaches("shop", old)
 		edges[i].reaches("shop-next", next)
 	}
-	leadsTo := func(u *stage.Upstream) {
+	leadsTo := func(u *localfleet.Upstream) {
 		t.Helper()
 		for _, h := range edges {
 			if a := h.Client.To("shop").Get(within(t, patience)); a.ID() != u.ID {

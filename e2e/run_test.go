@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A server without rollcall. It answers every path, with 500 at /health while the file sick exists.
@@ -47,9 +47,9 @@ func (h *harness) answers(status int, body string) {
 }
 
 // command starts rollcall in a folder.
-func (h *harness) command(dir string, args ...string) *stage.Process {
+func (h *harness) command(dir string, args ...string) *localfleet.Process {
 	h.t.Helper()
-	p, err := stage.Start(stage.Command{
+	p, err := localfleet.Start(localfleet.Command{
 		Name: args[0], Path: h.Binary, Dir: dir, Args: args, LogFile: filepath.Join(dir, args[0]+".log"),
 	})
 	must(h.t, p, err)
@@ -64,7 +64,7 @@ func (h *harness) command(dir string, args ...string) *stage.Process {
 
 func (h *harness) pythonApp() (dir, port string) {
 	h.t.Helper()
-	dir, port = h.t.TempDir(), strconv.Itoa(must2(stage.FreePort())(h.t))
+	dir, port = h.t.TempDir(), strconv.Itoa(must2(localfleet.FreePort())(h.t))
 	must(h.t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(pythonServer), 0o600))
 	return dir, port
 }
@@ -177,7 +177,7 @@ func TestARunningProgramIsRegistered(t *testing.T) {
 	h.envoy("grpc")
 	dir, port := h.pythonApp()
 	python := must2(exec.LookPath("python3"))(t)
-	app, err := stage.Start(stage.Command{Name: "app", Path: python, Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, "app.log")})
+	app, err := localfleet.Start(localfleet.Command{Name: "app", Path: python, Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, "app.log")})
 	must(t, app, err)
 	t.Cleanup(app.Kill)
 	p := h.command(dir, "register", "--service", "myservice", "--address", "127.0.0.1:"+port, "--health", "tcp",
@@ -207,7 +207,7 @@ func TestAProgramThatGoesToTheBackgroundIsAnErrorThatSaysWhatToDo(t *testing.T) 
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			port := must2(stage.FreePort())(t)
+			port := must2(localfleet.FreePort())(t)
 			// An entrypoint may have started another process before: it is no child of the program.
 			entrypoint := fmt.Sprintf("%s exec %s run --service shop --port %d --health / --join 127.0.0.1:1 -- sh -c '%s'", on, binary, port, tt.script)
 			cmd := exec.CommandContext(within(t, patience), "sh", "-c", entrypoint)

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // locked is a fleet whose EDS server requires certificates on both ports, and tokens from operators.
@@ -163,17 +163,17 @@ func TestALockedServerAnswersOnlyWhoItKnows(t *testing.T) {
 	t.Parallel()
 	l := newLocked(t)
 	l.start(envoy.GRPC)
-	l.operate(201, "POST", stage.HostList(1))
+	l.operate(201, "POST", localfleet.HostList(1))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(l.ca.PEM)
-	stranger := stage.NewAPI(l.Addresses.HTTP)
+	stranger := localfleet.NewAPI(l.Addresses.HTTP)
 	stranger.Secure(&tls.Config{RootCAs: pool}, "")
 	for path, want := range map[string]int{"/healthz": 200, "/": 200, "/members": 401, "/v1/registration/myservice": 401} {
 		if _, err := stranger.Expect(within(t, patience), want, http.MethodGet, path, ""); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err := stage.NewAPI(l.Addresses.HTTP).Expect(within(t, patience), 400, "GET", "/members", ""); err != nil {
+	if _, err := localfleet.NewAPI(l.Addresses.HTTP).Expect(within(t, patience), 400, "GET", "/members", ""); err != nil {
 		t.Errorf("plain HTTP: %v", err)
 	}
 }

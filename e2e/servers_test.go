@@ -12,29 +12,29 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // pair is a fleet with two EDS servers; its Envoys know both.
 type pair struct {
 	*harness
-	at   [2]stage.Addresses
-	api  [2]*stage.API
-	eds  [2]*stage.Process
+	at   [2]localfleet.Addresses
+	api  [2]*localfleet.API
+	eds  [2]*localfleet.Process
 	args [2][]string
 }
 
 func newPair(t *testing.T, args ...string) *pair {
 	t.Helper()
-	return newHarness(t).pairWith(must2(stage.Fresh())(t), args...)
+	return newHarness(t).pairWith(must2(localfleet.Fresh())(t), args...)
 }
 
 // pairWith has the second EDS server at these addresses.
-func (h *harness) pairWith(second stage.Addresses, args ...string) *pair {
+func (h *harness) pairWith(second localfleet.Addresses, args ...string) *pair {
 	h.t.Helper()
-	p := &pair{harness: h, at: [2]stage.Addresses{h.Addresses, second}}
+	p := &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses, second}}
 	for i, other := range []int{1, 0} {
-		p.api[i], p.args[i] = stage.NewAPI(p.at[i].HTTP), append([]string{"--join", p.at[other].Gossip}, args...)
+		p.api[i], p.args[i] = localfleet.NewAPI(p.at[i].HTTP), append([]string{"--join", p.at[other].Gossip}, args...)
 		p.start(i)
 	}
 	for i := range p.eds {
@@ -121,11 +121,11 @@ func (p *pair) overridden(hosts ...string) {
 }
 
 // hasHosts waits until Envoy has exactly these upstreams.
-func (p *pair) hasHosts(us ...*stage.Upstream) {
+func (p *pair) hasHosts(us ...*localfleet.Upstream) {
 	p.t.Helper()
 	want := portsOf(us)
 	p.eventually("envoy's hosts", func(ctx context.Context) error {
-		got, err := p.Admin.Hosts(ctx, stage.Backend)
+		got, err := p.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && !slices.Equal(got, want) {
 			err = fmt.Errorf("envoy has %v, want %v", got, want)
 		}
@@ -212,7 +212,7 @@ func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	p.patch(1, b.ID, `{"state":"exclude"}`)
 	p.hasHosts(c)
 	p.noneFailed(load)
-	if changes := must2(p.Admin.Changes(within(t, patience), stage.Backend))(t); changes > 5 {
+	if changes := must2(p.Admin.Changes(within(t, patience), localfleet.Backend))(t); changes > 5 {
 		t.Errorf("the hosts of envoy changed %d times: it saw a list that was not the truth", changes)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func (h *harness) singleApp(pause float64) faults.Single {
@@ -20,7 +20,7 @@ func (h *harness) singleApp(pause float64) faults.Single {
 }
 
 // under runs it with `rollcall run`.
-func (h *harness) under(s faults.Single, flags ...string) *stage.Process {
+func (h *harness) under(s faults.Single, flags ...string) *localfleet.Process {
 	h.t.Helper()
 	p := must2(s.Run(h.Fleet, flags...))(h.t)
 	h.t.Cleanup(func() {
@@ -34,11 +34,11 @@ func (h *harness) under(s faults.Single, flags ...string) *stage.Process {
 
 // secondEDS starts another EDS server in the pool, and waits until it serves the service with one
 // endpoint.
-func (h *harness) secondEDS() *stage.API {
+func (h *harness) secondEDS() *localfleet.API {
 	h.t.Helper()
-	at := must2(stage.Fresh())(h.t)
+	at := must2(localfleet.Fresh())(h.t)
 	must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(h.t)
-	api := stage.NewAPI(at.HTTP)
+	api := localfleet.NewAPI(at.HTTP)
 	h.eventually("the second EDS server serves the program", func(ctx context.Context) error {
 		return servesOne(ctx, api)
 	})
@@ -46,7 +46,7 @@ func (h *harness) secondEDS() *stage.API {
 }
 
 // servesOne returns nil when the EDS server serves the service from one endpoint.
-func servesOne(ctx context.Context, api *stage.API) error {
+func servesOne(ctx context.Context, api *localfleet.API) error {
 	s, err := api.Service(ctx, "myservice")
 	if err == nil && (len(s.Hosts) != 1 || !s.Hosts[0].Served) {
 		err = fmt.Errorf("its hosts are %+v", s.Hosts)
@@ -61,7 +61,7 @@ func latencies(t *testing.T, n int, ports ...int) []time.Duration {
 	took := make([][]time.Duration, len(ports))
 	for range n {
 		for i, port := range ports {
-			a := stage.NewClient(stage.Local(port), false).Get(t.Context())
+			a := localfleet.NewClient(localfleet.Local(port), false).Get(t.Context())
 			if a.Err != nil || a.Status != 200 {
 				t.Fatalf("status %d: %v", a.Status, a.Err)
 			}
@@ -110,11 +110,11 @@ func TestAProgramThatServesOneConnectionAtATimeKeepsItsLatency(t *testing.T) {
 func TestAProgramOrItsWrapperThatIsKilledIsOutAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		kill  func(wrapper *stage.Process, program int) error
+		kill  func(wrapper *localfleet.Process, program int) error
 		cause string // gossip would give another one, seconds later
 	}{
-		"program": {func(_ *stage.Process, program int) error { return syscall.Kill(program, syscall.SIGKILL) }, "it reports that it is unhealthy"},
-		"wrapper": {func(wrapper *stage.Process, _ int) error { wrapper.Kill(); return nil }, "its ports refuse connections"},
+		"program": {func(_ *localfleet.Process, program int) error { return syscall.Kill(program, syscall.SIGKILL) }, "it reports that it is unhealthy"},
+		"wrapper": {func(wrapper *localfleet.Process, _ int) error { wrapper.Kill(); return nil }, "its ports refuse connections"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -146,7 +146,7 @@ func TestTheOnlyProgramOfAServiceStaysInServiceWhileItHangs(t *testing.T) {
 	h.eds()
 	app := h.singleApp(0)
 	h.under(app)
-	api := stage.NewAPI(h.Addresses.HTTP)
+	api := localfleet.NewAPI(h.Addresses.HTTP)
 	h.eventually("the program is served", func(ctx context.Context) error { return servesOne(ctx, api) })
 	pid := must2(app.PID())(t)
 	must(t, 0, syscall.Kill(pid, syscall.SIGSTOP))
@@ -176,9 +176,9 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 	h.eds()
 	app := h.singleApp(2)
 	t.Cleanup(must2(app.Start())(t).Kill)
-	h.command(app.Dir, "register", "--service", "myservice", "--address", stage.Local(app.Port), "--health", "/health",
+	h.command(app.Dir, "register", "--service", "myservice", "--address", localfleet.Local(app.Port), "--health", "/health",
 		"--health-interval", "1s", "--health-timeout", "5s", "--join", h.Addresses.Gossip, "--fleet", h.Pool)
-	first := stage.NewAPI(h.Addresses.HTTP)
+	first := localfleet.NewAPI(h.Addresses.HTTP)
 	h.eventually("the program is served", func(ctx context.Context) error { return servesOne(ctx, first) })
 	second := h.secondEDS()
 	before, began, unused := must2(app.Checks())(t), time.Now(), 0
@@ -186,7 +186,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 		if must2(connectionsTo(app.Port))(t) == 0 {
 			unused++
 		}
-		for name, api := range map[string]*stage.API{"first": first, "second": second} {
+		for name, api := range map[string]*localfleet.API{"first": first, "second": second} {
 			if err := servesOne(t.Context(), api); err != nil {
 				t.Fatalf("out of service at the %s EDS server: %v", name, err)
 			}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // With 15 % for the canary, a third of the requests that 5 % would take show a share that is wrong by a fifth.
@@ -24,7 +24,7 @@ func splitsOff(t *testing.T, percent float64, requests int64, off float64) {
 	t.Helper()
 	h := newHarness(t)
 	h.eds()
-	var old, canary []*stage.Upstream
+	var old, canary []*localfleet.Upstream
 	for range 3 {
 		old = append(old, h.upstream("--tag", "version=1"))
 	}
@@ -55,10 +55,10 @@ func splitsOff(t *testing.T, percent float64, requests int64, off float64) {
 
 // share makes requests, and fails the test unless so many percent of them, off more or
 // less, go to these upstreams. It returns how many percent failed.
-func (h *harness) share(all int64, percent, off float64, to ...*stage.Upstream) (failed float64) {
+func (h *harness) share(all int64, percent, off float64, to ...*localfleet.Upstream) (failed float64) {
 	h.t.Helper()
 	const atOnce = 16
-	client := stage.NewClient(h.Addresses.Listener, true)
+	client := localfleet.NewClient(h.Addresses.Listener, true)
 	defer client.Close()
 	var asked, reached, refused atomic.Int64
 	var asking sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // says waits until a command prints all parts and ends with a code.
@@ -70,8 +70,8 @@ func TestEnvoyRunSaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	listen, admin := must2(stage.FreePort())(t), must2(stage.FreePort())(t)
-	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", stage.Local(listen), "--admin", stage.Local(admin))
+	listen, admin := must2(localfleet.FreePort())(t), must2(localfleet.FreePort())(t)
+	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", localfleet.Local(listen), "--admin", localfleet.Local(admin))
 	logs(t, p, "Envoy waits for its endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (--eds wants the port of gRPC")
 }
 

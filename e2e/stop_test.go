@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // replacing gives a machine a container engine that leaves nothing behind, on this machine's disk or in its network, with two
@@ -63,25 +63,25 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	p := m.on(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
 		loads faults.Loads
-		slow  []*stage.Client
+		slow  []*localfleet.Client
 	)
 	for _, e := range []struct{ host, without, slow string }{{reports, "nothing", "/1500ms"}, {silent, "load_stats_config", "/3s"}} {
 		host := e.host
 		m.on(host, `sh -c "rollcall envoy bootstrap --no-retries --service shop --eds 10.0.0.5:18000 | sed '/`+e.without+`/,/transport_api_version/d' > `+host+`.yaml; exec $ENVOY --log-level warn --concurrency 1 -c `+host+`.yaml"`)
 		dial := m.network.Dialer(m.index[host])
-		admin, c := stage.NewAdminVia(stage.WellKnown().Admin, dial), stage.NewClientVia(stage.WellKnown().Listener, true, dial)
+		admin, c := localfleet.NewAdminVia(localfleet.WellKnown().Admin, dial), localfleet.NewClientVia(localfleet.WellKnown().Listener, true, dial)
 		t.Cleanup(c.Close)
 		must(t, 0, p.Await(within(t, patience), func(ctx context.Context) error {
-			served, err := admin.Healthy(ctx, stage.Backend)
+			served, err := admin.Healthy(ctx, localfleet.Backend)
 			if err == nil && len(served) != 2 {
 				err = fmt.Errorf("envoy has %q, want two containers", served)
 			}
 			return err
 		}))
 		slow = append(slow, c.Posting().At(e.slow))
-		loads = append(loads, stage.StartLoad(within(t, patience), c.At("/20ms"), 50), stage.StartLoad(within(t, patience), c.Posting().At("/20ms"), 50))
+		loads = append(loads, localfleet.StartLoad(within(t, patience), c.At("/20ms"), 50), localfleet.StartLoad(within(t, patience), c.Posting().At("/20ms"), 50))
 	}
-	answers := make(chan stage.Answer, 20)
+	answers := make(chan localfleet.Answer, 20)
 	for i := range cap(answers) {
 		go func() { answers <- slow[i%len(slow)].Get(within(t, patience)) }()
 	}

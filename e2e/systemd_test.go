@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/machine"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // host is a machine with systemd, whose units run the fleet.
 type host struct {
 	*harness
-	*machine.Machine
+	*systemdhost.Machine
 }
 
 // systemds is held by the test that has a systemd: two that boot beside each other share cgroups.
@@ -31,7 +31,7 @@ func newHost(t *testing.T, network bool) *host {
 	t.Helper()
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := machine.Boot(within(t, patience), machine.Options{Dir: t.TempDir(), Network: network})
+	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), Network: network})
 	h := &host{Machine: must(t, m, err), harness: newHarness(t)}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -73,7 +73,7 @@ func (h *host) property(unit, name string) string {
 // app writes the file of a program, which rollcall@NAME runs with its port as the last argument.
 func (h *host) app(name, program string) {
 	h.t.Helper()
-	port := must2(stage.FreePort())(h.t)
+	port := must2(localfleet.FreePort())(h.t)
 	config := fmt.Sprintf("service: %s\nport: %d\nhealth: /health\njoin: %s\nfleet: %s\ndrain-timeout: 4s\nprogram: [%s, %d]\n",
 		h.Service, port, h.Addresses.Gossip, h.Pool, program, port)
 	h.write("/etc/rollcall/"+name+".yaml", 0o644, []byte(config))

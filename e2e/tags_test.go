@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A listener of the user's own takes the routes, and chooses a version by the path.
@@ -68,7 +68,7 @@ func TestHeadersChooseEndpoints(t *testing.T) {
 }
 
 // chooses waits until exactly these upstreams answer requests that name tags, as "NAME=VALUE NAME=VALUE".
-func (h *harness) chooses(tags string, us ...*stage.Upstream) {
+func (h *harness) chooses(tags string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var want []string
 	for _, u := range us {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // traced is what a collector prints of one request.
@@ -35,11 +35,11 @@ type traced struct {
 // The receiver of the real OpenTelemetry collector takes a trace of each change.
 func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), stage.Local(must2(stage.FreePort())(t))
+	dir, addr := t.TempDir(), localfleet.Local(must2(localfleet.FreePort())(t))
 	if out, err := exec.CommandContext(t.Context(), "go", "-C", "testdata/collector", "build", "-o", dir, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	collector := must2(stage.Start(stage.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
+	collector := must2(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(collector.Kill)
 	h := newHarness(t)
 	h.Binary = wrapped(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)

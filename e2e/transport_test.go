@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // overEach runs test once for each of Envoy's transports, in parallel.
@@ -52,7 +52,7 @@ func TestSigtermOfAnUpstreamFailsNoRequest(t *testing.T) {
 		h.serves(one, two, three)
 
 		load := h.load()
-		isTwo := func(a stage.Answer) bool { return a.ID() == two.ID }
+		isTwo := func(a localfleet.Answer) bool { return a.ID() == two.ID }
 		if _, err := load.First(within(h.t, patience), isTwo); err != nil {
 			h.t.Fatal(err)
 		}
@@ -72,15 +72,15 @@ func TestOperatorOverrules(t *testing.T) {
 		a, b, c := h.upstream(), h.upstream(), h.stranger()
 		h.serves(a, b)
 
-		h.operate(http.StatusCreated, http.MethodPost, stage.HostList(c.Port))
+		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(c.Port))
 		h.serves(a, b, c)
-		h.operate(http.StatusConflict, http.MethodPost, stage.HostList(c.Port))
+		h.operate(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
 
-		h.operate(http.StatusOK, http.MethodPut, stage.HostList())
+		h.operate(http.StatusOK, http.MethodPut, localfleet.HostList())
 		h.servesNone()
-		h.operate(http.StatusConflict, http.MethodPost, stage.HostList(c.Port))
+		h.operate(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
 
-		h.operate(http.StatusOK, http.MethodPut, stage.HostList(c.Port, b.Port))
+		h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(c.Port, b.Port))
 		h.serves(b, c)
 
 		h.operate(http.StatusNoContent, http.MethodDelete, "")
@@ -95,7 +95,7 @@ func TestRestartOfTheEDSServerFailsNoRequest(t *testing.T) {
 		h.envoy(api, "--no-retries")
 		registered, manual := h.upstream(), h.stranger()
 		h.serves(registered)
-		h.operate(http.StatusCreated, http.MethodPost, stage.HostList(manual.Port))
+		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(manual.Port))
 		h.serves(registered, manual)
 
 		load := h.load()

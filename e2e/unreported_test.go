@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A server that dies of SIGTERM at once, and answers /slow once there is a file named finish.
@@ -35,7 +35,7 @@ func TestProgramEndsOnlyAfterRequestsOfBeforeItsClusterChanged(t *testing.T) {
 			p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--drain-timeout", "1m",
 				"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
 			h.answersFor(h.Service, 200, "python")
-			slow := make(chan stage.Answer, 1)
+			slow := make(chan localfleet.Answer, 1)
 			go func() { slow <- h.Client.To(h.Service).At("/slow").Get(within(t, patience)) }()
 			logs(t, p, "asked")
 			logs(t, h.upstream().Process, "endpoint in service") // half of them may then be unhealthy
@@ -76,7 +76,7 @@ func (h *harness) hasNo(port string) {
 func endsAfterItsCalls(h *harness, built *callers.Programs, language string) {
 	h.eds()
 	dir := h.t.TempDir()
-	addr := stage.Local(must2(stage.FreePort())(h.t))
+	addr := localfleet.Local(must2(localfleet.FreePort())(h.t))
 	_, port, _ := strings.Cut(addr, ":")
 	p := h.command(dir, "run", "--service", "payments", "--port", port, "--health", "tcp", "--drain-timeout", "1m",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", built.Backend, addr, filepath.Join(dir, "finish"))

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -59,17 +59,17 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	io.Copy(conn, rw)
 }
 
-func (h *harness) upgrader(shutdown time.Duration) *stage.Process {
+func (h *harness) upgrader(shutdown time.Duration) *localfleet.Process {
 	h.t.Helper()
 	p := h.startUpgrader(shutdown)
 	h.answers(http.StatusOK, "plain")
 	return p
 }
 
-func (h *harness) startUpgrader(shutdown time.Duration) *stage.Process {
+func (h *harness) startUpgrader(shutdown time.Duration) *localfleet.Process {
 	h.t.Helper()
-	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, stage.Local(must2(stage.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
-	p := must2(stage.Start(stage.Command{
+	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, localfleet.Local(must2(localfleet.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
+	p := must2(localfleet.Start(localfleet.Command{
 		Name: "upgrader", Path: must2(os.Executable())(h.t), Env: []string{env}, LogFile: filepath.Join(h.t.TempDir(), "log"),
 	}))(h.t)
 	h.t.Cleanup(p.Kill)

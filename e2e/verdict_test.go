@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // paged is a fleet with two EDS servers, each of which has its console open.
@@ -91,7 +91,7 @@ func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 
 // begins waits until rollcall status at the i-th server ends with code, and has these parts in its first line.
 func (w *paged) begins(ctx context.Context, i, code int, parts []string) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, binary, "status", "--server", w.at[i].HTTP)
 		out, err := cmd.CombinedOutput()
 		first, _, _ := strings.Cut(string(out), "\n")

@@ -19,13 +19,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // envoyAt starts an Envoy that follows the i-th server alone, and does not retry requests.
 func (p *pair) envoyAt(i int) (h *harness, pid int) {
 	p.t.Helper()
-	at := must2(stage.Fresh())(p.t)
+	at := must2(localfleet.Fresh())(p.t)
 	at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 	h = newHarnessAt(p.t, at)
 	return h, childOf(p.t, h.envoy(envoy.GRPC, "--no-retries").PID())
@@ -39,7 +39,7 @@ type waited struct {
 }
 
 // wait changes the override for u at the first server, and waits until that is acknowledged.
-func (p *pair) wait(u *stage.Upstream, state, timeout string) (w waited) {
+func (p *pair) wait(u *localfleet.Upstream, state, timeout string) (w waited) {
 	p.t.Helper()
 	began := time.Now()
 	path := fmt.Sprintf("/edsservice/%s/hosts/%s?wait=acked&timeout=%s", p.Service, local(u.Port), timeout)
@@ -64,7 +64,7 @@ func TestAcknowledgedDrainHasReachedTheEnvoysOfAllServers(t *testing.T) {
 	for range 30 {
 		w := p.wait(a, `"drain"`, "10s")
 		for _, h := range []*harness{one, two} {
-			if ports := must2(h.Admin.Hosts(within(t, patience), stage.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
+			if ports := must2(h.Admin.Hosts(within(t, patience), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
 				t.Fatalf("the answer is %+v, and an Envoy has the ports %v, with %d", w, ports, a.Port)
 			}
 		}
@@ -122,7 +122,7 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	stays := h.upstream()
-	port, id := must2(stage.FreePort())(t), uuid.NewString()
+	port, id := must2(localfleet.FreePort())(t), uuid.NewString()
 	program := exec.CommandContext(t.Context(), "python3", "-c", slowServer, strconv.Itoa(port), id)
 	must(t, 0, program.Start())
 	ended := make(chan error, 1)
@@ -135,11 +135,11 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 		}
 		return err
 	})
-	h.operate(http.StatusCreated, http.MethodPost, stage.HostList(port))
-	h.serves(stays, &stage.Upstream{ID: id})
+	h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(port))
+	h.serves(stays, &localfleet.Upstream{ID: id})
 
 	load := h.load()
-	if _, err := load.First(within(t, patience), func(a stage.Answer) bool { return a.ID() == id }); err != nil {
+	if _, err := load.First(within(t, patience), func(a localfleet.Answer) bool { return a.ID() == id }); err != nil {
 		t.Fatal(err)
 	}
 	line := strings.NewReplacer("myservice 10.0.0.7:8081", h.Service+" "+local(port),
@@ -163,7 +163,7 @@ func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	u, at := h.upstream(), must2(stage.Fresh())(t)
+	u, at := h.upstream(), must2(localfleet.Fresh())(t)
 	h.Binary = old
 	must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the servers meet", func(ctx context.Context) error {
@@ -173,7 +173,7 @@ func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 		}
 		return err
 	})
-	p := &pair{harness: h, api: [2]*stage.API{h.API}}
+	p := &pair{harness: h, api: [2]*localfleet.API{h.API}}
 	w := p.wait(u, `"drain"`, "1s")
 	if w.Acked || len(w.Behind) != 1 || !strings.HasSuffix(w.Behind[0], at.Gossip+": no answer: it cannot be reached, or is of an earlier version") {
 		t.Errorf("the answer is %+v", w)

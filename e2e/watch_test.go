@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // piped is a `rollcall watch` that writes into a pipe.
@@ -80,7 +80,7 @@ func (p *piped) wait() syscall.WaitStatus {
 // the first one is drained.
 type watched struct {
 	*harness
-	one *stage.Upstream
+	one *localfleet.Upstream
 }
 
 func newWatched(t *testing.T) watched {
@@ -92,7 +92,7 @@ func newWatched(t *testing.T) watched {
 	return w
 }
 
-func (w watched) happens() (two *stage.Upstream) {
+func (w watched) happens() (two *localfleet.Upstream) {
 	w.t.Helper()
 	two = w.upstream()
 	w.lists(w.one, two)
@@ -152,7 +152,7 @@ func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
 			Change, ID, Host, State string
 			Served                  bool
 		}
-		State map[string]stage.Service
+		State map[string]localfleet.Service
 	}
 	decode := func(line string) (o object) {
 		t.Helper()

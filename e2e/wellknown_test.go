@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // defaultPorts is held by the test that uses rollcall's default ports.
@@ -20,13 +20,13 @@ var defaultPorts sync.Mutex
 
 // wellKnown waits until no other test uses rollcall's default ports, and fails the test if one is in
 // use anyway.
-func wellKnown(t *testing.T) stage.Addresses {
+func wellKnown(t *testing.T) localfleet.Addresses {
 	t.Helper()
 	t.Parallel()
 	defaultPorts.Lock()
 	t.Cleanup(defaultPorts.Unlock)
 	turns.begin(t) // it has waited, and others wait for it
-	a := stage.WellKnown()
+	a := localfleet.WellKnown()
 	err := a.CheckFree()
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = a.CheckFree() {
 		time.Sleep(50 * time.Millisecond) // the Envoy of a test before takes a moment to end
@@ -39,9 +39,9 @@ func wellKnown(t *testing.T) stage.Addresses {
 
 // terminal runs command lines as typed in a shell. It has a home directory of its own, which is
 // also the working directory, with rollcall in the PATH.
-func terminal(t *testing.T, home, line string) *stage.Process {
+func terminal(t *testing.T, home, line string) *localfleet.Process {
 	t.Helper()
-	p := must2(stage.Start(stage.Command{
+	p := must2(localfleet.Start(localfleet.Command{
 		Name: line, Path: "/bin/sh", Args: []string{"-c", "exec " + line}, Dir: home,
 		Env: []string{
 			"HOME=" + home, "TMPDIR=" + home, "XDG_STATE_HOME=", "ENVOY=" + envoyPath,
@@ -73,7 +73,7 @@ func TestFourTerminals(t *testing.T) {
 	eds := terminal(t, home, "rollcall eds")
 	first := terminal(t, home, "rollcall upstream -p 8081")
 	proxy := terminal(t, home, "rollcall envoy run")
-	client := stage.NewClient("localhost:10000", false)
+	client := localfleet.NewClient("localhost:10000", false)
 	ids := make(map[string]bool)
 	collect := func(want int) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -99,7 +99,7 @@ func TestFourTerminals(t *testing.T) {
 	if err := proxy.Await(within(t, patience), collect(3)); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range []*stage.Process{proxy, third, second, first, eds} {
+	for _, p := range []*localfleet.Process{proxy, third, second, first, eds} {
 		if err := p.Stop(within(t, patience)); err != nil {
 			t.Error(err)
 		}
@@ -128,7 +128,7 @@ func TestDemoPlaysTheWholeStory(t *testing.T) {
 func TestDemoStaysUpUntilInterrupted(t *testing.T) {
 	a := wellKnown(t)
 	demo := terminal(t, t.TempDir(), "rollcall demo")
-	h := &harness{t: t, Fleet: stage.NewFleet(stage.Options{Binary: binary, Dir: t.TempDir(), Addresses: a})}
+	h := &harness{t: t, Fleet: localfleet.NewFleet(localfleet.Options{Binary: binary, Dir: t.TempDir(), Addresses: a})}
 	h.logs(demo, "Ctrl-C stops everything")
 	fourth := h.upstream()
 	defer fourth.Kill()
@@ -182,7 +182,7 @@ func TestSampleFilesWorkWithTheDefaultPorts(t *testing.T) {
 	a, home := wellKnown(t), t.TempDir()
 	terminal(t, home, "rollcall eds")
 	terminal(t, home, "rollcall upstream -p 8081")
-	client := stage.NewClient(a.Listener, false)
+	client := localfleet.NewClient(a.Listener, false)
 	for _, sample := range samples {
 		t.Run(filepath.Base(sample), func(t *testing.T) {
 			path := must2(filepath.Abs(sample))(t)

@@ -10,27 +10,27 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/api"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/eds/internal/web/join"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/metric"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // entrance has the contents of the files in Access, read and checked.
 type entrance struct {
 	httpTLS, xdsTLS *tls.Config // nil: none
 	files           Access
-	gate            *join.Gate   // nil: machines cannot join
-	edges           *edges.Table // what Envoys report of the certificates at their own ports
+	gate            *joinserver.Gate   // nil: machines cannot join
+	edges           *certreports.Table // what Envoys report of the certificates at their own ports
 	auth            *auth.Authenticator
 	policy          func() xds.Policy // nil: every Envoy may read every service
 	refused         metric.Counts
@@ -44,14 +44,14 @@ func (m Mistake) Unwrap() error { return m.error }
 
 // open reads the files, which files follows. Its error is a Mistake that names each file that cannot be used.
 // With a gate the ports show the fleet's own certificate, and machines that have joined have their roles.
-func (a Access) open(files *reload.Follower, gate *join.Gate) (e entrance, err error) {
-	e.files, e.gate, e.edges = a, gate, new(edges.Table)
+func (a Access) open(files *reload.Follower, gate *joinserver.Gate) (e entrance, err error) {
+	e.files, e.gate, e.edges = a, gate, new(certreports.Table)
 	e.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
 		slices.Concat(api.Refusals, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
 	var noHTTP, noXDS, noPolicy, noAuth error
 	var machine func(id string) (auth.Identity, bool)
 	if gate != nil {
-		e.httpTLS, e.xdsTLS, machine = gate.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), gate.TLS(tls.RequireAndVerifyClientCert, "h2"), join.Identify
+		e.httpTLS, e.xdsTLS, machine = gate.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), gate.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}
 	if a.HTTP.Given() {
 		// Probes and browsers that open the console have no client certificate.
@@ -108,7 +108,7 @@ func (e entrance) limit(lis net.Listener, a Access, reason string) net.Listener 
 }
 
 // guard adds the checks of a in front of next. Bodies take their room from room.
-func (e entrance) guard(next http.Handler, a Access, listen netip.Addr, room *budget.Budget, catcher panics.Catcher) http.Handler {
+func (e entrance) guard(next http.Handler, a Access, listen netip.Addr, room *fairsem.Budget, catcher panics.Catcher) http.Handler {
 	return middleware.New(next, middleware.Options{
 		Auth: e.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
 		MaxBody: middleware.DefaultMaxBody, Room: room, Refused: e.count, Logger: catcher.Logger, Panics: catcher,

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/memory"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
-	"github.com/rollcall-fleet/rollcall/eds/internal/web/join"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/database"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // How long to wait for the database, which a previous process may still be closing. A process
@@ -67,10 +67,10 @@ func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a acquired, 
 func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database.DB, error) {
 	db, err := database.Open(database.Options{
 		Dir: opts.DataDir, Wait: wait, Recover: opts.Recover, Logger: opts.Logger, Panics: catcher,
-		Buckets: append(slices.Concat(override.BucketNames(), join.BucketNames()), register.Bucket, string(memory.OldBucket), history.Bucket, notify.Bucket),
+		Buckets: append(slices.Concat(override.BucketNames(), joinserver.BucketNames()), regstore.Bucket, string(checkpoint.OldBucket), history.Bucket, notify.Bucket),
 	})
 	if errors.Is(err, database.ErrInUse) {
-		return nil, option.Errorf("%s %s is in use by another EDS server: give each server its own", option.Name("DataDir"), opts.DataDir)
+		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own", opterr.Name("DataDir"), opts.DataDir)
 	}
 	return db, err
 }
@@ -78,7 +78,7 @@ func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database
 func listen(name string, addr netip.AddrPort) (net.Listener, error) {
 	lis, err := net.Listen("tcp", addr.String())
 	if err != nil {
-		return nil, option.Listen(option.Name(name), addr, err)
+		return nil, opterr.Listen(opterr.Name(name), addr, err)
 	}
 	return lis, nil
 }
@@ -92,7 +92,7 @@ func free(name string, addr netip.AddrPort) error {
 	}
 	udp, err := net.ListenPacket("udp", addr.String())
 	if err != nil {
-		return errors.Join(option.Listen(option.Name(name), addr, err), lis.Close())
+		return errors.Join(opterr.Listen(opterr.Name(name), addr, err), lis.Close())
 	}
 	return errors.Join(udp.Close(), lis.Close())
 }

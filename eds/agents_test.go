@@ -21,10 +21,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/machines"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 var agentCount = flag.Int("machines", 8, "with an agent and 100 endpoints each, 8 or more; make bench-gossip has 1000")
@@ -39,11 +39,11 @@ type watchedMachine struct {
 	net.Conn // nil: nothing is read of it but Heard
 	ip       netip.Addr
 	services int
-	table    table.Writer
+	table    agentproto.Writer
 	silent   atomic.Pointer[time.Time] // since when; nil: it is heard
 }
 
-// Heard implements machines.Conn.
+// Heard implements agentserver.Conn.
 func (a *watchedMachine) Heard() (uuid.UUID, time.Time) {
 	if since := a.silent.Load(); since != nil {
 		return uuid.Nil, *since
@@ -58,15 +58,15 @@ func (a *watchedMachine) program(i int) fleet.Member {
 		Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion,
 		Service:  fmt.Sprint("service-", ((int(ip[2])<<8+int(ip[3]))*agentEndpoints+i)%a.services),
 		Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(a.ip, uint16(9000+i)), Weight: 1, Health: fleet.Healthy},
-		Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: table.Interval(agentEndpoints)},
+		Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.Interval(agentEndpoints)},
 	}
 }
 
-func (a *watchedMachine) say(t *testing.T, i int, state table.State) {
+func (a *watchedMachine) say(t *testing.T, i int, state agentproto.State) {
 	t.Helper()
 	m := a.program(i)
 	meta, err := fleet.Encode(m)
-	if err := errors.Join(err, a.table.Write(table.Entry{Addr: m.Endpoint.Addr, State: state, Instance: "first", Meta: meta})); err != nil {
+	if err := errors.Join(err, a.table.Write(agentproto.Entry{Addr: m.Endpoint.Addr, State: state, Instance: "first", Meta: meta})); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -75,7 +75,7 @@ func (a *watchedMachine) say(t *testing.T, i int, state table.State) {
 func (a *watchedMachine) start(t *testing.T) {
 	t.Helper()
 	for i := range agentEndpoints {
-		a.say(t, i, table.Runs)
+		a.say(t, i, agentproto.Runs)
 	}
 }
 
@@ -112,7 +112,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 		}
 		return conn.Close()
 	}
-	hears := machines.New(machines.Options{
+	hears := agentserver.New(agentserver.Options{
 		Store: s.programs, Most: agentEndpoints, Logger: slog.New(slog.DiscardHandler), Check: func(probe.Key) {}, Slept: func(time.Time) bool { return false },
 		Try: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },
 		There: func(ctx context.Context, _ uuid.UUID, ports []netip.AddrPort) bool {
@@ -125,8 +125,8 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	running.Go(func() { hears.Run(ctx) })
 	for range n {
 		lines, to := io.Pipe()
-		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: table.Writer{To: to}}
-		r := httptest.NewRequestWithContext(machines.WithConn(ctx, a), http.MethodPost, table.Path+"?"+table.ParamSession+"=1", lines)
+		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{To: to}}
+		r := httptest.NewRequestWithContext(agentserver.WithConn(ctx, a), http.MethodPost, agentproto.Path+"?"+agentproto.ParamSession+"=1", lines)
 		r.RemoteAddr = netip.AddrPortFrom(a.ip, 1).String()
 		running.Go(func() { hears.ServeHTTP(unheard{httptest.NewRecorder()}, r) })
 		all = append(all, a)
@@ -166,8 +166,8 @@ func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 			w.within(limit, what, serve(a, n))
 			t.Logf("%d machines: %s after %s", len(all), what, time.Since(began))
 		}
-		takes(time.Second, "a program that has ended is out", agentEndpoints-1, func() { a.say(t, 0, table.Ended) })
-		takes(time.Second, "a program that runs is served", agentEndpoints, func() { a.say(t, 0, table.Runs) })
+		takes(time.Second, "a program that has ended is out", agentEndpoints-1, func() { a.say(t, 0, agentproto.Ended) })
+		takes(time.Second, "a program that runs is served", agentEndpoints, func() { a.say(t, 0, agentproto.Runs) })
 		takes(1500*time.Millisecond, "the programs of a machine that has crashed are out", 0, func() {
 			w.cut(a)
 		})
@@ -183,7 +183,7 @@ func TestProgramsOfAMachineThatVanishedForAMomentAreServedAgainWithoutItsAgent(t
 		for _, a := range all {
 			a.start(t)
 		}
-		time.Sleep(2 * table.Interval(agentEndpoints)) // each was checked
+		time.Sleep(2 * agentproto.Interval(agentEndpoints)) // each was checked
 		a := all[0]
 		w.cut(a)
 		w.within(1500*time.Millisecond, "they are out", func() bool { return a.served(s) == 0 })

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/debug"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // serveDebug opens the debug port, which accepts only loopback connections.

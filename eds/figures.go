@@ -3,22 +3,22 @@ package eds
 import (
 	"context"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/figures"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/memory"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
 // openFigures makes the part that keeps the last hour of each service, and the one that writes outages to disk.
-func openFigures(opts Options, db override.DB, unreadable func(kind string), reports *loads.Table, others *peers.Peers, pool *gossip.Pool) (*figures.Figures, []part, error) {
-	outages := memory.NewOutages(db, unreadable, opts.Logger)
+func openFigures(opts Options, db database.Transactor, unreadable func(kind string), reports *loadstats.Table, others *peers.Peers, pool *gossip.Pool) (*timeseries.Figures, []part, error) {
+	outages := checkpoint.NewOutages(db, unreadable, opts.Logger)
 	past, err := outages.Recall()
 	if err != nil {
 		return nil, nil, err
 	}
-	f := figures.New(figures.Options{
+	f := timeseries.New(timeseries.Options{
 		Take: reports.Take, Servers: others.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, Past: past, Keep: outages.Update,
 	})
 	return f, []part{

@@ -2,7 +2,7 @@ package eds
 
 import (
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // unfollowed returns the files that have changed and cannot be used. The pool follows its key file itself.

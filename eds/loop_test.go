@@ -16,21 +16,21 @@ import (
 	"github.com/google/uuid"
 	"go.etcd.io/bbolt"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/reconcile"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/witness"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/outlier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/share"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/memory"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/upkeep"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/memnet"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
 const service = "myservice"
@@ -108,7 +108,7 @@ func (w *world) drain(p *gossip.Pool) {
 type node struct {
 	*decide.Loop
 	pool     *gossip.Pool
-	programs *register.Store
+	programs *regstore.Store
 	stop     func()
 
 	mu       sync.Mutex
@@ -122,35 +122,35 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		w.t.Fatal(err)
 	}
 	self := fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion}
-	mem := memory.NewMembers(db, self.ID, func(string) {}, slog.New(slog.DiscardHandler))
+	mem := checkpoint.NewMembers(db, self.ID, func(string) {}, slog.New(slog.DiscardHandler))
 	remembered, err := mem.Recall()
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	states := memory.NewStates(db, func(string) {}, slog.New(slog.DiscardHandler))
+	states := checkpoint.NewStates(db, func(string) {}, slog.New(slog.DiscardHandler))
 	past, departed, err := states.Recall()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	opts.Remembered = addresses(remembered)
 	s := &node{}
-	sharer := share.New(share.Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode,
+	sharer := antientropy.New(antientropy.Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode,
 		Self: self.ID, Store: overrides, Logger: slog.New(slog.DiscardHandler),
 		Send: func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) },
 	})
-	s.programs, err = register.New(register.Options{Self: self.ID, DB: db, Forget: gossip.DefaultForget, Logger: slog.New(slog.DiscardHandler)})
+	s.programs, err = regstore.New(regstore.Options{Self: self.ID, DB: db, Forget: gossip.DefaultForget, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	registrations := share.New(share.Options[register.Registration]{What: "registrations", Encode: register.Encode, Decode: register.Decode,
+	registrations := antientropy.New(antientropy.Options[regstore.Registration]{What: "registrations", Encode: regstore.Encode, Decode: regstore.Decode,
 		Self: self.ID, Store: s.programs, Logger: slog.New(slog.DiscardHandler),
-		Send: share.Beside(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) }),
+		Send: antientropy.Beside(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) }),
 	})
-	opts.Shared = share.Receive(sharer.Receive, registrations.Receive)
+	opts.Shared = antientropy.Receive(sharer.Receive, registrations.Receive)
 	s.pool = w.join(self, opts)
-	programs := registered.New(registered.Options{Store: s.programs})
-	endings := upkeep.NewEndings(overrides, slog.New(slog.DiscardHandler))
-	claims := upkeep.NewClaims(overrides, slog.New(slog.DiscardHandler))
+	programs := lifecycle.New(lifecycle.Options{Store: s.programs})
+	endings := reconcile.NewEndings(overrides, slog.New(slog.DiscardHandler))
+	claims := reconcile.NewClaims(overrides, slog.New(slog.DiscardHandler))
 	prober := probe.New(probe.Options{
 		Dial: w.endpoints.dial, Ping: func(ctx context.Context, t probe.Target) bool { return s.pool.Ping(ctx, t.ID, t.Gossip) },
 	})
@@ -163,7 +163,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		w.t.Fatal(err)
 	}
 	s.Loop = decide.New(decide.Options{
-		Pool: s.pool, Register: s.programs, Overrides: overrides, Behind: sharer.Behind, Compare: sharer.Again, Prober: prober, Witnesses: witness.New(witness.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
+		Pool: s.pool, Register: s.programs, Overrides: overrides, Behind: sharer.Behind, Compare: sharer.Again, Prober: prober, Witnesses: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
 		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, Round: registry.DefaultRound, Past: past},
 		Seeds:    len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, Forget: gossip.DefaultForget,
 		Store: mem.Update,

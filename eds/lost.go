@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/memory"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // lost remembers who was in service a minute ago, for the status, and after a restart what services had lost before.
@@ -17,11 +17,11 @@ type lost struct {
 	latest latest.Value[*registry.Snapshot]
 	seen   atomic.Pointer[status.Losses]
 	memory status.Memory // owned by run
-	kept   *memory.Kept[*status.Loss]
+	kept   *checkpoint.Kept[*status.Loss]
 }
 
-func openLost(opts Options, db override.DB, unreadable func(kind string)) (*lost, error) {
-	kept := memory.NewLosses(db, unreadable, opts.Logger)
+func openLost(opts Options, db database.Transactor, unreadable func(kind string)) (*lost, error) {
+	kept := checkpoint.NewLosses(db, unreadable, opts.Logger)
 	past, err := kept.Recall()
 	if err != nil {
 		return nil, err

@@ -14,16 +14,17 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/share"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/eds/internal/web/join"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // Machines configures a fleet whose machines join by invitation.
@@ -51,18 +52,18 @@ type Machines struct {
 const keyFileName = "gossip.key"
 
 // openGate makes what is missing, and completes the options. It returns nil where machines do not join.
-func openGate(opts *Options, db override.DB, self uuid.UUID, unreadable func(kind string)) (*join.Gate, error) {
+func openGate(opts *Options, db database.Transactor, self uuid.UUID, unreadable func(kind string)) (*joinserver.Gate, error) {
 	if !opts.Machines.Join {
 		return nil, nil
 	}
-	authority, err := join.OpenAuthority(db, opts.Machines.Authority, hostsOf(*opts))
-	if errors.Is(err, join.ErrOtherFleet) {
-		err = fmt.Errorf("%s is from another time: %w: name another folder, or move this one away", option.Name("DataDir"), err)
+	authority, err := joinserver.OpenAuthority(db, opts.Machines.Authority, hostsOf(*opts))
+	if errors.Is(err, joinserver.ErrOtherFleet) {
+		err = fmt.Errorf("%s is from another time: %w: name another folder, or move this one away", opterr.Name("DataDir"), err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	store, err := join.NewStore(db, self, unreadable, opts.Logger)
+	store, err := joinserver.NewStore(db, self, unreadable, opts.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,7 @@ func openGate(opts *Options, db override.DB, self uuid.UUID, unreadable func(kin
 			return nil, err
 		}
 	}
-	return &join.Gate{Authority: authority, Store: store}, nil
+	return &joinserver.Gate{Authority: authority, Store: store}, nil
 }
 
 // hostsOf returns the addresses and names at which machines may reach an EDS server, for its certificate.
@@ -126,7 +127,7 @@ func makeKeyFile(path string, given []byte) error {
 
 // openDoor returns where machines join, what runs for that, and what takes messages about machines from other servers. Without a gate there
 // is nothing.
-func openDoor(opts Options, gate *join.Gate, here joined.Server, others *peers.Peers, pool *gossip.Pool) (*join.Door, []part, func(from *fleet.Member, b []byte)) {
+func openDoor(opts Options, gate *joinserver.Gate, here joinclient.Server, others *peers.Peers, pool *gossip.Pool) (*joinserver.Door, []part, func(from *fleet.Member, b []byte)) {
 	if gate == nil {
 		return nil, nil, func(*fleet.Member, []byte) {}
 	}
@@ -134,12 +135,12 @@ func openDoor(opts Options, gate *join.Gate, here joined.Server, others *peers.P
 	for _, key := range opts.Trust.edsKeys() {
 		public = append(public, keyfile.EDSPublicLine(key))
 	}
-	door := join.NewDoor(join.Options{
+	door := joinserver.NewDoor(joinserver.Options{
 		Gate: gate, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, Known: opts.Machines.Known, Logger: opts.Logger,
-		Servers: func() []joined.Server { return append([]joined.Server{here}, others.Reachable()...) },
+		Servers: func() []joinclient.Server { return append([]joinclient.Server{here}, others.Reachable()...) },
 	})
-	sharer := share.New(share.Options[join.Machine]{
-		What: "machines", Self: gate.Store.Server(), Store: gate.Store, Encode: join.Encode, Decode: join.Decode, Send: share.Beside(share.Beside(pool.Share)), Logger: opts.Logger,
+	sharer := antientropy.New(antientropy.Options[joinserver.Machine]{
+		What: "machines", Self: gate.Store.Server(), Store: gate.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Beside(antientropy.Beside(pool.Share)), Logger: opts.Logger,
 	})
 	return door, []part{
 		{name: "this machine", run: func(ctx context.Context) { inviteItself(ctx, opts, door) }}, // which waits until the port answers
@@ -150,13 +151,13 @@ func openDoor(opts Options, gate *join.Gate, here joined.Server, others *peers.P
 }
 
 // inviteItself lets the machine of this server join.
-func inviteItself(ctx context.Context, opts Options, door *join.Door) {
+func inviteItself(ctx context.Context, opts Options, door *joinserver.Door) {
 	if opts.Machines.Here == nil {
 		return
 	}
 	server := door.Servers()[0].HTTP
 	at, _ := netip.ParseAddrPort(server) // none: no other machine reaches it, and Invite says so
-	token, _, err := door.Invite(join.Invitation{Role: joined.EDS, By: override.Itself, Most: 1, From: at.Addr()}, join.EDSFor)
+	token, _, err := door.Invite(joinserver.Invitation{Role: joinclient.EDS, By: override.Itself, Most: 1, From: at.Addr()}, joinserver.EDSFor)
 	if err != nil {
 		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
 		return
@@ -167,27 +168,27 @@ func inviteItself(ctx context.Context, opts Options, door *join.Door) {
 // gossipKeys are those in the file that this member of the pool follows.
 type gossipKeys struct{ file string }
 
-// List implements join.Keys.
-func (k gossipKeys) List() ([]join.Key, error) {
+// List implements joinserver.Keys.
+func (k gossipKeys) List() ([]joinserver.Key, error) {
 	keys, err := gossip.ReadKeyFile(k.file)
-	list := make([]join.Key, len(keys))
+	list := make([]joinserver.Key, len(keys))
 	for i, key := range keys {
-		list[i] = join.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: base64.StdEncoding.EncodeToString(key)}
+		list[i] = joinserver.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: base64.StdEncoding.EncodeToString(key)}
 	}
 	return list, err
 }
 
-// New implements join.Keys.
-func (k gossipKeys) New() (join.Key, error) {
+// New implements joinserver.Keys.
+func (k gossipKeys) New() (joinserver.Key, error) {
 	text, err := gossip.NewKey()
 	if err != nil {
-		return join.Key{}, err
+		return joinserver.Key{}, err
 	}
 	key, err := base64.StdEncoding.DecodeString(text)
-	return join.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: text}, err
+	return joinserver.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: text}, err
 }
 
-// Replace implements join.Keys.
+// Replace implements joinserver.Keys.
 func (k gossipKeys) Replace(keys ...string) error {
 	list := make([][]byte, len(keys))
 	for i, text := range keys {

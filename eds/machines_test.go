@@ -21,24 +21,24 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // fleetServer is an EDS server that lets machines in, and whose own one has joined.
 type fleetServer struct {
 	*server
-	machine joined.Folder
+	machine joinclient.Folder
 	api     *client.Client
 }
 
 // lets starts an EDS server that lets machines in. With another one it is the second server of that one's fleet.
 func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 	t.Helper()
-	f := &fleetServer{machine: joined.Folder(filepath.Join(t.TempDir(), "machine"))}
+	f := &fleetServer{machine: joinclient.Folder(filepath.Join(t.TempDir(), "machine"))}
 	done := make(chan error, 1)
 	opts.Machines.Join = true
 	opts.Machines.Here = func(ctx context.Context, server, token string) {
-		_, err := f.machine.Join(ctx, joined.Options{Server: server, Token: token})
+		_, err := f.machine.Join(ctx, joinclient.Options{Server: server, Token: token})
 		done <- err
 	}
 	if other != nil {
@@ -62,7 +62,7 @@ func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 }
 
 // trust returns how a machine that has joined speaks to EDS servers.
-func trust(t *testing.T, machine joined.Folder) *tls.Config {
+func trust(t *testing.T, machine joinclient.Folder) *tls.Config {
 	t.Helper()
 	at := func(name string) string { return filepath.Join(string(machine), name) }
 	config, err := certs.Client(certs.Files{PeerCA: at("ca.pem"), Cert: at("machine.pem"), Key: at("machine-key.pem")})
@@ -73,18 +73,18 @@ func trust(t *testing.T, machine joined.Folder) *tls.Config {
 }
 
 // joins has a machine join.
-func (f *fleetServer) joins(t *testing.T, role joined.Role) joined.Folder {
+func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Folder {
 	t.Helper()
 	asked := client.Invite{Role: string(role)}
-	if role == joined.EDS {
+	if role == joinclient.EDS {
 		asked.From = "127.0.0.1"
 	}
 	made, err := f.api.Invite(t.Context(), asked)
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := joined.Folder(filepath.Join(t.TempDir(), "machine"))
-	if _, err := machine.Join(t.Context(), joined.Options{Server: made.Value.Server, Token: made.Value.Token, Name: "my-" + string(role)}); err != nil {
+	machine := joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
+	if _, err := machine.Join(t.Context(), joinclient.Options{Server: made.Value.Server, Token: made.Value.Token, Name: "my-" + string(role)}); err != nil {
 		t.Fatal(err)
 	}
 	return machine
@@ -103,7 +103,7 @@ func until(t *testing.T, what string, ready func() bool) {
 func TestRevokedMachineIsCutOffAtEachPortOfEachServer(t *testing.T) {
 	first := lets(t, Options{}, nil)
 	second := lets(t, Options{}, first)
-	machine := first.joins(t, joined.Envoy)
+	machine := first.joins(t, joinclient.Envoy)
 	until(t, "the second server knows the machine", func() bool {
 		known, err := second.api.Machines(t.Context())
 		return err == nil && slices.ContainsFunc(known.Value, func(m client.Machine) bool { return m.Name == "my-envoy" })
@@ -175,9 +175,9 @@ func TestEachRoleOfAMachineMayDoSoMuch(t *testing.T) {
 		{"list keys", http.MethodGet, "/keys", ""},
 	}
 	const reads = "read, see machines, discover, report, list keys"
-	for role, want := range map[joined.Role]string{
-		joined.Envoy: reads, joined.Upstream: reads + ", register",
-		joined.Operator: reads + ", register, change, invite, revoke", joined.EDS: reads + ", register, change, invite, revoke",
+	for role, want := range map[joinclient.Role]string{
+		joinclient.Envoy: reads, joinclient.Upstream: reads + ", register",
+		joinclient.Operator: reads + ", register, change, invite, revoke", joinclient.EDS: reads + ", register, change, invite, revoke",
 	} {
 		machine := s.joins(t, role)
 		web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust(t, machine)}, Timeout: 20 * time.Second}
@@ -197,7 +197,7 @@ func TestEachRoleOfAMachineMayDoSoMuch(t *testing.T) {
 		web.CloseIdleConnections()
 		keys, err := machine.GossipKeys()
 		authority, err2 := machine.Authority()
-		if err := errors.Join(err, err2); err != nil || (keys != nil) != role.Member() || (authority != nil) != (role == joined.EDS) {
+		if err := errors.Join(err, err2); err != nil || (keys != nil) != role.Member() || (authority != nil) != (role == joinclient.EDS) {
 			t.Errorf("%s has the gossip key: %t, the CA's: %t, %v", role, keys != nil, authority != nil, err)
 		}
 	}
@@ -293,15 +293,15 @@ func tap(t *testing.T, to string, sent io.Writer) (at string) {
 func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 	var seen notes
 	s := lets(t, Options{Logger: slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))}, nil)
-	made, err := s.api.Invite(t.Context(), client.Invite{Role: string(joined.EDS), From: "127.0.0.1"})
+	made, err := s.api.Invite(t.Context(), client.Invite{Role: string(joinclient.EDS), From: "127.0.0.1"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := joined.Folder(filepath.Join(t.TempDir(), "machine"))
-	if _, err := machine.Join(t.Context(), joined.Options{Server: tap(t, s.has.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
+	machine := joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
+	if _, err := machine.Join(t.Context(), joinclient.Options{Server: tap(t, s.has.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
 		t.Fatal(err)
 	}
-	invitation, _ := joined.ParseInvitation(made.Value.Token)
+	invitation, _ := joinclient.ParseInvitation(made.Value.Token)
 	keys, _ := machine.GossipKeys()
 	authority, _ := machine.Authority()
 	lines := strings.Fields(string(keys))

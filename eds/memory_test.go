@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/memory"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
@@ -19,7 +19,7 @@ func TestServedEndpointIsRememberedFromTheFirstMoment(t *testing.T) {
 		at := make(chan int, 100) // number of members on disk at each published Snapshot
 		w.published = func(snap *registry.Snapshot) {
 			if served(snap) == 1 {
-				members, err := memory.NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Recall()
+				members, err := checkpoint.NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Recall()
 				if err != nil {
 					t.Error(err)
 				}

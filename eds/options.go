@@ -13,22 +13,22 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/machines"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // Options configure an EDS server. A zero value means the default that DefaultOptions
@@ -166,14 +166,14 @@ func (o Options) withDefaults() Options {
 	o.Trust.Bounds = o.Trust.Bounds.WithDefaults()
 	o.Trust.MaxServices = cmp.Or(o.Trust.MaxServices, admit.DefaultMaxServices)
 	o.Trust.MaxEndpoints = cmp.Or(o.Trust.MaxEndpoints, admit.DefaultMaxEndpoints)
-	o.Trust.AgentEndpoints = cmp.Or(o.Trust.AgentEndpoints, machines.DefaultMost)
+	o.Trust.AgentEndpoints = cmp.Or(o.Trust.AgentEndpoints, agentserver.DefaultMost)
 	o.Consul = o.Consul || o.ConsulHTTP.IsValid()
 	o.ProbeInterval = cmp.Or(o.ProbeInterval, probe.DefaultInterval)
 	o.Guard = cmp.Or(o.Guard, registry.DefaultGuard)
 	o.GuardHold = cmp.Or(o.GuardHold, registry.DefaultGuardHold)
 	o.MaxFailed = cmp.Or(o.MaxFailed, status.DefaultMaxFailed)
 	o.Forget = cmp.Or(o.Forget, gossip.DefaultForget)
-	o.Near = cmp.Or(o.Near, string(near.Off))
+	o.Near = cmp.Or(o.Near, string(zoneaware.Off))
 	o.ShutdownTimeout = cmp.Or(o.ShutdownTimeout, 25*time.Second) // Kubernetes waits for 30 s
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -194,7 +194,7 @@ func (a Access) withDefaults() Access {
 	a.Overrides = cmp.Or(a.Overrides, override.DefaultMaxInForce)
 	a.Readers = cmp.Or(a.Readers, events.DefaultMaxReaders)
 	a.Blocking = cmp.Or(a.Blocking, consul.DefaultMaxBlocking)
-	a.Held = cmp.Or(a.Held, registered.DefaultMaxHeld)
+	a.Held = cmp.Or(a.Held, lifecycle.DefaultMaxHeld)
 	return a
 }
 
@@ -211,31 +211,31 @@ func (o Options) Check() error {
 	o = o.withDefaults()
 	var errs []error
 	if o.DataDir == "" {
-		errs = append(errs, option.Errorf("%s is empty: name a folder", option.Name("DataDir")))
+		errs = append(errs, opterr.Errorf("%s is empty: name a folder", opterr.Name("DataDir")))
 	}
 	if o.Debug.IsValid() && !o.Debug.Addr().Unmap().IsLoopback() {
-		errs = append(errs, option.Errorf("%s %s can be reached from other machines, and profiles hold secrets: give a loopback address", option.Name("Debug"), o.Debug))
+		errs = append(errs, opterr.Errorf("%s %s can be reached from other machines, and profiles hold secrets: give a loopback address", opterr.Name("Debug"), o.Debug))
 	}
 	if o.Guard > 1 {
-		errs = append(errs, option.Errorf("%s is %v: want 0 to 1", option.Name("Guard"), o.Guard))
+		errs = append(errs, opterr.Errorf("%s is %v: want 0 to 1", opterr.Name("Guard"), o.Guard))
 	}
 	if o.MaxFailed > 1 {
-		errs = append(errs, option.Errorf("%s is %v: want 0 to 1", option.Name("MaxFailed"), o.MaxFailed))
+		errs = append(errs, opterr.Errorf("%s is %v: want 0 to 1", opterr.Name("MaxFailed"), o.MaxFailed))
 	}
 	if o.ProbeInterval < 100*time.Millisecond || o.ProbeInterval > time.Minute {
-		errs = append(errs, option.Errorf("%s is %s: want 100ms to 1m", option.Name("ProbeInterval"), o.ProbeInterval))
+		errs = append(errs, opterr.Errorf("%s is %s: want 100ms to 1m", opterr.Name("ProbeInterval"), o.ProbeInterval))
 	}
 	if o.Machines.Join && (o.Access.HTTP.Given() || o.Access.XDS.Given()) { // whose CA could sign what looks like a machine's certificate
-		errs = append(errs, option.Errorf("%s has certificates of its own for all ports: leave out those of %s", option.Name("Machines"), option.Name("Access")))
+		errs = append(errs, opterr.Errorf("%s has certificates of its own for all ports: leave out those of %s", opterr.Name("Machines"), opterr.Name("Access")))
 	}
 	if o.Forget < time.Second {
-		errs = append(errs, option.Errorf("%s is %s: want 1s or more", option.Name("Forget"), o.Forget))
+		errs = append(errs, opterr.Errorf("%s is %s: want 1s or more", opterr.Name("Forget"), o.Forget))
 	}
 	if o.Aperture != 0 && (o.Aperture < override.MinAperture || o.Aperture > override.MaxAperture) {
-		errs = append(errs, option.Errorf("%s is %d: want %d to %d, or 0 for all endpoints", option.Name("Aperture"), o.Aperture, override.MinAperture, override.MaxAperture))
+		errs = append(errs, opterr.Errorf("%s is %d: want %d to %d, or 0 for all endpoints", opterr.Name("Aperture"), o.Aperture, override.MinAperture, override.MaxAperture))
 	}
 	if slices.Contains(o.Trust.Reserved, "") {
-		errs = append(errs, option.Errorf("%s has an empty name: want those of static clusters, such as collector", option.Name("Reserved")))
+		errs = append(errs, opterr.Errorf("%s has an empty name: want those of static clusters, such as collector", opterr.Name("Reserved")))
 	}
 	return errors.Join(append(errs, checkSubsets(o.Subsets), checkNear(o.Near), checkTraces(o), o.DNS.check())...)
 }
@@ -271,8 +271,8 @@ func (o Options) NamedFiles() (secrets, others []string) {
 }
 
 func checkNear(scope string) error {
-	if !slices.Contains(near.Scopes(), scope) {
-		return option.Errorf("%s is %q: want %s", option.Name("Near"), scope, strings.Join(near.Scopes(), ", "))
+	if !slices.Contains(zoneaware.Scopes(), scope) {
+		return opterr.Errorf("%s is %q: want %s", opterr.Name("Near"), scope, strings.Join(zoneaware.Scopes(), ", "))
 	}
 	return nil
 }
@@ -282,15 +282,15 @@ const maxSubsets = 16
 
 func checkSubsets(sets [][]string) error {
 	if len(sets) > maxSubsets {
-		return option.Errorf("%s has %d sets of tags, at most %d are allowed", option.Name("Subsets"), len(sets), maxSubsets)
+		return opterr.Errorf("%s has %d sets of tags, at most %d are allowed", opterr.Name("Subsets"), len(sets), maxSubsets)
 	}
 	for _, set := range sets {
 		if len(set) == 0 || slices.Contains(set, "") {
-			return option.Errorf("%s has %q: want the names of tags", option.Name("Subsets"), set)
+			return opterr.Errorf("%s has %q: want the names of tags", opterr.Name("Subsets"), set)
 		}
 		for _, tag := range set {
 			if err := fleet.CheckText("tag name", tag); err != nil {
-				return option.Errorf("%s: %w", option.Name("Subsets"), err)
+				return opterr.Errorf("%s: %w", opterr.Name("Subsets"), err)
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // part is how a part of an EDS server meets the others. What it has no need for is nil.

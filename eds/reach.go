@@ -14,15 +14,15 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/members"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/machine"
-	"github.com/rollcall-fleet/rollcall/internal/page"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // reach is how this server finds out whether members and endpoints are there, within its share of file
@@ -70,8 +70,8 @@ func (r reach) elsewhere(ctx context.Context, t probe.Target) bool {
 // hears reports whether the program of a registered endpoint lives although its port refuses connections from here: a firewall may
 // do so in its place, unless it is on this machine. Another EDS server may reach it. Where there is none, the request that
 // the program keeps open says so.
-func hears(ctx context.Context, endpoint probe.Key, registered *register.Store, others *peers.Peers) bool {
-	if machine.Has(endpoint.Addr.Addr()) {
+func hears(ctx context.Context, endpoint probe.Key, registered *regstore.Store, others *peers.Peers) bool {
+	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
 	reached, tried := others.Reaches(ctx, endpoint)
@@ -177,7 +177,7 @@ func (r *reports) Close() error {
 }
 
 // link opens a stream to a member if enough file descriptors are left.
-func (r reach) link(ctx context.Context, m *fleet.Member) (members.Stream, error) {
+func (r reach) link(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
 	give, err := r.files.TakeSpare()
 	if err != nil {
 		return nil, err
@@ -192,11 +192,11 @@ func (r reach) link(ctx context.Context, m *fleet.Member) (members.Stream, error
 
 // sparing is a stream that releases its file descriptor when closed.
 type sparing struct {
-	members.Stream
+	membersync.Stream
 	give func()
 }
 
-// Close implements members.Stream.
+// Close implements membersync.Stream.
 func (s sparing) Close() error {
 	defer s.give()
 	return s.Stream.Close()
@@ -241,8 +241,8 @@ func askHealth(conn io.ReadWriter, addr, path string) error {
 	if err != nil {
 		return fmt.Errorf("GET http://%s%s has no answer in time", addr, shown)
 	}
-	defer page.Finish(answer)
-	if !page.Healthy(answer) {
+	defer healthcheck.Finish(answer)
+	if !healthcheck.Healthy(answer) {
 		return fmt.Errorf("GET http://%s%s answers %s", addr, shown, strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode))))
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
@@ -31,7 +31,7 @@ func (s *node) heartbeat(t *testing.T, at netip.AddrPort) probe.Key {
 
 func (s *node) heartbeatOf(t *testing.T, at netip.AddrPort, health fleet.ProbeKind) probe.Key {
 	t.Helper()
-	id, _, err := s.programs.Put(register.Request{
+	id, _, err := s.programs.Put(regstore.Request{
 		Member: fleet.Member{Service: service, Endpoint: fleet.Endpoint{Addr: at, Weight: 1}, Probe: fleet.Probe{Kind: health}},
 		By:     fleet.Registered{By: at.Addr().String()},
 	})
@@ -126,7 +126,7 @@ func TestProgramThatNothingChecksIsOutOnceItsHeartbeatIsLate(t *testing.T) {
 
 // A firewall that rejects connections looks like a closed port.
 func TestRegisteredProgramWhosePortRefusesHasASecondWitness(t *testing.T) {
-	store, err := register.New(register.Options{Self: uuid.UUID{1}, DB: openTestDB(t), Logger: slog.New(slog.DiscardHandler)})
+	store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: openTestDB(t), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/memnet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
 // An attacker who recorded all messages of a member cannot bring it back into service with them,

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/machines"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/programs"
-	"github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // port is a port that answers over HTTP.
@@ -25,7 +25,7 @@ type port struct {
 
 // newConsulWeb creates the server of Consul's own port. On loopback it has no TLS: clients without any configuration
 // find it there. The certificates of machines count for nothing then, and where no file has tokens the port has no lock.
-func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *budget.Budget, catcher panics.Catcher) *http.Server {
+func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
 	opts.HTTP = opts.ConsulHTTP
 	if opts.ConsulHTTP.Addr().Unmap().IsLoopback() {
 		enter.httpTLS = nil
@@ -37,7 +37,7 @@ func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *budg
 }
 
 // newWeb creates the server of the HTTP port.
-func newWeb(opts Options, enter entrance, handler http.Handler, room *budget.Budget, catcher panics.Catcher) *http.Server {
+func newWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
 	web := &http.Server{
 		Handler:           enter.guard(handler, opts.Access, opts.HTTP.Addr(), room, catcher),
 		TLSConfig:         enter.httpTLS,
@@ -54,7 +54,7 @@ func newWeb(opts Options, enter entrance, handler http.Handler, room *budget.Bud
 // their machine: what its programs send is passed on by them, and needs no token, as on loopback.
 func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catcher panics.Catcher) *http.Server {
 	mux := http.NewServeMux()
-	mux.Handle("POST "+table.Path, agents)
+	mux.Handle("POST "+agentproto.Path, agents)
 	shown = middleware.New(shown, middleware.Options{
 		Hosts: []string{"*"}, Rate: opts.Access.Rate, DiscoveryRate: opts.Access.DiscoveryRate, MaxBody: middleware.DefaultMaxBody,
 		Refused: enter.count, Logger: opts.Logger, Panics: catcher,
@@ -65,7 +65,7 @@ func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catc
 		}
 		shown.ServeHTTP(w, r)
 	})
-	for _, path := range slices.Concat([]string{programs.RegisterPath}, programs.ConsulPaths) {
+	for _, path := range slices.Concat([]string{regapi.RegisterPath}, regapi.ConsulPaths) {
 		mux.Handle(path, passedOn)
 	}
 	web := &http.Server{
@@ -73,7 +73,7 @@ func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catc
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: tunnelRequests, SendPingTimeout: agentSilent, PingTimeout: agentGone},
 	}
 	web.Protocols.SetUnencryptedHTTP2(true)
-	web.ConnContext = machines.WithConn
+	web.ConnContext = agentserver.WithConn
 	return web
 }
 

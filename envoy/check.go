@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // check returns all mistakes in options whose defaults are set.
@@ -67,7 +67,7 @@ func checkServers(servers []string) error {
 // splitServer splits an EDS server's host:port. An IP address is returned in the form in which Envoy writes it,
 // since Envoy compares the addresses in certificates as text.
 func splitServer(s string) (host string, port uint16, err error) {
-	host, port, err = typed.HostPort(s, 0)
+	host, port, err = userinput.HostPort(s, 0)
 	if err != nil {
 		return "", 0, fmt.Errorf("eds server is %q: %w", s, err)
 	}

@@ -2,7 +2,7 @@ package envoy
 
 import (
 	"errors"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +16,7 @@ const Version = "1.40.0"
 // error and is not skipped.
 func Find(explicit string) (string, error) {
 	if explicit != "" {
-		return program(option.Name("Path"), explicit)
+		return program(opterr.Name("Path"), explicit)
 	}
 	if path := os.Getenv("ENVOY"); path != "" {
 		return program("$ENVOY", path)
@@ -29,7 +29,7 @@ func Find(explicit string) (string, error) {
 		_, err = exec.LookPath(cached)
 	}
 	if err != nil {
-		return "", option.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): install Envoy, or run make envoy in a clone of rollcall", option.Name("Path"), err)
+		return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): install Envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
 	}
 	return cached, nil
 }
@@ -37,7 +37,7 @@ func Find(explicit string) (string, error) {
 func program(origin any, path string) (string, error) {
 	found, err := exec.LookPath(path)
 	if err != nil {
-		return "", option.Errorf("%s=%s is not a program (%w): set it to an Envoy binary, or unset %s and $ENVOY to use the one on PATH or in the cache of make envoy", origin, path, err, option.Name("Path"))
+		return "", opterr.Errorf("%s=%s is not a program (%w): set it to an Envoy binary, or unset %s and $ENVOY to use the one on PATH or in the cache of make envoy", origin, path, err, opterr.Name("Path"))
 	}
 	return found, nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
 // asProgram makes the test binary play the program that a test runs.
@@ -18,7 +18,7 @@ const asProgram = "ROLLCALL_TEST_PROGRAM"
 func TestMain(m *testing.M) {
 	switch os.Getenv(asProgram) {
 	case "":
-		leaks.Main(m)
+		leakcheck.Main(m)
 	case "deaf": // never stops by itself within a test
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("ignoring SIGTERM")

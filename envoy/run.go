@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/child"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
 // The defaults of RunOptions.
@@ -75,9 +75,9 @@ func Run(ctx context.Context, o RunOptions) (err error) {
 func (o RunOptions) check() error {
 	switch {
 	case o.Path == "":
-		return option.Errorf("run envoy: %s is empty", option.Name("Path"))
+		return opterr.Errorf("run envoy: %s is empty", opterr.Name("Path"))
 	case (len(o.Bootstrap) == 0) == (o.BootstrapFile == ""):
-		return option.Errorf("run envoy: want either %s or %s", option.Name("Bootstrap"), option.Name("BootstrapFile"))
+		return opterr.Errorf("run envoy: want either %s or %s", opterr.Name("Bootstrap"), opterr.Name("BootstrapFile"))
 	case !slices.Contains(LogLevels(), o.LogLevel):
 		return fmt.Errorf("log level is %q: want one of %s", o.LogLevel, strings.Join(LogLevels(), ", "))
 	case o.StopTimeout < 0:
@@ -105,7 +105,7 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = o.StopTimeout
-	err := child.Run(cmd)
+	err := subprocess.Run(cmd)
 	if cmd.ProcessState == nil {
 		return fmt.Errorf("start envoy: %w", err)
 	}

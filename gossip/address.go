@@ -3,7 +3,7 @@ package gossip
 import (
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/machine"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 const addressEvery = 10 * time.Second
@@ -12,7 +12,7 @@ const addressEvery = 10 * time.Second
 // reach it then. An address that was another machine's from the start is that of a published port.
 func (p *Pool) watchAddress() {
 	addr := p.Self().Gossip.Addr()
-	if addr.IsLoopback() || !machine.Has(addr) {
+	if addr.IsLoopback() || !localaddr.Has(addr) {
 		return
 	}
 	tick := time.NewTicker(addressEvery)
@@ -23,7 +23,7 @@ func (p *Pool) watchAddress() {
 			return
 		case <-tick.C:
 		}
-		switch has := machine.Has(addr); {
+		switch has := localaddr.Has(addr); {
 		case had && !has:
 			p.log.Warn("this machine no longer has the gossip address, so that no member reaches it: start this process again with the present one", "gossip", addr)
 			had = false

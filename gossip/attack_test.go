@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 // forge sends packets to p as an outsider.
@@ -32,7 +32,7 @@ func TestOversizedMetadataIsQuarantined(t *testing.T) {
 	p := open(t, Options{})
 	id := uuid.New()
 	forge(t, p, func(send func([]byte)) {
-		send(swim.Alive(DefaultFleet, id.String(), netip.MustParseAddrPort("127.0.0.1:9"), 1, bytes.Repeat([]byte("x"), 40_000)))
+		send(swimwire.Alive(DefaultFleet, id.String(), netip.MustParseAddrPort("127.0.0.1:9"), 1, bytes.Repeat([]byte("x"), 40_000)))
 	})
 	if m := sees(t, p, id, is(fleet.Alive)); m.Quarantine == "" || m.Role != "" {
 		t.Errorf("it is believed: %+v", m)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 // An upstream that leaves does not wait until gossip has spread that, which takes a second and a half:
@@ -94,7 +94,7 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 // finish gossips that m drains and, once all have that, that it has left.
 func (p *Pool) finish(own injector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
-	drains, left := swim.Alive(label, name, m.Gossip, drainsAt, meta), swim.Death(label, name, name, leftAt)
+	drains, left := swimwire.Alive(label, name, m.Gossip, drainsAt, meta), swimwire.Death(label, name, name, leftAt)
 	for _, step := range []struct {
 		after  time.Duration
 		packet []byte
@@ -110,7 +110,7 @@ func (p *Pool) finish(own injector, m *fleet.Member, meta []byte) {
 		packet := step.packet
 		if keys := p.links.Keys(); len(keys) > 0 {
 			var err error
-			if packet, err = swim.Sealed(label, keys[0], packet); err != nil {
+			if packet, err = swimwire.Sealed(label, keys[0], packet); err != nil {
 				p.log.Warn("could not gossip that a member has left", "id", m.ID, "err", err)
 				return
 			}

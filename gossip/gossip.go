@@ -17,9 +17,9 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // ErrClosed is returned by calls on a pool that was closed or left.
@@ -150,7 +150,7 @@ func begin(opts Options, lookup lookupFunc) (*Pool, error) {
 		p.removals = newRemovals()
 		p.asked = map[uuid.UUID]chan KeyAnswer{p.removals.last: p.removals.answers}
 	}
-	p.relaying.rates = rates.New(opts.Bounds.MaxMembers, opts.Bounds.MaxMembers)
+	p.relaying.rates = ratelimit.New(opts.Bounds.MaxMembers, opts.Bounds.MaxMembers)
 	p.members.panics = panics.Catcher{Logger: opts.Logger, Count: opts.Panicked}
 	p.handlers = p.newHandlers()
 	p.delegate = newDelegate(meta, p.receive, p.members.panics)

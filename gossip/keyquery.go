@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // KeyOp is what to do with a key.
@@ -124,6 +124,6 @@ func decodeKeyAnswer(b []byte) (a KeyAnswer, nonce uuid.UUID, err error) {
 		a.Keys = append(a.Keys, Fingerprint(rest[:8]))
 		rest = rest[8:]
 	}
-	a.Problem = text.Clean(string(rest))
+	a.Problem = sanitize.Clean(string(rest))
 	return a, nonce, nil
 }

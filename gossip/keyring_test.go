@@ -20,8 +20,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 func edsMember() fleet.Member {
@@ -343,7 +343,7 @@ func FuzzMessages(f *testing.F) {
 				t.Fatalf("query %x is written as %x", m.Body, q.encode())
 			}
 			if a, nonce, err := decodeKeyAnswer(m.Body); err == nil {
-				if said := a.Problem; text.Clean(said) != said {
+				if said := a.Problem; sanitize.Clean(said) != said {
 					t.Fatalf("problem %q is not clean", said)
 				}
 				if a.Problem = ""; !bytes.HasPrefix(m.Body, a.encode(nonce)) {

@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 func TestNineOfFiftyKilledAtOnceAreSeenDeadByAll(t *testing.T) {
@@ -147,7 +147,7 @@ func TestTenThousandFakeMembersFindNoRoom(t *testing.T) {
 	forge(t, p, func(send func([]byte)) {
 		for i := range 10_000 {
 			at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1, byte(i >> 8), byte(i)}), 9)
-			send(swim.Alive(DefaultFleet, uuid.NewString(), at, 1, meta))
+			send(swimwire.Alive(DefaultFleet, uuid.NewString(), at, 1, meta))
 			if i%100 == 0 {
 				time.Sleep(time.Millisecond) // so that most of them are read
 			}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/quiet"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 // noContext is for log lines that no request or caller stands behind.
@@ -80,9 +80,9 @@ func kind(msg string) string {
 }
 
 // throttle keeps strangers from filling the log.
-type throttle struct{ lines *quiet.Lines }
+type throttle struct{ lines *logthrottle.Lines }
 
-func newThrottle() *throttle { return &throttle{quiet.NewLines()} }
+func newThrottle() *throttle { return &throttle{logthrottle.NewLines()} }
 
 // level returns the level at which to log a line of this kind: want, or debug
 // when it is a repeat.

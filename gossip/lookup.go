@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // lookupTimeout bounds one look-up of a name. Go's resolver gives a nameserver 5 s

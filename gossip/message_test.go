@@ -10,7 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 func TestReceiptsComeBackAsTheyWereSent(t *testing.T) {
@@ -67,7 +67,7 @@ func FuzzReceiptsAndWords(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if r, err := fleet.DecodeReceipt(m.Body); err == nil && text.Clean(string(m.Body[13:])) == string(m.Body[13:]) && !bytes.Equal(fleet.EncodeReceipt(r), m.Body) {
+		if r, err := fleet.DecodeReceipt(m.Body); err == nil && sanitize.Clean(string(m.Body[13:])) == string(m.Body[13:]) && !bytes.Equal(fleet.EncodeReceipt(r), m.Body) {
 			t.Errorf("%x is read as %+v, which is written %x", m.Body, r, fleet.EncodeReceipt(r))
 		}
 		if word, err := decodeWord(m); err == nil {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 // The defaults of a pool.
@@ -138,18 +138,18 @@ func (o *Options) prepare() ([]byte, error) {
 // checkAddresses refuses what others could not reach this process at.
 func (o *Options) checkAddresses() error {
 	if !o.Bind.IsValid() {
-		return option.Errorf("no address to listen at: set %s to an IP:PORT", option.Name("Bind"))
+		return opterr.Errorf("no address to listen at: set %s to an IP:PORT", opterr.Name("Bind"))
 	}
 	name, addr := o.told()
 	if addr.Addr().IsUnspecified() {
-		return option.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen at that one only", name, addr, option.Name("Advertise"), option.Name("Bind"))
+		return opterr.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen at that one only", name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
 	}
 	port := addr.Port()
 	if port == 0 {
 		port = DefaultPort // the real one is known later
 	}
 	if err := fleet.CheckAddr(netip.AddrPortFrom(addr.Addr(), port)); err != nil {
-		return option.Errorf("%s %s: %w", name, addr, err)
+		return opterr.Errorf("%s %s: %w", name, addr, err)
 	}
 	return nil
 }

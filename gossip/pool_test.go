@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestMembersFindEachOtherThroughASeed(t *testing.T) {
@@ -150,11 +150,11 @@ func TestAMemberThatGoesWithoutAWordIsDead(t *testing.T) {
 
 func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
 	t.Parallel()
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := netip.MustParseAddrPort(stage.Local(port))
+	addr := netip.MustParseAddrPort(localfleet.Local(port))
 	log := newBook(slog.LevelDebug)
 	p := open(t, Options{Seeds: []string{addr.String()}, Logger: log.logger()})
 	log.wait(t, "level=WARN", addr.String(), "connection refused")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 
 // relaying are the questions that this member works on.
 type relaying struct {
-	rates *rates.Table // of those who ask: about each member once a second
+	rates *ratelimit.Table // of those who ask: about each member once a second
 
 	mu   sync.Mutex
 	open map[[nonceSize]byte]bool

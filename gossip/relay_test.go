@@ -10,7 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
 )
 
 func TestFreshReportsOfOthers(t *testing.T) {
@@ -49,7 +49,7 @@ func TestFreshReportsOfOthers(t *testing.T) {
 
 // A question that is repeated is worked on once, and many are not worked on all.
 func TestQuestionsAreBounded(t *testing.T) {
-	r := relaying{rates: rates.New(1000, 1000)}
+	r := relaying{rates: ratelimit.New(1000, 1000)}
 	server := netip.MustParseAddr("10.0.0.1")
 	begun := 0
 	for i := range 2 * relaysAtOnce {
@@ -70,7 +70,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 
 func TestQuestionsOfOneServerAreBoundedByRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := relaying{rates: rates.New(100, 100)}
+		r := relaying{rates: ratelimit.New(100, 100)}
 		ask := func(server string) (begun int) {
 			for i := range 1000 {
 				nonce := [nonceSize]byte{byte(i), byte(i >> 8)}

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/memnet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
 // taped is three members with a gossip key, of which what the last one sends is kept,

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/quiet"
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 func TestSeedsAreUnderstood(t *testing.T) {
@@ -141,7 +141,7 @@ func TestAFloodOfLinesIsLoggedAtDebug(t *testing.T) {
 		if n := len(book.grep("level=DEBUG")); n != 1998 {
 			t.Errorf("%d lines at debug level, want the repeats", n)
 		}
-		time.Sleep(quiet.Window)
+		time.Sleep(logthrottle.Window)
 		out.Print("[ERR] memberlist: Decrypt packet failed: No installed keys could decrypt the message from=10.0.0.2:1")
 		if n := len(book.grep("level=ERROR")); n != 4 {
 			t.Errorf("a minute later the same line is not heard again")
@@ -179,8 +179,8 @@ func TestAFloodFromManyAddressesIsBounded(t *testing.T) {
 			loud++
 		}
 	}
-	if loud != quiet.Most {
-		t.Errorf("%d lines were loud, want %d", loud, quiet.Most)
+	if loud != logthrottle.Most {
+		t.Errorf("%d lines were loud, want %d", loud, logthrottle.Most)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // lookupFunc finds all addresses of a host name.
@@ -27,7 +27,7 @@ func parseSeeds(texts []string) ([]seed, error) {
 	for _, text := range texts {
 		s, err := parseSeed(text)
 		if err != nil {
-			return nil, option.Errorf("%s has %q: %w", option.Name("Seeds"), text, err)
+			return nil, opterr.Errorf("%s has %q: %w", opterr.Name("Seeds"), text, err)
 		}
 		seeds = append(seeds, s)
 	}
@@ -51,14 +51,14 @@ func (o *Options) checkSeeds() ([]seed, error) {
 	name, addr := o.told()
 	for _, s := range seeds {
 		if s.host == "" && o.local() && elsewhere(s.addr) {
-			return nil, option.Errorf("seed %q is on another machine, which cannot reach this member at %s: set %s to an address of this machine that the seed can reach", s.text, addr.Addr(), name)
+			return nil, opterr.Errorf("seed %q is on another machine, which cannot reach this member at %s: set %s to an address of this machine that the seed can reach", s.text, addr.Addr(), name)
 		}
 	}
 	return seeds, nil
 }
 
 // told is the address that other members receive, and the option that it is from.
-func (o *Options) told() (from option.Name, addr netip.AddrPort) {
+func (o *Options) told() (from opterr.Name, addr netip.AddrPort) {
 	if o.Advertise.IsValid() {
 		return "Advertise", o.Advertise
 	}
@@ -87,7 +87,7 @@ func elsewhere(addr netip.AddrPort) bool {
 }
 
 func parseSeed(text string) (seed, error) {
-	host, port, err := typed.HostPort(text, DefaultPort)
+	host, port, err := userinput.HostPort(text, DefaultPort)
 	if err != nil {
 		return seed{}, err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 const (
@@ -64,7 +64,7 @@ func listen(ctx context.Context, bind netip.AddrPort, logger *log.Logger) (*sock
 			return s, nil
 		}
 	}
-	return nil, option.Listen(option.Name("Bind"), bind, err)
+	return nil, opterr.Listen(opterr.Name("Bind"), bind, err)
 }
 
 func (s *sockets) bind(addr netip.AddrPort) (err error) {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 const (
@@ -65,7 +65,7 @@ type sorter struct {
 	streams chan net.Conn
 	slots   chan struct{} // of connections that are open or wait; full: none is accepted
 
-	conns, bytes *budget.Budget
+	conns, bytes *fairsem.Budget
 	once         sync.Once
 	ctx          context.Context // ends with Shutdown
 	end          context.CancelFunc
@@ -88,8 +88,8 @@ type sorterOptions struct {
 func newSorter(t memberlist.Transport, o sorterOptions) *sorter {
 	s := &sorter{
 		Transport: t, sorterOptions: o, streams: make(chan net.Conn), slots: make(chan struct{}, o.conns+maxQueued),
-		conns: budget.New(budget.Options{Total: int64(o.conns), Waiting: o.conns + maxQueued, Each: maxQueued / 4, Most: roomWait}),
-		bytes: budget.New(budget.Options{Total: o.bytes, Waiting: o.conns, Most: roomWait}),
+		conns: fairsem.New(fairsem.Options{Total: int64(o.conns), Waiting: o.conns + maxQueued, Each: maxQueued / 4, Most: roomWait}),
+		bytes: fairsem.New(fairsem.Options{Total: o.bytes, Waiting: o.conns, Most: roomWait}),
 		open:  make(map[net.Conn]bool),
 	}
 	s.ctx, s.end = context.WithCancel(context.Background())

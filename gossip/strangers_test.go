@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 func TestStrangersAreNotLetInAndTheLogSaysWhy(t *testing.T) {

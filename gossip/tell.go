@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // pings is how many Ping sends at once: packets get lost.
@@ -228,7 +228,7 @@ func (p *Pool) isMissing(m message.Message) {
 // readReceipt reads a receipt from the network, and makes its text fit to be shown.
 func readReceipt(m message.Message) (fleet.Receipt, error) {
 	r, err := fleet.DecodeReceipt(m.Body)
-	r.Server, r.Behind = m.Sender, text.Clean(r.Behind)
+	r.Server, r.Behind = m.Sender, sanitize.Clean(r.Behind)
 	return r, err
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 func TestPingIsAnsweredByTheMemberItIsFor(t *testing.T) {
@@ -71,7 +71,7 @@ func TestPingWaitsForTheProbeTimeoutOrItsContext(t *testing.T) {
 func (w *world) spoof(victim uuid.UUID, incarnation uint32, pools ...*Pool) {
 	stranger := w.net.Transport(w.addr())
 	for _, p := range pools {
-		packet := swim.Death(DefaultFleet, victim.String(), uuid.NewString(), incarnation)
+		packet := swimwire.Death(DefaultFleet, victim.String(), uuid.NewString(), incarnation)
 		if _, err := stranger.WriteTo(packet, p.Self().Gossip.String()); err != nil {
 			w.t.Fatal(err)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/memnet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
 // world is a pool in virtual time on a network in memory.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // nonceSize is that of a challenge's body, in bytes. An answer repeats it.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/quiet"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 const (
@@ -104,7 +104,7 @@ func (r *Registration) comeBack(pool *gossip.Pool, what remedy) {
 
 // renew retries until there is a new pool or the registration is closed.
 func (r *Registration) renew() {
-	log := quiet.Logger(r.opts.log)
+	log := logthrottle.Logger(r.opts.log)
 	for {
 		err := r.replace()
 		switch {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/swim"
+	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -31,7 +31,7 @@ func spoof(t *testing.T, victim fleet.Member, incarnation uint32, to ...fleet.Me
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = conn.Write(swim.Death(gossip.DefaultFleet, victim.ID.String(), uuid.NewString(), incarnation))
+		_, err = conn.Write(swimwire.Death(gossip.DefaultFleet, victim.ID.String(), uuid.NewString(), incarnation))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 // RegisterEndpoint is [Register] for an endpoint that another process serves at
@@ -82,7 +82,7 @@ func sourceTo(ctx context.Context, addr netip.AddrPort) (netip.AddrPort, error) 
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "udp", addr.String())
 	if err != nil {
-		return netip.AddrPort{}, option.Errorf("no gossip address found, since this machine has no route to %s: set %s: %w", addr.Addr(), option.Name("WithGossip"), err)
+		return netip.AddrPort{}, opterr.Errorf("no gossip address found, since this machine has no route to %s: set %s: %w", addr.Addr(), opterr.Name("WithGossip"), err)
 	}
 	defer conn.Close()
 	source, err := listenAddr(conn.LocalAddr())

@@ -31,12 +31,12 @@ var may = []string{
 }
 
 // mayOwn lists this module's packages among them.
-var mayOwn = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/budget", "internal/panics", "internal/quiet", "internal/hello", "internal/latest", "internal/machine", "internal/option", "internal/rates", "internal/reload", "internal/swim", "internal/text", "internal/textfile", "internal/typed", "internal/unfinished", "upstream"}
+var mayOwn = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/limit/fairsem", "internal/util/panics", "internal/limit/logthrottle", "cmd/internal/hello", "internal/util/latest", "internal/sys/localaddr", "internal/config/opterr", "internal/limit/ratelimit", "internal/config/reload", "internal/util/swimwire", "internal/util/sanitize", "internal/config/textfile", "internal/config/userinput", "internal/sys/openconns", "upstream"}
 
 func TestRegisteringPullsInMemberlistAndLittleElse(t *testing.T) {
 	t.Parallel()
 	const format = `{{with .Module}}{{.Path}} {{end}}{{.ImportPath}}`
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", format, ".", "../internal/hello").Output()
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", format, ".", "../cmd/internal/hello").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

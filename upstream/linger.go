@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // linger bounds how long a drained server waits for its clients to close their connections.

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/unfinished"
+	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
 const (
@@ -171,7 +171,7 @@ func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients 
 	defer timeout.Stop()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
-	open := unfinished.New(r.Member().Endpoint.Addr)
+	open := openconns.New(r.Member().Endpoint.Addr)
 	for settled := false; ; {
 		members := r.pool.Load().Members()
 		st := d.standing(members)
@@ -180,7 +180,7 @@ func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients 
 				return st.clients, errors.Join(st.unknown, err)
 			}
 			settled = true
-			look.Reset(unfinished.Every)
+			look.Reset(openconns.Every)
 		}
 		if len(st.behind) == 0 {
 			st.behind = open.Waits(r.ledger.unsure(members))
@@ -250,12 +250,12 @@ func (r *Registration) refused(receipt fleet.Receipt) {
 }
 
 // unsure returns the EDS servers among members whose receipts say that clients may have requests in flight.
-func (l *ledger) unsure(members []*fleet.Member) (from []unfinished.Clients) {
+func (l *ledger) unsure(members []*fleet.Member) (from []openconns.Clients) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range members {
 		if r := l.receipts[m.ID]; r.State == fleet.ReceiptGone && r.Behind != "" {
-			from = append(from, unfinished.Clients{Server: m.Gossip.Addr(), Machines: fleet.Machines(r.Behind)})
+			from = append(from, openconns.Clients{Server: m.Gossip.Addr(), Machines: fleet.Machines(r.Behind)})
 		}
 	}
 	return from

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 // ErrClosed is returned by methods of a Registration after Close.
@@ -106,7 +106,7 @@ func start(addr net.Addr, svc Service, opts options) (*Registration, error) {
 	}
 	pool, err := opts.join(&m, nil)
 	if err != nil {
-		return nil, option.Rename(err, names)
+		return nil, opterr.Rename(err, names)
 	}
 	r := &Registration{opts: opts, able: opts.able(), ledger: newLedger(), since: began, ready: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1)}
 	r.member.Store(&m)
@@ -123,7 +123,7 @@ func (o *options) join(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Po
 		KeyFile: o.trust.keyFile, SigningKey: o.trust.serviceKey, EDSKeys: o.trust.edsKeys, Bounds: o.trust.bounds,
 	})
 	if err != nil {
-		return nil, option.Rename(err, map[string]string{"Bind": "option WithGossip", "Advertise": "option WithGossipAdvertise", "Seeds": "option WithSeeds"})
+		return nil, opterr.Rename(err, map[string]string{"Bind": "option WithGossip", "Advertise": "option WithGossipAdvertise", "Seeds": "option WithSeeds"})
 	}
 	m.Gossip = pool.Self().Gossip
 	return pool, nil

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -334,7 +334,7 @@ func (l *heldListener) isClosing() bool {
 // freeAddr is an address on which nothing listens, and that the kernel gives to no other test.
 func freeAddr(t *testing.T) net.Addr {
 	t.Helper()
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

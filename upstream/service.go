@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 // Service describes the service that a listener serves. Name, the EDS service name, is
@@ -84,7 +84,7 @@ func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error)
 		return netip.AddrPortFrom(advertise.Addr().Unmap(), cmp.Or(advertise.Port(), bound.Port())), nil
 	}
 	if bound.Addr().IsUnspecified() {
-		return netip.AddrPort{}, option.Errorf("listener on %s is on every interface: set %s to the address at which clients reach it", bound, option.Name("WithAdvertise"))
+		return netip.AddrPort{}, opterr.Errorf("listener on %s is on every interface: set %s to the address at which clients reach it", bound, opterr.Name("WithAdvertise"))
 	}
 	return bound, nil
 }

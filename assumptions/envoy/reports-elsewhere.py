@@ -1,7 +1,7 @@
 """An Envoy whose xDS cluster has two servers sends its load reports to another one than the one that it asks for
 endpoints.
 
-Relied on by eds/internal/decide/witness/witness.go: EDS servers tell each other what their clients report.
+Relied on by eds/internal/decide/outlier/outlier.go: EDS servers tell each other what their clients report.
 Relied on by docs/traffic.md: what clients report.
 """
 from plane import *

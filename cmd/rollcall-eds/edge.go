@@ -23,8 +23,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/certs/folder"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // certificatesEvery is how often the folder of certificates is read.
@@ -40,7 +40,7 @@ func (h *httpsFlags) open(o *envoy.Options) (*edge, error) {
 		return nil, fmt.Errorf("make a folder for the listeners of envoy: %w", err)
 	}
 	e := &edge{logger: new(cli.LogFlags).Logger(), dir: files, held: held, written: make(map[string]string), names: make(map[string]string), stop: func() {}}
-	e.certificates = folder.New(string(h.dir), e.logger)
+	e.certificates = certdir.New(string(h.dir), e.logger)
 	o.HTTPS, o.Followed.Listeners = &h.https, e.listeners()
 	return e, nil
 }
@@ -60,7 +60,7 @@ func lastingTemp(pattern string) (dir string, held *os.File, err error) {
 
 // edge keeps the files from which Envoy takes its listeners and their certificates.
 type edge struct {
-	certificates *folder.Folder
+	certificates *certdir.Folder
 	logger       *slog.Logger
 	dir          string            // of the files
 	held         *os.File          // dir
@@ -245,8 +245,8 @@ func problemsOf(wrong map[string]string) (problems []client.CertificateProblem) 
 }
 
 // shown returns certificates with the one for callers that name no host first: one for an address, if there is any.
-func shown(all []folder.Certificate) []folder.Certificate {
-	slices.SortStableFunc(all, func(a, b folder.Certificate) int {
+func shown(all []certdir.Certificate) []certdir.Certificate {
+	slices.SortStableFunc(all, func(a, b certdir.Certificate) int {
 		switch {
 		case a.IP == b.IP:
 			return 0

@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
 	"github.com/rollcall-fleet/rollcall/eds"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/database"
-	"github.com/rollcall-fleet/rollcall/internal/heap"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 )
 
 func newEDS() *cobra.Command {
@@ -48,15 +48,15 @@ is at the root of the HTTP address.`,
 			}
 			if check {
 				if err := opts.CheckFiles(); err != nil {
-					return explainEDS(option.Rename(err, edsOptions))
+					return explainEDS(opterr.Rename(err, edsOptions))
 				}
 				return cli.WouldStart(c)
 			}
 			opts.Notify = true
-			heap.CollectEarly()
-			defer heap.Follow()()
+			gctune.CollectEarly()
+			defer gctune.Follow()()
 			defer rereadAtHangup(c, &flags.logs)()
-			return explainEDS(option.Rename(eds.Run(c.Context(), opts), edsOptions))
+			return explainEDS(opterr.Rename(eds.Run(c.Context(), opts), edsOptions))
 		},
 	}
 	flags.add(c.Flags())
@@ -150,7 +150,7 @@ func (e *edsFlags) listen(fs *pflag.FlagSet) {
 }
 
 // letJoin has an EDS server that lets machines in begin with what its own machine has, and has that one join, too, if it has not.
-func letJoin(opts *eds.Options, machine joined.Folder) (err error) {
+func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
 	if !opts.Machines.Join {
 		return nil
 	}
@@ -165,7 +165,7 @@ func letJoin(opts *eds.Options, machine joined.Folder) (err error) {
 	}
 	if !machine.Joined() {
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
-			_, err := machine.Join(ctx, joined.Options{Server: server, Token: token})
+			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token})
 			if err == nil {
 				stop := machine.Keep(opts.Logger)
 				<-ctx.Done()
@@ -231,7 +231,7 @@ func checkEDS(opts *eds.Options) error {
 	}
 	opts.Guard, opts.MaxFailed, opts.DNS.Rate = orNone(opts.Guard), orNone(opts.MaxFailed), orNone(opts.DNS.Rate)
 	if err := opts.Check(); err != nil {
-		return cli.Usage(option.Rename(err, edsOptions))
+		return cli.Usage(opterr.Rename(err, edsOptions))
 	}
 	return nil
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/exposure"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/exposure"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 func newEnvoy() *cobra.Command {
@@ -232,7 +232,7 @@ func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
 func taken(flag string, addr netip.AddrPort) error {
 	ln, err := net.Listen("tcp", addr.String())
 	if err != nil {
-		return option.Listen(flag, addr, err)
+		return opterr.Listen(flag, addr, err)
 	}
 	return ln.Close()
 }
@@ -244,7 +244,7 @@ const lockAdmin = "--admin with a loopback address, since Envoy's admin interfac
 // findEnvoy is envoy.Find. A path that was given and has no Envoy is a usage error.
 func findEnvoy(path string) (string, error) {
 	found, err := envoy.Find(path)
-	err = option.Rename(err, map[string]string{"Path": "--envoy"})
+	err = opterr.Rename(err, map[string]string{"Path": "--envoy"})
 	if err != nil && (path != "" || os.Getenv("ENVOY") != "") {
 		err = cli.Usage(err)
 	}
@@ -328,7 +328,7 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 
 // followMachine has Envoy follow what is renewed, if that is what it gets: the certificates of this machine, and the EDS servers that it knows.
 func (b *bootstrapFlags) followMachine(fs *pflag.FlagSet) {
-	servers, certificate, ca, ok := joined.EnvoyFiles(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
+	servers, certificate, ca, ok := joinclient.EnvoyFiles(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
 	if !ok {
 		return
 	}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 func newGRPC() *cobra.Command {
@@ -178,7 +178,7 @@ func (g *grpcFlags) bootstrap() ([]byte, error) {
 	}
 	boot := grpcBootstrap{Node: grpcNode{g.nodeID, g.place}}
 	for _, server := range g.eds {
-		if _, _, err := typed.HostPort(server, 0); err != nil {
+		if _, _, err := userinput.HostPort(server, 0); err != nil {
 			return nil, cli.Usage(fmt.Errorf("--eds is %q: %w", server, err))
 		}
 		boot.Servers = append(boot.Servers, grpcServer{server, []grpcCredentials{credentials}, features})

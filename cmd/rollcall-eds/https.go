@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/certs/folder"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // httpsFlags describe a listener that speaks HTTPS.
@@ -34,7 +34,7 @@ func (c *certificateFolder) Named() (files []cli.File) {
 	if *c == "" {
 		return nil
 	}
-	certificates, keys := folder.Files(string(*c))
+	certificates, keys := certdir.Files(string(*c))
 	for _, path := range certificates {
 		files = append(files, cli.File{Flag: "--tls-dir", Path: path, Kind: cli.Certificate})
 	}
@@ -75,7 +75,7 @@ func (h *httpsFlags) once(o *envoy.Options) error {
 	if h.dir == "" {
 		return nil
 	}
-	found := folder.New(string(h.dir), slog.New(slog.DiscardHandler))
+	found := certdir.New(string(h.dir), slog.New(slog.DiscardHandler))
 	found.Look(time.Now())
 	for _, c := range shown(found.Certificates()) {
 		h.https.Certificates = append(h.https.Certificates, envoy.Certificate{Names: c.Names, Chain: c.File, Key: c.Key})
@@ -93,7 +93,7 @@ func apisOf(o envoy.Options, named []string, given bool) []string {
 	case given:
 		return named
 	case o.Followed.Certificate != "": // it is a machine's, whose servers may change
-		has, _ := joined.Folder(filepath.Dir(o.Followed.Certificate)).Settings() // or none
+		has, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings() // or none
 		return has.APIs()
 	case len(o.EDS) == 0:
 		return []string{client.DefaultServer}

@@ -14,30 +14,30 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/joined/joinedtest"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
 )
 
 // invited starts a server that lets machines in, and returns where this one keeps what it gets.
-func invited(t *testing.T) (*joinedtest.Server, joined.Folder) {
+func invited(t *testing.T) (*jointest.Server, joinclient.Folder) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "machine")
 	t.Setenv("ROLLCALL_JOINED", dir)
-	return joinedtest.Start(t, joinedtest.NewAuthority(t), joinedtest.Loopback), joined.Folder(dir)
+	return jointest.Start(t, jointest.NewAuthority(t), jointest.Loopback), joinclient.Folder(dir)
 }
 
 func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 	t.Setenv("ENVOY", "")
 	t.Setenv("PATH", "")
-	for role, want := range map[joined.Role][]string{
-		joined.Upstream: {"registers endpoints", "does not reach this machine (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
-		joined.Envoy:    {"reads where services are", "There is no Envoy on the PATH", "Next: rollcall envoy run --dynamic"},
-		joined.EDS:      {"lets other machines in", "Next: rollcall eds"},
-		joined.Operator: {"changes what is served", "Next: rollcall status"},
+	for role, want := range map[joinclient.Role][]string{
+		joinclient.Upstream: {"registers endpoints", "does not reach this machine (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
+		joinclient.Envoy:    {"reads where services are", "There is no Envoy on the PATH", "Next: rollcall envoy run --dynamic"},
+		joinclient.EDS:      {"lets other machines in", "Next: rollcall eds"},
+		joinclient.Operator: {"changes what is served", "Next: rollcall status"},
 	} {
 		s, folder := invited(t)
-		s.Set(func(a *joined.Answer) {
-			if a.Role = role; role == joined.Upstream {
+		s.Set(func(a *joinclient.Answer) {
+			if a.Role = role; role == joinclient.Upstream {
 				a.Unreached, a.Now = "no route", time.Now().Add(2*time.Hour)
 			}
 		})
@@ -97,7 +97,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 			}
 		}
 		opts := eds.Options{Machines: eds.Machines{Join: true}}
-		if err := letJoin(&opts, joined.Folder(dir)); err != nil {
+		if err := letJoin(&opts, joinclient.Folder(dir)); err != nil {
 			t.Fatal(err)
 		}
 		if m := opts.Machines; (m.Keys != nil) != shares || (m.Authority != nil) != shares || (len(m.Known) == 2) != shares || m.Here != nil {
@@ -108,7 +108,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 
 func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
 	s, folder := invited(t)
-	s.Set(func(a *joined.Answer) { a.Role = joined.EDS })
+	s.Set(func(a *joinclient.Answer) { a.Role = joinclient.EDS })
 	opts := eds.Options{Machines: eds.Machines{Join: true}, Logger: slog.New(slog.DiscardHandler)}
 	if err := letJoin(&opts, folder); err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ type discovery struct {
 	shown chan string // the serial numbers of the certificates that clients show
 }
 
-func startDiscovery(ctx context.Context, t *testing.T, s *joinedtest.Server, running *sync.WaitGroup) *discovery {
+func startDiscovery(ctx context.Context, t *testing.T, s *jointest.Server, running *sync.WaitGroup) *discovery {
 	t.Helper()
 	config := s.TLS.Clone()
 	config.NextProtos, config.ClientAuth = []string{"h2"}, tls.RequireAndVerifyClientCert
@@ -183,7 +183,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 	defer cancel()
 	first, second := startDiscovery(ctx, t, s, &running), startDiscovery(ctx, t, s, &running)
 	s.Backdate(31 * 24 * time.Hour) // so that the next one is due
-	s.Set(func(a *joined.Answer) { a.Role, a.Servers[0].XDS = joined.Envoy, first.Addr().String() })
+	s.Set(func(a *joinclient.Answer) { a.Role, a.Servers[0].XDS = joinclient.Envoy, first.Addr().String() })
 	if _, err := invoke(t, "join", s.Addr, s.CA.Token()); err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.another(ctx, t, old)
-	s.Set(func(a *joined.Answer) { a.Servers[0].XDS = second.Addr().String() })
+	s.Set(func(a *joinclient.Answer) { a.Servers[0].XDS = second.Addr().String() })
 	if _, err := invoke(t, "join"); err != nil {
 		t.Fatal(err)
 	}

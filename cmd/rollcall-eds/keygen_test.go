@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
 // makes runs rollcall in this process and returns both of its outputs.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestObstacleNamesTheFlag(t *testing.T) {
@@ -42,7 +42,7 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		s.Config.ErrorLog = nil
 		defer s.Close()
 	}
-	closed, err := stage.FreePort()
+	closed, err := localfleet.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,8 +59,8 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		tls    envoy.TLS
 		want   string
 	}{
-		{stage.Local(closed), envoy.TLS{}, "connection refused (--eds"},
-		{stage.Local(closed), trusted, "connection refused (--eds"},
+		{localfleet.Local(closed), envoy.TLS{}, "connection refused (--eds"},
+		{localfleet.Local(closed), trusted, "connection refused (--eds"},
 		{plain.Listener.Addr().String(), envoy.TLS{}, "an HTTP port (--eds"},
 		{plain.Listener.Addr().String(), trusted, "does not use TLS (leave out --tls-ca)"},
 		{secured.Listener.Addr().String(), envoy.TLS{}, "wants TLS (--tls-ca"},

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/exposure"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/exposure"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // endsSoon is the remaining validity below which a certificate is reported.
@@ -118,7 +118,7 @@ func planned(args []string, getenv func(string) string) (*cobra.Command, error) 
 type scan struct {
 	flags   *pflag.FlagSet
 	command string
-	machine joined.Folder // whose group is there to read it
+	machine joinclient.Folder // whose group is there to read it
 	now     time.Time
 
 	found                   []string

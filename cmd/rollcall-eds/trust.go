@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
 	"github.com/rollcall-fleet/rollcall/eds"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
 // edsTrust are an EDS server's flags about keys and limits of members.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/certs/folder"
+	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -32,19 +32,19 @@ type uncovered struct {
 }
 
 // report returns these hosts, and logs them when they have changed.
-func (u *uncovered) report(ctx context.Context, admin string, certificates []folder.Certificate) []string {
+func (u *uncovered) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
 	hosts, err := u.find(ctx, admin, certificates)
 	if err != nil || slices.Equal(hosts, u.said) { // an Envoy that does not answer says so elsewhere
 		return u.said
 	}
 	if u.said = hosts; len(hosts) > 0 {
-		u.logger.Warn("hosts have a route and no certificate: browsers refuse them", "hosts", text.Few(hosts))
+		u.logger.Warn("hosts have a route and no certificate: browsers refuse them", "hosts", sanitize.Few(hosts))
 	}
 	return hosts
 }
 
 // find returns these hosts, sorted. admin is the address of Envoy's admin interface.
-func (u *uncovered) find(ctx context.Context, admin string, certificates []folder.Certificate) ([]string, error) {
+func (u *uncovered) find(ctx context.Context, admin string, certificates []certdir.Certificate) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
 	version, err := get(ctx, "http://"+admin+"/stats?filter="+stat)
 	if err != nil {

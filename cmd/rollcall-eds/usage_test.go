@@ -23,11 +23,11 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) {
-	leaks.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // as long as the process
+	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // as long as the process
 }
 
 // invoke runs rollcall in this process and returns what it prints.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // callerRows measure gRPC clients without a proxy, each of which calls three servers under rollcall
@@ -54,7 +54,7 @@ func drained(ctx context.Context, b callers.Backend, l *callers.Load) (time.Dura
 
 // call starts servers, and in each trial a caller and one more server, which end stops.
 func call(language string, end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error)) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func call(language string, end func(context.Context, callers.Backend, *callers.L
 				return 0, err
 			}
 			defer c.Stop()
-			if err := stage.Eventually(ctx, func(context.Context) error { return reaches(c, b.Addr) }); err != nil {
+			if err := localfleet.Eventually(ctx, func(context.Context) error { return reaches(c, b.Addr) }); err != nil {
 				return 0, err
 			}
 			return end(ctx, b, c.StartLoad())
@@ -88,8 +88,8 @@ func call(language string, end func(context.Context, callers.Backend, *callers.L
 	}
 }
 
-func startBackend(f *stage.Fleet, programs *callers.Programs) (b callers.Backend, err error) {
-	port, err := stage.FreePort()
+func startBackend(f *localfleet.Fleet, programs *callers.Programs) (b callers.Backend, err error) {
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return b, err
 	}

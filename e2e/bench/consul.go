@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // manyQueries is how many programs wait for a change of one service at the same time.
@@ -28,10 +28,10 @@ func consulRows() []row {
 }
 
 // waiting asks for the service of f until count queries wait. They end with the first change.
-func waiting(ctx context.Context, f *stage.Fleet, count int) (*errgroup.Group, error) {
+func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Group, error) {
 	path := "/v1/health/service/" + f.Service
 	var list []struct{ Service struct{ ModifyIndex uint64 } }
-	err := stage.Eventually(ctx, func(ctx context.Context) error {
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 		err := f.API.Get(ctx, path, &list)
 		if err == nil && len(list) == 0 {
 			err = fmt.Errorf("service %s has no endpoint", f.Service)
@@ -57,7 +57,7 @@ func waiting(ctx context.Context, f *stage.Fleet, count int) (*errgroup.Group, e
 			return errors.Join(err, resp.Body.Close())
 		})
 	}
-	return queries, stage.Eventually(ctx, func(ctx context.Context) error {
+	return queries, localfleet.Eventually(ctx, func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 		if err == nil && !strings.Contains(metrics, fmt.Sprintf("\nrollcall_blocking_queries %d\n", count)) {
 			err = fmt.Errorf("%d queries do not wait yet", count)
@@ -67,7 +67,7 @@ func waiting(ctx context.Context, f *stage.Fleet, count int) (*errgroup.Group, e
 }
 
 // startCatalog starts an EDS server with Consul's API, and an upstream.
-func startCatalog(ctx context.Context, f *stage.Fleet) (*stage.Process, *stage.Upstream, error) {
+func startCatalog(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
 	eds, err := f.EDS(ctx, "--consul", "--max-connections", "2000")
 	if err != nil {
 		return nil, nil, err
@@ -76,14 +76,14 @@ func startCatalog(ctx context.Context, f *stage.Fleet) (*stage.Process, *stage.U
 	return eds, u, err
 }
 
-func queryAnswered(ctx context.Context, f *stage.Fleet) (trial, error) {
+func queryAnswered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	_, _, err := startCatalog(ctx, f)
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f)
 		if err != nil {
 			return 0, err
 		}
-		if err := stage.Eventually(ctx, func(ctx context.Context) error {
+		if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 			body, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/v1/catalog/service/"+f.Service, "")
 			if err == nil && !strings.Contains(body, u.ID) {
 				err = fmt.Errorf("%s is not served", u.ID)
@@ -105,7 +105,7 @@ func queryAnswered(ctx context.Context, f *stage.Fleet) (trial, error) {
 
 // queryAfterOverride measures until the answer has arrived, in a service with so many endpoints beside the upstream.
 func queryAfterOverride(others int) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		_, u, err := startCatalog(ctx, f)
 		if err == nil && others > 0 {
 			err = mergeHosts(ctx, f, others)
@@ -127,7 +127,7 @@ func queryAfterOverride(others int) setup {
 }
 
 // mergeHosts serves endpoints that do not exist beside those of the fleet's service.
-func mergeHosts(ctx context.Context, f *stage.Fleet, count int) error {
+func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 	hosts := make([]string, count)
 	for n := range hosts {
 		hosts[n] = fmt.Sprintf(`{"ip_address":"10.0.%d.%d","port":80}`, n>>8, n&255)
@@ -136,7 +136,7 @@ func mergeHosts(ctx context.Context, f *stage.Fleet, count int) error {
 	return err
 }
 
-func queryMemory(_ context.Context, f *stage.Fleet) (trial, error) {
+func queryMemory(_ context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		eds, u, err := startCatalog(ctx, f)
 		if err != nil {

@@ -6,19 +6,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // bystanders are the upstreams that keep running while another one stops.
 const bystanders = 2
 
 // sigtermRow measures from SIGTERM to the last request that was sent to the upstream.
-var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Context, u *stage.Upstream) error {
+var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Context, u *localfleet.Upstream) error {
 	return u.Stop(ctx)
 })
 
-func deathRow(name string, end func(context.Context, *stage.Upstream) error) row {
-	return row{name: name, most: 30, setup: func(ctx context.Context, f *stage.Fleet) (trial, error) {
+func deathRow(name string, end func(context.Context, *localfleet.Upstream) error) row {
+	return row{name: name, most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -31,7 +31,7 @@ func deathRow(name string, end func(context.Context, *stage.Upstream) error) row
 	}}
 }
 
-func dies(ctx context.Context, f *stage.Fleet, end func(context.Context, *stage.Upstream) error) (time.Duration, error) {
+func dies(ctx context.Context, f *localfleet.Fleet, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	u, err := startUpstream(ctx, f)
 	if err != nil {
 		return 0, err
@@ -40,12 +40,12 @@ func dies(ctx context.Context, f *stage.Fleet, end func(context.Context, *stage.
 }
 
 // diesAs stops u, and returns when the last request was sent to it.
-func diesAs(ctx context.Context, f *stage.Fleet, u *stage.Upstream, end func(context.Context, *stage.Upstream) error) (time.Duration, error) {
-	return diesUnder(ctx, f, poll(ctx, f), stage.Backend, u, end)
+func diesAs(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+	return diesUnder(ctx, f, poll(ctx, f), localfleet.Backend, u, end)
 }
 
 // diesUnder is diesAs for a load that reaches u in a cluster. It stops the load.
-func diesUnder(ctx context.Context, f *stage.Fleet, load *stage.Load, cluster string, u *stage.Upstream, end func(context.Context, *stage.Upstream) error) (time.Duration, error) {
+func diesUnder(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, cluster string, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, from(u.ID)); err != nil {
 		return 0, err
@@ -54,7 +54,7 @@ func diesUnder(ctx context.Context, f *stage.Fleet, load *stage.Load, cluster st
 	if err := end(ctx, u); err != nil {
 		return 0, err
 	}
-	err := stage.Eventually(ctx, func(ctx context.Context) error {
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ports, err := f.Admin.Hosts(ctx, cluster)
 		if err == nil && slices.Contains(ports, u.Port) {
 			err = fmt.Errorf("envoy still has port %d", u.Port)
@@ -66,5 +66,5 @@ func diesUnder(ctx context.Context, f *stage.Fleet, load *stage.Load, cluster st
 	}
 	answers, err := finish(ctx, load)
 	// The others are healthy, so a failed request was sent to the one that stopped.
-	return lastOf(answers, asked, func(a stage.Answer) bool { return a.ID() == u.ID || a.Failure() != nil }), err
+	return lastOf(answers, asked, func(a localfleet.Answer) bool { return a.ID() == u.ID || a.Failure() != nil }), err
 }

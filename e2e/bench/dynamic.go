@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // dynamicRow measures from the start of a service's first upstream to its first answer through an
@@ -22,7 +22,7 @@ var routeRow = row{
 }
 
 // startDynamic starts an EDS server, and an Envoy that has everything from it.
-func startDynamic(ctx context.Context, f *stage.Fleet, args ...string) error {
+func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
@@ -33,16 +33,16 @@ func startDynamic(ctx context.Context, f *stage.Fleet, args ...string) error {
 	return envoy.Await(ctx, f.Admin.Ready)
 }
 
-func pollFor(ctx context.Context, f *stage.Fleet, host string) *stage.Load {
-	return stage.StartLoad(ctx, stage.NewClient(f.Addresses.Listener, true).To(host), pollRate)
+func pollFor(ctx context.Context, f *localfleet.Fleet, host string) *localfleet.Load {
+	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).To(host), pollRate)
 }
 
-func discover(ctx context.Context, f *stage.Fleet) (trial, error) {
+func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	services := 0
 	return func(ctx context.Context) (time.Duration, error) {
 		services++
 		name := fmt.Sprintf("new-%d", services)
-		port, err := stage.FreePort()
+		port, err := localfleet.FreePort()
 		if err != nil {
 			return 0, err
 		}
@@ -52,7 +52,7 @@ func discover(ctx context.Context, f *stage.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		first, err := load.First(ctx, func(a stage.Answer) bool { return a.Failure() == nil })
+		first, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Failure() == nil })
 		if err != nil {
 			return 0, err
 		}
@@ -60,7 +60,7 @@ func discover(ctx context.Context, f *stage.Fleet) (trial, error) {
 	}, startDynamic(ctx, f)
 }
 
-func reroute(ctx context.Context, f *stage.Fleet) (trial, error) {
+func reroute(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startDynamic(ctx, f); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func reroute(ctx context.Context, f *stage.Fleet) (trial, error) {
 			now, next = next, now
 			services[0], services[1] = services[1], services[0]
 			return took, err
-		}, stage.Eventually(ctx, func(ctx context.Context) error {
+		}, localfleet.Eventually(ctx, func(ctx context.Context) error {
 			if err := f.Client.To(services[0]).ExpectIDs(ctx, now.ID); err != nil {
 				return err
 			}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // longTimeout limits a trial of the rows that take minutes.
@@ -50,7 +50,7 @@ func faultRows() []row {
 var wantOut = wanted{median: 2500 * time.Millisecond, max: 4 * time.Second}
 
 func kill(api string, n int) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, api, 10, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 10); err != nil {
@@ -67,7 +67,7 @@ func kill(api string, n int) setup {
 }
 
 // unguarded returns an error if a guard is active.
-func unguarded(ctx context.Context, f *stage.Fleet) error {
+func unguarded(ctx context.Context, f *localfleet.Fleet) error {
 	var guards struct{ Guards map[string]any }
 	err := f.API.Get(ctx, "/guards", &guards)
 	if err == nil && len(guards.Guards) > 0 {
@@ -76,12 +76,12 @@ func unguarded(ctx context.Context, f *stage.Fleet) error {
 	return err
 }
 
-func hidden(ctx context.Context, f *stage.Fleet) (trial, error) {
+func hidden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 10)
 	return func(ctx context.Context) (time.Duration, error) {
-		client := stage.NewClient(f.Addresses.Listener, true)
+		client := localfleet.NewClient(f.Addresses.Listener, true)
 		defer client.Close()
-		load := stage.StartLoad(ctx, client, 1000)
+		load := localfleet.StartLoad(ctx, client, 1000)
 		defer load.Stop()
 		for range 10 {
 			time.Sleep(200 * time.Millisecond)
@@ -96,7 +96,7 @@ func hidden(ctx context.Context, f *stage.Fleet) (trial, error) {
 }
 
 func harm(harm, heal syscall.Signal, returning bool) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			p, err := fleet.Odd(ctx)
@@ -118,7 +118,7 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 
 // stopped stops one of ten processes for d, as a machine does that has no processor time for it.
 func stopped(d time.Duration) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 		return func(ctx context.Context) (time.Duration, error) {
 			u := fleet.Upstreams[0]
@@ -134,7 +134,7 @@ func stopped(d time.Duration) setup {
 	}
 }
 
-func flap(ctx context.Context, f *stage.Fleet) (trial, error) {
+func flap(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
 		n, err := fleet.Flap(ctx, time.Minute)
@@ -142,7 +142,7 @@ func flap(ctx context.Context, f *stage.Fleet) (trial, error) {
 	}, err
 }
 
-func starve(ctx context.Context, f *stage.Fleet) (trial, error) {
+func starve(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		stop, err := fleet.Busy(16)
@@ -158,7 +158,7 @@ func starve(ctx context.Context, f *stage.Fleet) (trial, error) {
 // restart uses a new upstream for each trial: damping would delay one that often restarts on the
 // same port.
 func restart(same bool, pause time.Duration) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 5, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, err := fleet.Restart(ctx, same, pause, 10*time.Second)

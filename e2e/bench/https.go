@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // handshakeRow compares new connections by HTTPS with those of an Envoy whose listener is as short as it can be.
@@ -59,7 +59,7 @@ const (
 	hands  = 4   // at one time
 )
 
-func handshakes(ctx context.Context, f *stage.Fleet) (trial, error) {
+func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	ca, err := certs.NewCA("bench", 0)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func handshakes(ctx context.Context, f *stage.Fleet) (trial, error) {
 			var took [2]time.Duration
 			for range 5 { // in turns, since a machine is not as fast all the time
 				for i, e := range []struct {
-					*stage.Process
+					*localfleet.Process
 					at string
 				}{{own, f.Addresses.Listener}, {other, at}} {
 					used, err := costs(ctx, e.Process, func(ctx context.Context) error { return shake(ctx, e.at, config) })
@@ -112,9 +112,9 @@ func edgeRows() []row {
 	}
 }
 
-func killBehind(secure bool) func(context.Context, *stage.Fleet) (trial, error) {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
-		client, args := stage.NewClient(f.Addresses.Listener, true).To(f.Service), []string(nil)
+func killBehind(secure bool) func(context.Context, *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		client, args := localfleet.NewClient(f.Addresses.Listener, true).To(f.Service), []string(nil)
 		if secure {
 			ca, err := certs.NewCA("bench", 0)
 			if err != nil {
@@ -125,7 +125,7 @@ func killBehind(secure bool) func(context.Context, *stage.Fleet) (trial, error) 
 				return nil, err
 			}
 			trusted.AddCert(ca.Certificate())
-			args, client = []string{"--tls-dir", dir}, stage.NewSecureClient(f.Service, true, trusted, func(ctx context.Context, network, _ string) (net.Conn, error) {
+			args, client = []string{"--tls-dir", dir}, localfleet.NewSecureClient(f.Service, true, trusted, func(ctx context.Context, network, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, network, f.Addresses.Listener)
 			})
 		}
@@ -142,7 +142,7 @@ func killBehind(secure bool) func(context.Context, *stage.Fleet) (trial, error) 
 			if err != nil {
 				return 0, err
 			}
-			return diesUnder(ctx, f, stage.StartLoad(ctx, client, pollRate), f.Service, u, func(_ context.Context, u *stage.Upstream) error { return u.Signal(syscall.SIGKILL) })
+			return diesUnder(ctx, f, localfleet.StartLoad(ctx, client, pollRate), f.Service, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 		}, nil
 	}
 }
@@ -162,10 +162,10 @@ func issue(ca *certs.CA, pair, host string) error {
 }
 
 // startByHand starts the other Envoy, and returns its address.
-func startByHand(f *stage.Fleet, pair string) (p *stage.Process, at string, err error) {
+func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at string, err error) {
 	var ports [2]int
 	for i := range ports {
-		if ports[i], err = stage.FreePort(); err != nil {
+		if ports[i], err = localfleet.FreePort(); err != nil {
 			return nil, "", err
 		}
 	}
@@ -174,11 +174,11 @@ func startByHand(f *stage.Fleet, pair string) (p *stage.Process, at string, err 
 		return nil, "", err
 	}
 	p, err = f.StartOwnEnvoy(file)
-	return p, stage.Local(ports[1]), err
+	return p, localfleet.Local(ports[1]), err
 }
 
 // costs returns the processor time that the Envoy of a process has for what do does.
-func costs(ctx context.Context, p *stage.Process, do func(context.Context) error) (time.Duration, error) {
+func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
 	lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID()))
 	envoy := 0
 	for _, list := range lists {

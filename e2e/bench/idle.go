@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // idleFor is how long the processor time of idle upstreams is measured.
@@ -25,8 +25,8 @@ func idleRows() []row {
 }
 
 // idle has a trial return the mean of a figure of ten upstreams.
-func idle(figure func([]*stage.Upstream) (time.Duration, error)) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+func idle(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 		time.Sleep(2 * idleFor) // what the start has left is collected
 		return func(context.Context) (time.Duration, error) {
@@ -36,8 +36,8 @@ func idle(figure func([]*stage.Upstream) (time.Duration, error)) setup {
 	}
 }
 
-func memoryOf(fields ...string) func([]*stage.Upstream) (time.Duration, error) {
-	return func(upstreams []*stage.Upstream) (sum time.Duration, err error) {
+func memoryOf(fields ...string) func([]*localfleet.Upstream) (time.Duration, error) {
+	return func(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 		for _, u := range upstreams {
 			maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", u.PID()))
 			if err != nil {
@@ -59,7 +59,7 @@ func memoryOf(fields ...string) func([]*stage.Upstream) (time.Duration, error) {
 	}
 }
 
-func processorTime(upstreams []*stage.Upstream) (time.Duration, error) {
+func processorTime(upstreams []*localfleet.Upstream) (time.Duration, error) {
 	before, err := usedBy(upstreams)
 	if err != nil {
 		return 0, err
@@ -71,7 +71,7 @@ func processorTime(upstreams []*stage.Upstream) (time.Duration, error) {
 }
 
 // usedBy is the processor time that processes have had.
-func usedBy(upstreams []*stage.Upstream) (sum time.Duration, err error) {
+func usedBy(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 	for _, u := range upstreams {
 		used, err := faults.Used(u.Process)
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A large service has ten processes, which have nine tenths of its requests. One program answers at all other addresses.
@@ -25,7 +25,7 @@ const (
 
 var largeRow = row{name: "kill -9 of one of 10,000 endpoints → last failed request", want: wantMax(100 * time.Millisecond), most: 10, setup: killOneOfMany}
 
-func killOneOfMany(ctx context.Context, f *stage.Fleet) (trial, error) {
+func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func killOneOfMany(ctx context.Context, f *stage.Fleet) (trial, error) {
 			return nil, err
 		}
 	}
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func killOneOfMany(ctx context.Context, f *stage.Fleet) (trial, error) {
 	}, nil
 }
 
-func diesAmongMany(ctx context.Context, f *stage.Fleet) (time.Duration, error) {
+func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, error) {
 	u, err := startUpstream(ctx, f, "--weight", largeWeight)
 	if err != nil {
 		return 0, err
@@ -67,11 +67,11 @@ func diesAmongMany(ctx context.Context, f *stage.Fleet) (time.Duration, error) {
 		return 0, err
 	}
 	time.Sleep(time.Second) // to ask Envoy takes the thread that reads the change
-	if n, err := f.Admin.Usable(ctx, stage.Backend); err != nil || n != largeService-1 {
+	if n, err := f.Admin.Usable(ctx, localfleet.Backend); err != nil || n != largeService-1 {
 		return 0, errors.Join(fmt.Errorf("envoy has %d endpoints a second later", n), err)
 	}
 	answers, err := finish(ctx, load)
-	return lastOf(answers, killed, func(a stage.Answer) bool { return a.Failure() != nil }), err
+	return lastOf(answers, killed, func(a localfleet.Answer) bool { return a.Failure() != nil }), err
 }
 
 // listOf adds n addresses of the loopback network to a service.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // manyClusters is the number of clusters of one Envoy, each with its own stream.
@@ -48,7 +48,7 @@ func memoryRows() []row {
 
 // aggregatedMemory is streamMemory for one stream that has all clusters.
 func aggregatedMemory(api string) setup {
-	return func(_ context.Context, f *stage.Fleet) (trial, error) {
+	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			eds, err := f.EDS(ctx)
 			if err != nil {
@@ -62,7 +62,7 @@ func aggregatedMemory(api string) setup {
 					return 0, err
 				}
 				defer proxy.Kill()
-				if err := stage.Eventually(ctx, connected(f, api, i+1)); err != nil {
+				if err := localfleet.Eventually(ctx, connected(f, api, i+1)); err != nil {
 					return 0, err
 				}
 				if i == manyEnvoys-1 {
@@ -88,7 +88,7 @@ func manyServices() (names []string) {
 }
 
 func streamMemory(api string) setup {
-	return func(_ context.Context, f *stage.Fleet) (trial, error) {
+	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			eds, err := f.EDS(ctx)
 			if err != nil {
@@ -104,7 +104,7 @@ func streamMemory(api string) setup {
 				return 0, err
 			}
 			defer proxy.Kill()
-			if err := stage.Eventually(ctx, streams(f)); err != nil {
+			if err := localfleet.Eventually(ctx, streams(f)); err != nil {
 				return 0, err
 			}
 			time.Sleep(atRest)
@@ -116,7 +116,7 @@ func streamMemory(api string) setup {
 
 // connected returns nil once n Envoys are connected. It reads a metric, since listing all clients
 // would take more memory than they do.
-func connected(f *stage.Fleet, api string, n int) func(context.Context) error {
+func connected(f *localfleet.Fleet, api string, n int) func(context.Context) error {
 	want := fmt.Sprintf("rollcall_xds_clients{transport=%q} %d\n", api, n)
 	return func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
@@ -128,7 +128,7 @@ func connected(f *stage.Fleet, api string, n int) func(context.Context) error {
 }
 
 // streams returns nil once each cluster's stream has been answered.
-func streams(f *stage.Fleet) func(context.Context) error {
+func streams(f *localfleet.Fleet) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var answer struct{ Clients []client.Follower }
 		if err := f.API.Get(ctx, "/clients", &answer); err != nil {

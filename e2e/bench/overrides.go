@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // overrideRows measure overrides for single hosts.
@@ -24,12 +24,12 @@ func overrideRows() []row {
 }
 
 // patch overrides a host of a service, and returns the answer.
-func patch(ctx context.Context, f *stage.Fleet, service, host, body string) (string, error) {
+func patch(ctx context.Context, f *localfleet.Fleet, service, host, body string) (string, error) {
 	return f.API.Expect(ctx, http.StatusOK, http.MethodPatch, "/edsservice/"+service+"/hosts/"+host, body)
 }
 
 // patchFollows measures from sending an exclusion until no request is sent to the host.
-func patchFollows(ctx context.Context, f *stage.Fleet) (trial, error) {
+func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -60,18 +60,18 @@ func patchFollows(ctx context.Context, f *stage.Fleet) (trial, error) {
 			_, err = patch(ctx, f, f.Service, a.ID, `{"state":null}`)
 		}
 		if err == nil {
-			err = stage.Eventually(ctx, both)
+			err = localfleet.Eventually(ctx, both)
 		}
 		return lastOf(answers, asked, from(a.ID)), err
-	}, stage.Eventually(ctx, both)
+	}, localfleet.Eventually(ctx, both)
 }
 
 // patchReplicates measures from sending an override until the other server has it in force.
-func patchReplicates(ctx context.Context, f *stage.Fleet) (trial, error) {
+func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
-	second, err := stage.Fresh()
+	second, err := localfleet.Fresh()
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func patchReplicates(ctx context.Context, f *stage.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	other := stage.NewAPI(second.HTTP)
+	other := localfleet.NewAPI(second.HTTP)
 	if err := p.Await(ctx, other.Ready); err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ const services = 100
 func serviceOf(n int) string { return fmt.Sprintf("service-%d", n%services) }
 
 // overriddenBefore gives the fleet's EDS server ten thousand overrides on disk.
-func overriddenBefore(ctx context.Context, f *stage.Fleet) error {
+func overriddenBefore(ctx context.Context, f *localfleet.Fleet) error {
 	p, err := f.EDS(ctx, "--http-rate", "0")
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func overriddenBefore(ctx context.Context, f *stage.Fleet) error {
 	return p.Stop(context.WithoutCancel(ctx))
 }
 
-func startWithOverrides(ctx context.Context, f *stage.Fleet) (trial, error) {
+func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		p, err := f.EDS(ctx)
 		if err != nil {
@@ -155,7 +155,7 @@ func startWithOverrides(ctx context.Context, f *stage.Fleet) (trial, error) {
 
 // startWhileOverridden is startRow at a server with many overrides in force: the difference is what
 // they add to the time for a member's change.
-func startWhileOverridden(ctx context.Context, f *stage.Fleet) (trial, error) {
+func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := overriddenBefore(ctx, f); err != nil {
 		return nil, err
 	}
@@ -172,14 +172,14 @@ func startWhileOverridden(ctx context.Context, f *stage.Fleet) (trial, error) {
 	return startUntilServed(f), nil
 }
 
-func manyWrites(ctx context.Context, f *stage.Fleet) (trial, error) {
+func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx, "--http-rate", "0"); err != nil {
 		return nil, err
 	}
 	if _, err := startUpstream(ctx, f); err != nil {
 		return nil, err
 	}
-	err := stage.Eventually(ctx, func(ctx context.Context) error {
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)
 		if err == nil && len(s.Hosts) == 0 {
 			err = fmt.Errorf("service %s is not there", f.Service)

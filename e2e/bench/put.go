@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // putRow measures from sending a PUT until Envoy applies it: the only host on the new list has
@@ -16,7 +16,7 @@ func putRow(api string, want wanted) row {
 	if api == "rest" {
 		name += " (refresh_delay 0.1 s)"
 	}
-	return row{name: name, want: want, most: 30, setup: func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return row{name: name, want: want, most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, api); err != nil {
 			return nil, err
 		}
@@ -27,7 +27,7 @@ func putRow(api string, want wanted) row {
 		if err := putHosts(ctx, f, http.MethodPost, now, http.StatusCreated); err != nil {
 			return nil, err
 		}
-		err = stage.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
+		err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
 		return func(ctx context.Context) (time.Duration, error) {
 			took, err := follows(ctx, poll(ctx, f), now, next, func() error { return putHosts(ctx, f, http.MethodPut, next, http.StatusOK) })
 			now, next = next, now
@@ -37,7 +37,7 @@ func putRow(api string, want wanted) row {
 }
 
 // startPair starts an upstream for each of two services, which may be the same.
-func startPair(ctx context.Context, f *stage.Fleet, a, b string) (first, second *stage.Upstream, err error) {
+func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, second *localfleet.Upstream, err error) {
 	if first, err = startUpstream(ctx, f, "--service", a); err == nil {
 		second, err = startUpstream(ctx, f, "--service", b)
 	}
@@ -46,7 +46,7 @@ func startPair(ctx context.Context, f *stage.Fleet, a, b string) (first, second 
 
 // follows measures from the beginning of a change until all requests of the load, which it stops,
 // go to next and no longer to now. None may fail.
-func follows(ctx context.Context, load *stage.Load, now, next *stage.Upstream, change func() error) (time.Duration, error) {
+func follows(ctx context.Context, load *localfleet.Load, now, next *localfleet.Upstream, change func() error) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, from(now.ID)); err != nil {
 		return 0, err
@@ -66,7 +66,7 @@ func follows(ctx context.Context, load *stage.Load, now, next *stage.Upstream, c
 	return max(first.Got.Sub(asked), lastOf(answers, asked, from(now.ID))), err
 }
 
-func putHosts(ctx context.Context, f *stage.Fleet, method string, u *stage.Upstream, want int) error {
-	_, err := f.API.Expect(ctx, want, method, "/edsservice/"+f.Service, stage.HostList(u.Port))
+func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, want int) error {
+	_, err := f.API.Expect(ctx, want, method, "/edsservice/"+f.Service, localfleet.HostList(u.Port))
 	return err
 }

@@ -9,18 +9,18 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // rampRows measure ramps to versions that fail.
 func rampRows() []row {
 	return []row{
 		{name: "ramp to a version that answers 500 → last request to it", want: wantMax(5 * time.Second), most: 20,
-			setup: badVersion(6*time.Second, func(answers stage.Answers, made time.Time) time.Duration {
-				return lastOf(answers, made, func(a stage.Answer) bool { return a.Failure() != nil })
+			setup: badVersion(6*time.Second, func(answers localfleet.Answers, made time.Time) time.Duration {
+				return lastOf(answers, made, func(a localfleet.Answer) bool { return a.Failure() != nil })
 			})},
 		{name: "the same → requests of 30 s that fail, of 1,000", want: wantCount(9), unit: count, most: 3,
-			setup: badVersion(30*time.Second, func(answers stage.Answers, _ time.Time) time.Duration {
+			setup: badVersion(30*time.Second, func(answers localfleet.Answers, _ time.Time) time.Duration {
 				return counted((1000*len(answers.Failed()) + len(answers) - 1) / len(answers))
 			})},
 		{name: "kill -9 of the last endpoint of a ramp's group → last failed request", want: wantMax(25 * time.Millisecond), most: 30, setup: lastOfRamp},
@@ -29,8 +29,8 @@ func rampRows() []row {
 
 // badVersion returns a figure of the requests that are sent for so long after a ramp was made, to a version that
 // answers 500 and gets 5 % of them at first.
-func badVersion(length time.Duration, figure func(answers stage.Answers, made time.Time) time.Duration) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+func badVersion(length time.Duration, figure func(answers localfleet.Answers, made time.Time) time.Duration) setup {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -47,7 +47,7 @@ func badVersion(length time.Duration, figure func(answers stage.Answers, made ti
 		return func(ctx context.Context) (time.Duration, error) {
 			load := poll(ctx, f)
 			defer load.Stop()
-			if _, err := load.First(ctx, func(a stage.Answer) bool { return a.Failure() == nil }); err != nil {
+			if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Failure() == nil }); err != nil {
 				return 0, err
 			}
 			made := time.Now()
@@ -64,7 +64,7 @@ func badVersion(length time.Duration, figure func(answers stage.Answers, made ti
 	}
 }
 
-func lastOfRamp(ctx context.Context, f *stage.Fleet) (trial, error) {
+func lastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -78,6 +78,6 @@ func lastOfRamp(ctx context.Context, f *stage.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		return diesAs(ctx, f, u, func(_ context.Context, u *stage.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return diesAs(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 	}, err
 }

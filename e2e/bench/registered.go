@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // registeredRows measure programs that register themselves by a request.
@@ -25,12 +25,12 @@ func registeredRows() []row {
 	}
 }
 
-func registers(ctx context.Context, f *stage.Fleet) (trial, error) {
+func registers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 2, "--no-retries")
 	if err != nil {
 		return nil, err
 	}
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func registers(ctx context.Context, f *stage.Fleet) (trial, error) {
 }
 
 // registered starts n programs that register themselves.
-func registered(ctx context.Context, f *stage.Fleet, by string, n int) (*faults.Fleet, error) {
+func registered(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func registered(ctx context.Context, f *stage.Fleet, by string, n int) (*faults.
 }
 
 func killRegistered(by string) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := registered(ctx, f, by, 5)
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 5); err != nil {
@@ -60,7 +60,7 @@ func killRegistered(by string) setup {
 	}
 }
 
-func rollRegistered(ctx context.Context, f *stage.Fleet) (trial, error) {
+func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := registered(ctx, f, faults.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -73,7 +73,7 @@ func rollRegistered(ctx context.Context, f *stage.Fleet) (trial, error) {
 }
 
 func forgetting(r faults.Forgetting) setup {
-	return func(_ context.Context, f *stage.Fleet) (trial, error) {
+	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
 			changes, left, err := r.Run(ctx, f)
@@ -87,7 +87,7 @@ func forgetting(r faults.Forgetting) setup {
 
 // renewals measures what programs cost that come once a minute, besides their checks.
 func renewals(n int) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		eds, err := f.EDS(ctx)
 		return renewed(n, f.API, eds), err
 	}
@@ -95,7 +95,7 @@ func renewals(n int) setup {
 
 // answersAlone measures the part of that which is Go's HTTP server and the kernel: an upstream answers each request with its id.
 func answersAlone(n int) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
 		}
@@ -103,11 +103,11 @@ func answersAlone(n int) setup {
 		if err != nil {
 			return nil, err
 		}
-		return renewed(n, stage.NewAPI(stage.Local(u.Port)), u.Process), nil
+		return renewed(n, localfleet.NewAPI(localfleet.Local(u.Port)), u.Process), nil
 	}
 }
 
-func renewed(n int, api *stage.API, server *stage.Process) trial {
+func renewed(n int, api *localfleet.API, server *localfleet.Process) trial {
 	return func(ctx context.Context) (time.Duration, error) {
 		used, took, err := faults.Renewals{Service: "renewed", Programs: n, Times: n / 2, Rate: n / 60}.Run(ctx, api, server)
 		if err != nil {
@@ -117,12 +117,12 @@ func renewed(n int, api *stage.API, server *stage.Process) trial {
 	}
 }
 
-func strangers(ctx context.Context, f *stage.Fleet) (trial, error) {
-	port, err := stage.FreePort()
+func strangers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
-	debug := stage.Local(port)
+	debug := localfleet.Local(port)
 	if _, err := f.EDS(ctx, "--debug", debug, "--http-rate", "0"); err != nil {
 		return nil, err
 	}

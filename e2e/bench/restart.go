@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The rows for EDS servers that restart while their upstreams keep running: two of each kind, with
@@ -30,7 +30,7 @@ func failedOf(_ faults.Restart, saw faults.Restarted) int { return len(saw.Faile
 func missingOf(r faults.Restart, saw faults.Restarted) int { return r.Upstreams - saw.Fewest }
 
 func lapse(r faults.Restart, figure func(faults.Restart, faults.Restarted) int) setup {
-	return func(_ context.Context, f *stage.Fleet) (trial, error) {
+	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			saw, err := r.Run(ctx, f)
 			fmt.Fprintf(os.Stderr, "%d requests, %d failed %v, at least %d endpoints in Envoy, all served again after %s\n",

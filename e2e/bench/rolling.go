@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The rows about rolling updates.
@@ -26,7 +26,7 @@ func rollingRows() []row {
 	}
 }
 
-func roll(ctx context.Context, f *stage.Fleet) (trial, error) {
+func roll(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -42,7 +42,7 @@ func roll(ctx context.Context, f *stage.Fleet) (trial, error) {
 
 // rollAll measures how long a rolling restart takes. It fails if a request does.
 func rollAll(programs bool) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		if err != nil {
 			return nil, err
@@ -68,12 +68,12 @@ func lost(loads faults.Loads) (time.Duration, error) {
 	return counted(len(failed)), nil
 }
 
-func rollPair(ctx context.Context, f *stage.Fleet) (trial, error) {
-	addrs, err := stage.Fresh()
+func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	addrs, err := localfleet.Fresh()
 	if err != nil {
 		return nil, err
 	}
-	second := stage.NewFleet(stage.Options{Binary: f.Binary, Envoy: f.Options.Envoy, Dir: f.Dir, Addresses: addrs, Pool: f.Pool})
+	second := localfleet.NewFleet(localfleet.Options{Binary: f.Binary, Envoy: f.Options.Envoy, Dir: f.Dir, Addresses: addrs, Pool: f.Pool})
 	pair, err := faults.NewPair(ctx, f, second, 10)
 	if err != nil {
 		second.Kill()
@@ -105,7 +105,7 @@ func rollPair(ctx context.Context, f *stage.Fleet) (trial, error) {
 }
 
 func drain(untilGone bool) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 3); err != nil {
@@ -120,13 +120,13 @@ func drain(untilGone bool) setup {
 	}
 }
 
-func inFlight(ctx context.Context, f *stage.Fleet) (trial, error) {
+func inFlight(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
 
 func crowd(updates bool) setup {
-	return func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, n, err := fleet.Crowd(ctx, 100)

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // row is a line of the table. Each trial runs in a fleet on loopback or on hosts in network
@@ -26,7 +26,7 @@ type row struct {
 }
 
 // setup starts what a row needs in its own fleet, and returns the function for one trial.
-type setup func(context.Context, *stage.Fleet) (trial, error)
+type setup func(context.Context, *localfleet.Fleet) (trial, error)
 
 // trial runs once and returns a duration, or a count as counted encodes it. It leaves the fleet
 // unchanged.
@@ -87,7 +87,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if r.machines > 0 {
 		return b.onHosts(ctx, r)
 	}
-	addrs, err := stage.Fresh()
+	addrs, err := localfleet.Fresh()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -95,7 +95,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f := stage.NewFleet(stage.Options{Binary: b.binary, Envoy: b.envoy, Runner: b.runner, Dir: dir, Addresses: addrs, Pool: stage.OwnPool()})
+	f := localfleet.NewFleet(localfleet.Options{Binary: b.binary, Envoy: b.envoy, Runner: b.runner, Dir: dir, Addresses: addrs, Pool: localfleet.OwnPool()})
 	once, err := r.setup(ctx, f)
 	if err != nil {
 		f.Kill()
@@ -116,7 +116,7 @@ func try(ctx context.Context, once trial) (time.Duration, error) {
 }
 
 // startFleet starts an EDS server, and an Envoy that uses api and does not retry requests.
-func startFleet(ctx context.Context, f *stage.Fleet, api string) error {
+func startFleet(ctx context.Context, f *localfleet.Fleet, api string) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func startFleet(ctx context.Context, f *stage.Fleet, api string) error {
 }
 
 // startUpstream starts an upstream on a new port.
-func startUpstream(ctx context.Context, f *stage.Fleet, args ...string) (*stage.Upstream, error) {
-	port, err := stage.FreePort()
+func startUpstream(ctx context.Context, f *localfleet.Fleet, args ...string) (*localfleet.Upstream, error) {
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -134,20 +134,20 @@ func startUpstream(ctx context.Context, f *stage.Fleet, args ...string) (*stage.
 }
 
 // poll starts the requests for a measurement.
-func poll(ctx context.Context, f *stage.Fleet) *stage.Load {
-	return stage.StartLoad(ctx, stage.NewClient(f.Addresses.Listener, true), pollRate)
+func poll(ctx context.Context, f *localfleet.Fleet) *localfleet.Load {
+	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), pollRate)
 }
 
 // from matches the answers of one upstream.
-func from(id string) func(stage.Answer) bool {
-	return func(a stage.Answer) bool { return a.ID() == id }
+func from(id string) func(localfleet.Answer) bool {
+	return func(a localfleet.Answer) bool { return a.ID() == id }
 }
 
 // finish lets requests continue for a moment, to include late ones, and returns all answers. It
 // returns an error if the requests could not keep their rate.
-func finish(ctx context.Context, l *stage.Load) (stage.Answers, error) {
+func finish(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error) {
 	until := time.Now().Add(overlap)
-	if _, err := l.First(ctx, func(a stage.Answer) bool { return a.Sent.After(until) }); err != nil {
+	if _, err := l.First(ctx, func(a localfleet.Answer) bool { return a.Sent.After(until) }); err != nil {
 		return nil, err
 	}
 	answers := l.Stop()
@@ -158,7 +158,7 @@ func finish(ctx context.Context, l *stage.Load) (stage.Answers, error) {
 }
 
 // lastOf returns the time from since to the last request that match accepts; 0 if there was none.
-func lastOf(answers stage.Answers, since time.Time, match func(stage.Answer) bool) time.Duration {
+func lastOf(answers localfleet.Answers, since time.Time, match func(localfleet.Answer) bool) time.Duration {
 	var last time.Duration
 	for _, a := range answers {
 		if match(a) {

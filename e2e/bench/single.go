@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // singleRows measure a program that serves one connection at a time, with `rollcall run`: the added
@@ -25,10 +25,10 @@ func singleRows() []row {
 	}
 	slices.SortFunc(rows, func(a, b row) int { return len(a.name) - len(b.name) })
 	return append(rows,
-		singleDeathRow("kill -9 of a program under run → last request to it", func(_ *stage.Process, program int) error {
+		singleDeathRow("kill -9 of a program under run → last request to it", func(_ *localfleet.Process, program int) error {
 			return syscall.Kill(program, syscall.SIGKILL)
 		}),
-		singleDeathRow("kill -9 of wrapper and program together → last request to it", func(wrapper *stage.Process, program int) error {
+		singleDeathRow("kill -9 of wrapper and program together → last request to it", func(wrapper *localfleet.Process, program int) error {
 			if err := wrapper.Signal(syscall.SIGKILL); err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func singleRows() []row {
 // new connection.
 func latencyRow(servers, p, most int) row {
 	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone", map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
-	return row{name: name, unit: percent, want: wanted{median: counted(most)}, most: 5, setup: func(ctx context.Context, f *stage.Fleet) (trial, error) {
+	return row{name: name, unit: percent, want: wanted{median: counted(most)}, most: 5, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		alone, under, err := startBoth(ctx, f, servers)
 		if err != nil {
 			return nil, err
@@ -51,12 +51,12 @@ func latencyRow(servers, p, most int) row {
 }
 
 // startBoth starts the program directly, and with run and this number of EDS servers.
-func startBoth(ctx context.Context, f *stage.Fleet, servers int) (alone, under faults.Single, err error) {
+func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, under faults.Single, err error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return alone, under, err
 	}
 	for range servers - 1 {
-		at, err := stage.Fresh()
+		at, err := localfleet.Fresh()
 		if err != nil {
 			return alone, under, err
 		}
@@ -82,7 +82,7 @@ func startBoth(ctx context.Context, f *stage.Fleet, servers int) (alone, under f
 	if err := alone.Answers(ctx); err != nil {
 		return alone, under, err
 	}
-	return alone, under, stage.Eventually(ctx, func(ctx context.Context) error {
+	return alone, under, localfleet.Eventually(ctx, func(ctx context.Context) error {
 		svc, err := f.API.Service(ctx, f.Service)
 		if err == nil && len(svc.Hosts) != 1 {
 			err = fmt.Errorf("%d hosts", len(svc.Hosts))
@@ -97,7 +97,7 @@ func compare(ctx context.Context, alone, under faults.Single, p int) (time.Durat
 	var took [2][]time.Duration
 	for range requests {
 		for i, s := range []faults.Single{alone, under} {
-			c := stage.NewClient(stage.Local(s.Port), false)
+			c := localfleet.NewClient(localfleet.Local(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
 				return 0, a.Err
@@ -111,8 +111,8 @@ func compare(ctx context.Context, alone, under faults.Single, p int) (time.Durat
 	return counted(int(100 * percentile(took[1], p) / percentile(took[0], p))), nil
 }
 
-func singleDeathRow(name string, kill func(wrapper *stage.Process, program int) error) row {
-	return row{name: name, want: wantMax(25 * time.Millisecond), setup: func(ctx context.Context, f *stage.Fleet) (trial, error) {
+func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program int) error) row {
+	return row{name: name, want: wantMax(25 * time.Millisecond), setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -135,8 +135,8 @@ func singleDeathRow(name string, kill func(wrapper *stage.Process, program int) 
 				return 0, err
 			}
 			defer wrapper.Kill()
-			u := &stage.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
-			return diesAs(ctx, f, u, func(context.Context, *stage.Upstream) error {
+			u := &localfleet.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
+			return diesAs(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
 				pid, err := s.PID()
 				if err != nil {
 					return err

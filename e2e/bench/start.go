@@ -5,20 +5,20 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // startRow measures from the start of the process to the answer of its first request through Envoy.
-var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), most: 30, setup: func(ctx context.Context, f *stage.Fleet) (trial, error) {
+var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return startUntilServed(f), startFleet(ctx, f, "grpc")
 }}
 
 // startUntilServed starts the only upstream, and stops it again.
-func startUntilServed(f *stage.Fleet) trial {
+func startUntilServed(f *localfleet.Fleet) trial {
 	return func(ctx context.Context) (time.Duration, error) {
 		load := poll(ctx, f)
 		defer load.Stop()
-		port, err := stage.FreePort()
+		port, err := localfleet.FreePort()
 		if err != nil {
 			return 0, err
 		}
@@ -26,14 +26,14 @@ func startUntilServed(f *stage.Fleet) trial {
 		if err != nil {
 			return 0, err
 		}
-		first, err := load.First(ctx, func(a stage.Answer) bool { return a.Failure() == nil })
+		first, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Failure() == nil })
 		if err != nil {
 			return 0, err
 		}
 		if err := p.Stop(ctx); err != nil {
 			return 0, err
 		}
-		_, err = load.First(ctx, func(a stage.Answer) bool {
+		_, err = load.First(ctx, func(a localfleet.Answer) bool {
 			return a.Sent.After(first.Got) && a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
 		})
 		return first.Got.Sub(p.Started), err

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestTableShowsMedianPercentileAndMaximum(t *testing.T) {
@@ -37,11 +37,11 @@ func TestTableShowsMedianPercentileAndMaximum(t *testing.T) {
 
 func TestLastRequestIsTheOneSentLast(t *testing.T) {
 	since := time.Now()
-	at := func(ms int, status int) stage.Answer {
-		return stage.Answer{Sent: since.Add(time.Duration(ms) * time.Millisecond), Status: status}
+	at := func(ms int, status int) localfleet.Answer {
+		return localfleet.Answer{Sent: since.Add(time.Duration(ms) * time.Millisecond), Status: status}
 	}
-	failed := func(a stage.Answer) bool { return a.Status != http.StatusOK }
-	answers := stage.Answers{at(-5, 503), at(1, 200), at(2, 503), at(3, 200)}
+	failed := func(a localfleet.Answer) bool { return a.Status != http.StatusOK }
+	answers := localfleet.Answers{at(-5, 503), at(1, 200), at(2, 503), at(3, 200)}
 	if got := lastOf(answers, since, failed); got != 2*time.Millisecond {
 		t.Errorf("the last one was sent after %s, want 2ms", got)
 	}

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The rows about an Envoy that uses the endpoints of its zone first.
@@ -19,7 +19,7 @@ func zoneRows() []row {
 
 // startZones starts a server that has clients use near endpoints first, an Envoy in zone a, and
 // endpoints in zone b.
-func startZones(ctx context.Context, f *stage.Fleet, others int) error {
+func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
 	if _, err := f.EDS(ctx, "--near", "zone"); err != nil {
 		return err
 	}
@@ -34,20 +34,20 @@ func startZones(ctx context.Context, f *stage.Fleet, others int) error {
 	return nil
 }
 
-func lastOfZone(ctx context.Context, f *stage.Fleet) (trial, error) {
+func lastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f, "--az", "a")
 		if err != nil {
 			return 0, err
 		}
-		return diesAs(ctx, f, u, func(_ context.Context, u *stage.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return diesAs(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 	}, startZones(ctx, f, bystanders)
 }
 
-func fewOfZone(ctx context.Context, f *stage.Fleet) (trial, error) {
+func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	const each = 10 // endpoints in a zone
 	return func(ctx context.Context) (time.Duration, error) {
-		var zone []*stage.Upstream
+		var zone []*localfleet.Upstream
 		for range each {
 			u, err := startUpstream(ctx, f, "--az", "a")
 			if err != nil {
@@ -84,9 +84,9 @@ func fewOfZone(ctx context.Context, f *stage.Fleet) (trial, error) {
 }
 
 // hasHosts waits until Envoy has n hosts.
-func hasHosts(ctx context.Context, f *stage.Fleet, n int) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error {
-		ports, err := f.Admin.Hosts(ctx, stage.Backend)
+func hasHosts(ctx context.Context, f *localfleet.Fleet, n int) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
+		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {
 			err = fmt.Errorf("envoy has %d hosts, not %d", len(ports), n)
 		}

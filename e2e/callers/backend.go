@@ -5,22 +5,22 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Backend is a gRPC server that rollcall run has registered.
 type Backend struct {
-	*stage.Process // rollcall run; the server dies with it
-	Port           int
-	Addr           string
+	*localfleet.Process // rollcall run; the server dies with it
+	Port                int
+	Addr                string
 }
 
 // StartBackend starts a server on a port of this machine as a member of f's pool, with these flags
 // of rollcall run.
-func (p *Programs) StartBackend(f *stage.Fleet, service string, port int, flags ...string) (Backend, error) {
-	addr := stage.Local(port)
+func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
+	addr := localfleet.Local(port)
 	name := fmt.Sprintf("backend-%d", port)
-	process, err := stage.Start(stage.Command{
+	process, err := localfleet.Start(localfleet.Command{
 		Name: name, Path: f.Binary, Dir: f.Dir, LogFile: filepath.Join(f.Dir, name+".log"),
 		Args: slices.Concat([]string{"run", "--service", service, "--port", fmt.Sprint(port), "--health", "grpc", "--join", f.Addresses.Gossip, "--fleet", f.Pool},
 			flags, []string{"--", p.Backend, addr}),

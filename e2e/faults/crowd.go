@@ -7,24 +7,24 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Crowd starts n upstreams at once. It returns how long it took until each had answered a request
 // through Envoy, and how many updates Envoy received. It kills them afterwards.
 func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates int, err error) {
-	before, err := f.Admin.Updates(ctx, stage.Backend)
+	before, err := f.Admin.Updates(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
 	}
 	ports := make([]int, n)
 	for i := range ports {
-		if ports[i], err = stage.FreePort(); err != nil {
+		if ports[i], err = localfleet.FreePort(); err != nil {
 			return 0, 0, err
 		}
 	}
 	since := time.Now()
-	var all []*stage.Process
+	var all []*localfleet.Process
 	defer func() {
 		for _, p := range all {
 			p.Kill()
@@ -44,7 +44,7 @@ func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates i
 		return 0, 0, err
 	}
 	took = time.Since(since)
-	after, err := f.Admin.Updates(ctx, stage.Backend)
+	after, err := f.Admin.Updates(ctx, localfleet.Backend)
 	if err != nil {
 		return took, 0, err
 	}
@@ -57,7 +57,7 @@ func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates i
 // reachAll sends requests through Envoy, one after the other, until n upstreams have answered;
 // Envoy uses round robin.
 func (f *Fleet) reachAll(ctx context.Context, n int) error {
-	client := stage.NewClient(f.Addresses.Listener, true)
+	client := localfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
 	reached := make(map[string]bool)
 	for range 10 * n {
@@ -81,12 +81,12 @@ func (f *Fleet) DrainInFlight(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	defer p.Kill()
-	client := stage.NewClient(f.Addresses.Listener, true).At(slowPath)
+	client := localfleet.NewClient(f.Addresses.Listener, true).At(slowPath)
 	defer client.Close()
-	answered := make(chan stage.Answer, 1)
+	answered := make(chan localfleet.Answer, 1)
 	go func() { answered <- client.Get(ctx) }()
-	if err := stage.Eventually(ctx, func(ctx context.Context) error {
-		n, err := f.Admin.Waiting(ctx, stage.Backend)
+	if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
+		n, err := f.Admin.Waiting(ctx, localfleet.Backend)
 		if err == nil && n == 0 {
 			err = errors.New("no request is in flight")
 		}

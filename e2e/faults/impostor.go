@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // database is a port of an upstream's host that no member serves.
@@ -26,7 +26,7 @@ func (m *Machines) Impostors(ctx context.Context, host, victim int) error {
 			return err
 		}
 	}
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		reasons, err := m.refused(ctx)
 		if err != nil {
 			return err

@@ -10,13 +10,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Fleet is an EDS server, an Envoy and upstreams on loopback.
 type Fleet struct {
-	*stage.Fleet
-	Upstreams []*stage.Upstream
+	*localfleet.Fleet
+	Upstreams []*localfleet.Upstream
 	Join      string // the seeds of the upstreams; "" is the fleet's own EDS server
 	Programs  bool   // the upstreams are programs under `rollcall run`
 	Registers string // if not "", the upstreams are programs that register themselves by such requests: Held or Renewed
@@ -24,7 +24,7 @@ type Fleet struct {
 
 // NewFleet starts n upstreams behind an Envoy that uses api, and waits until it has them all. args
 // are Envoy's.
-func NewFleet(ctx context.Context, f *stage.Fleet, api string, n int, args ...string) (*Fleet, error) {
+func NewFleet(ctx context.Context, f *localfleet.Fleet, api string, n int, args ...string) (*Fleet, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func NewFleet(ctx context.Context, f *stage.Fleet, api string, n int, args ...st
 // Fill starts upstreams on new ports until there are n, and waits until Envoy has exactly these.
 func (f *Fleet) Fill(ctx context.Context, n int) error {
 	for len(f.Upstreams) < n {
-		port, err := stage.FreePort()
+		port, err := localfleet.FreePort()
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (f *Fleet) Fill(ctx context.Context, n int) error {
 	return f.has(ctx, n)
 }
 
-func (f *Fleet) start(ctx context.Context, port int) (*stage.Upstream, error) {
+func (f *Fleet) start(ctx context.Context, port int) (*localfleet.Upstream, error) {
 	switch {
 	case f.Programs:
 		return f.program(ctx, port)
@@ -66,12 +66,12 @@ func (f *Fleet) start(ctx context.Context, port int) (*stage.Upstream, error) {
 
 // has waits until Envoy may use exactly n hosts.
 func (f *Fleet) has(ctx context.Context, n int) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, f.Admin, n) })
+	return localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, f.Admin, n) })
 }
 
 // holds returns an error unless an Envoy may use exactly n hosts.
-func holds(ctx context.Context, admin *stage.Admin, n int) error {
-	hosts, err := admin.Healthy(ctx, stage.Backend)
+func holds(ctx context.Context, admin *localfleet.Admin, n int) error {
+	hosts, err := admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", len(hosts), n)
 	}
@@ -81,11 +81,11 @@ func holds(ctx context.Context, admin *stage.Admin, n int) error {
 // Kill kills the first n upstreams at once, under load. It returns how long it took until the last
 // request that Envoy sent to a dead one.
 func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
-	client := stage.NewClient(f.Addresses.Listener, true)
+	client := localfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
-	load := stage.StartLoad(ctx, client, 1000)
+	load := localfleet.StartLoad(ctx, client, 1000)
 	defer load.Stop()
-	if _, err := load.First(ctx, func(a stage.Answer) bool { return a.ID() != "" }); err != nil {
+	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
 		return 0, err
 	}
 	dead, rest := f.Upstreams[:n], f.Upstreams[n:]
@@ -100,7 +100,7 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 		return 0, err
 	}
 	until := time.Now().Add(50 * time.Millisecond)
-	if _, err := load.First(ctx, func(a stage.Answer) bool { return a.Sent.After(until) }); err != nil {
+	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Sent.After(until) }); err != nil {
 		return 0, err
 	}
 	var last time.Duration
@@ -111,17 +111,17 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 }
 
 // Odd starts an odd upstream and waits until Envoy has it. It is not added to f.Upstreams.
-func (f *Fleet) Odd(ctx context.Context) (*stage.Process, error) {
+func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
-	p, err := stage.Start(stage.Command{
-		Name: "odd", Path: self, Env: []string{oddEnvironment(stage.Local(port), f.Addresses.Gossip, f.Pool)},
+	p, err := localfleet.Start(localfleet.Command{
+		Name: "odd", Path: self, Env: []string{oddEnvironment(localfleet.Local(port), f.Addresses.Gossip, f.Pool)},
 		LogFile: filepath.Join(f.Dir, "odd-"+strconv.Itoa(port)+".log"),
 	})
 	if err != nil {
@@ -137,7 +137,7 @@ func (f *Fleet) Odd(ctx context.Context) (*stage.Process, error) {
 // Harm sends a signal to p, an upstream outside of f.Upstreams, and returns how long it took until
 // Envoy no longer used it. Then it sends heal, and returns how long it took until Envoy used it
 // again.
-func (f *Fleet) Harm(ctx context.Context, p *stage.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
+func (f *Fleet) Harm(ctx context.Context, p *localfleet.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
 	since := time.Now()
 	if err := p.Signal(harm); err != nil {
 		return 0, 0, err
@@ -156,11 +156,11 @@ func (f *Fleet) Harm(ctx context.Context, p *stage.Process, harm, heal syscall.S
 // Flap starts and kills an upstream on one port, every second for d, and returns how often Envoy
 // added or removed it.
 func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err error) {
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return 0, err
 	}
-	before, err := f.Admin.Changes(ctx, stage.Backend)
+	before, err := f.Admin.Changes(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err
 	}
@@ -179,13 +179,13 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 		p.Kill()
 		time.Sleep(time.Second)
 	}
-	after, err := f.Admin.Changes(ctx, stage.Backend)
+	after, err := f.Admin.Changes(ctx, localfleet.Backend)
 	return after - before, err
 }
 
 // forgets waits until the EDS server and Envoy have dropped old, which f.Upstreams[0] has replaced.
-func (f *Fleet) forgets(ctx context.Context, old *stage.Upstream) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+func (f *Fleet) forgets(ctx context.Context, old *localfleet.Upstream) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		service, err := f.API.Service(ctx, f.Service)
 		if err != nil {
 			return err
@@ -195,7 +195,7 @@ func (f *Fleet) forgets(ctx context.Context, old *stage.Upstream) error {
 				return fmt.Errorf("the EDS server serves %s", old.ID)
 			}
 		}
-		ports, err := f.Admin.Hosts(ctx, stage.Backend)
+		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != len(f.Upstreams) {
 			err = fmt.Errorf("envoy has the ports %v", ports)
 		}
@@ -205,14 +205,14 @@ func (f *Fleet) forgets(ctx context.Context, old *stage.Upstream) error {
 
 // Busy runs n endless loops until stop is called.
 func (f *Fleet) Busy(n int) (stop func(), err error) {
-	var loops []*stage.Process
+	var loops []*localfleet.Process
 	stop = func() {
 		for _, p := range loops {
 			p.Kill()
 		}
 	}
 	for range n {
-		p, err := stage.Start(stage.Command{
+		p, err := localfleet.Start(localfleet.Command{
 			Name: "busy loop", Path: "/bin/sh", Args: []string{"-c", "while :; do :; done"},
 			LogFile: filepath.Join(f.Dir, "busy.log"),
 		})
@@ -238,7 +238,7 @@ func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Du
 	port := old.Port
 	if !samePort {
 		var err error
-		if port, err = stage.FreePort(); err != nil {
+		if port, err = localfleet.FreePort(); err != nil {
 			return 0, err
 		}
 	}
@@ -254,7 +254,7 @@ func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Du
 	for _, u := range f.Upstreams {
 		ids = append(ids, u.ID)
 	}
-	err = stage.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, ids...) })
+	err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, ids...) })
 	took := time.Since(since)
 	if err != nil {
 		return took, err

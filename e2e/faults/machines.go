@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // port is the port of every upstream: each has its own address.
@@ -43,12 +43,12 @@ type Options struct {
 // one, an upstream on each of the others.
 type Machines struct {
 	Net   *netns.Net
-	API   *stage.API
-	Admin *stage.Admin
-	EDS   *stage.Process
+	API   *localfleet.API
+	Admin *localfleet.Admin
+	EDS   *localfleet.Process
 
 	opts      Options
-	processes []*stage.Process
+	processes []*localfleet.Process
 	upstreams int
 }
 
@@ -65,10 +65,10 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	well := stage.WellKnown() // the ports are free, since every host has its own
+	well := localfleet.WellKnown() // the ports are free, since every host has its own
 	m := &Machines{
 		Net: network, opts: opts, upstreams: n,
-		API: stage.NewAPIVia(well.HTTP, network.Dialer(0)), Admin: stage.NewAdminVia(well.Admin, network.Dialer(0)),
+		API: localfleet.NewAPIVia(well.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(well.Admin, network.Dialer(0)),
 	}
 	if err := m.start(ctx); err != nil {
 		return nil, errors.Join(err, m.Close())
@@ -100,7 +100,7 @@ func (m *Machines) start(ctx context.Context) (err error) {
 	if err := envoy.Await(ctx, m.Admin.Ready); err != nil {
 		return err
 	}
-	return stage.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, m.upstreams) })
+	return localfleet.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, m.upstreams) })
 }
 
 // Upstream starts an upstream on a host, without waiting for it.
@@ -151,7 +151,7 @@ func (m *Machines) Server(ctx context.Context, host int) error {
 	if err != nil {
 		return err
 	}
-	return p.Await(ctx, stage.NewAPIVia(stage.WellKnown().HTTP, m.Net.Dialer(host)).Ready)
+	return p.Await(ctx, localfleet.NewAPIVia(localfleet.WellKnown().HTTP, m.Net.Dialer(host)).Ready)
 }
 
 // Kill kills the upstream on a host.
@@ -168,14 +168,14 @@ func (m *Machines) Kill(host int) error {
 func upstreamOn(host int) string { return "upstream-" + strconv.Itoa(host) }
 
 // run starts rollcall on a host.
-func (m *Machines) run(host int, name string, args ...string) (*stage.Process, error) {
+func (m *Machines) run(host int, name string, args ...string) (*localfleet.Process, error) {
 	return m.command(host, name, append([]string{m.opts.Binary}, args...)...)
 }
 
 // command starts any program on a host.
-func (m *Machines) command(host int, name string, line ...string) (*stage.Process, error) {
+func (m *Machines) command(host int, name string, line ...string) (*localfleet.Process, error) {
 	program, all := m.Net.Command(host, line[0], line[1:]...)
-	p, err := stage.Start(stage.Command{
+	p, err := localfleet.Start(localfleet.Command{
 		Name: name, Path: program, Args: all, Env: []string{"TMPDIR=" + m.opts.Dir},
 		LogFile: filepath.Join(m.opts.Dir, name+".log"),
 	})
@@ -204,7 +204,7 @@ func (m *Machines) Logs(n int) string {
 
 // Has returns an error unless Envoy has n endpoints in use.
 func (m *Machines) Has(ctx context.Context, n int) error {
-	hosts, err := m.Admin.Healthy(ctx, stage.Backend)
+	hosts, err := m.Admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d endpoints, not %d: %v", len(hosts), n, hosts)
 	}
@@ -214,7 +214,7 @@ func (m *Machines) Has(ctx context.Context, n int) error {
 // Until waits until Envoy has n endpoints and returns how long that took.
 func (m *Machines) Until(ctx context.Context, n int) (time.Duration, error) {
 	since := time.Now()
-	err := stage.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, n) })
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, n) })
 	return time.Since(since), err
 }
 
@@ -225,7 +225,7 @@ func (m *Machines) Loses(ctx context.Context, d time.Duration) (int, error) {
 
 // All waits until the EDS server reports all upstreams as alive.
 func (m *Machines) All(ctx context.Context) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		alive, err := m.Alive(ctx)
 		if err == nil && alive != m.upstreams {
 			err = fmt.Errorf("gossip sees %d of %d", alive, m.upstreams)
@@ -266,7 +266,7 @@ func (m *Machines) Unguarded(ctx context.Context) error {
 
 // guards waits until check accepts the EDS server's guards.
 func (m *Machines) guards(ctx context.Context, check func(guards) error) error {
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		var g guards
 		if err := m.API.Get(ctx, "/guards", &g); err != nil {
 			return err
@@ -343,7 +343,7 @@ func (m *Machines) Silence(ctx context.Context, host int) (out, back time.Durati
 // that was lost meanwhile after another one.
 func (m *Machines) reachable(ctx context.Context, host int) error {
 	dial := m.Net.Dialer(0)
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		defer cancel()
 		conn, err := dial(ctx, "tcp", m.gossip(host))

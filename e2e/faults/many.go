@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Crowd is many programs in this process, each at an address of its own. They register when they are told to.
@@ -28,7 +28,7 @@ type Crowd struct {
 
 // NewCrowd starts n programs, which all answer with the same id.
 func NewCrowd(n int) (*Crowd, error) {
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (c *Crowd) Close() {
 }
 
 // Register has each of them send its request to an EDS server.
-func (c *Crowd) Register(ctx context.Context, api *stage.API, service string) error {
+func (c *Crowd) Register(ctx context.Context, api *localfleet.API, service string) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(64) // those that come together are decided about together
 	for _, addr := range c.Addrs {
@@ -78,7 +78,7 @@ type Renewals struct {
 }
 
 // Run registers the programs at a server, and returns its processor time for the renewals, for as long as it takes to send them.
-func (r Renewals) Run(ctx context.Context, api *stage.API, server *stage.Process) (used, took time.Duration, err error) {
+func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfleet.Process) (used, took time.Duration, err error) {
 	send := func(i int) error {
 		i %= r.Programs
 		place := Place(r.Service, fmt.Sprintf("127.0.%d.%d:9", 1+i/250, 1+i%250))
@@ -112,7 +112,7 @@ func (r Renewals) Run(ctx context.Context, api *stage.API, server *stage.Process
 }
 
 // Used returns the processor time that a process has had.
-func Used(p *stage.Process) (time.Duration, error) { return UsedBy(p.PID()) }
+func Used(p *localfleet.Process) (time.Duration, error) { return UsedBy(p.PID()) }
 
 // UsedBy is Used for a process that this one has not started.
 func UsedBy(pid int) (time.Duration, error) {
@@ -134,14 +134,14 @@ type Forgetting struct {
 
 // Run starts a fleet in f, and returns how often the endpoints of Envoy have changed since the server was killed, and how many it
 // has at the end.
-func (r Forgetting) Run(ctx context.Context, f *stage.Fleet) (changes, left int, err error) {
+func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left int, err error) {
 	eds, err := f.EDS(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
 	var args []string
 	if r.Pair {
-		second, err := stage.Fresh()
+		second, err := localfleet.Fresh()
 		if err != nil {
 			return 0, 0, err
 		}
@@ -149,7 +149,7 @@ func (r Forgetting) Run(ctx context.Context, f *stage.Fleet) (changes, left int,
 			return 0, 0, err
 		}
 		args = []string{"--join", second.Gossip}
-		if err := stage.Eventually(ctx, stage.NewAPI(second.HTTP).Ready); err != nil {
+		if err := localfleet.Eventually(ctx, localfleet.NewAPI(second.HTTP).Ready); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -164,10 +164,10 @@ func (r Forgetting) Run(ctx context.Context, f *stage.Fleet) (changes, left int,
 	if err := programs.Register(ctx, f.API, f.Service); err != nil {
 		return 0, 0, err
 	}
-	if err := stage.Eventually(ctx, func(ctx context.Context) error { return usable(ctx, f, r.Programs) }); err != nil {
+	if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return usable(ctx, f, r.Programs) }); err != nil {
 		return 0, 0, err
 	}
-	before, err := f.Admin.Changes(ctx, stage.Backend)
+	before, err := f.Admin.Changes(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -175,16 +175,16 @@ func (r Forgetting) Run(ctx context.Context, f *stage.Fleet) (changes, left int,
 	if err := r.again(ctx, f, programs, args); err != nil {
 		return 0, 0, err
 	}
-	after, err := f.Admin.Changes(ctx, stage.Backend)
+	after, err := f.Admin.Changes(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
 	}
-	left, err = f.Admin.Usable(ctx, stage.Backend)
+	left, err = f.Admin.Usable(ctx, localfleet.Backend)
 	return after - before, left, err
 }
 
 // again starts the server again, and waits until it serves all programs, and late pushes have arrived.
-func (r Forgetting) again(ctx context.Context, f *stage.Fleet, programs *Crowd, args []string) error {
+func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Crowd, args []string) error {
 	if r.Lost {
 		_, port, _ := net.SplitHostPort(f.Addresses.HTTP)
 		if err := os.RemoveAll(filepath.Join(f.Dir, "eds-"+port)); err != nil {
@@ -201,7 +201,7 @@ func (r Forgetting) again(ctx context.Context, f *stage.Fleet, programs *Crowd, 
 		}
 	}
 	served := fmt.Sprintf("rollcall_endpoints{served=\"true\",service=%q} %d\n", f.Service, r.Programs)
-	if err := stage.Eventually(ctx, func(ctx context.Context) error {
+	if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 		if err == nil && !strings.Contains(metrics, served) {
 			err = fmt.Errorf("the server does not serve %d programs", r.Programs)
@@ -215,8 +215,8 @@ func (r Forgetting) again(ctx context.Context, f *stage.Fleet, programs *Crowd, 
 }
 
 // usable returns an error unless Envoy may use exactly n hosts.
-func usable(ctx context.Context, f *stage.Fleet, n int) error {
-	has, err := f.Admin.Usable(ctx, stage.Backend)
+func usable(ctx context.Context, f *localfleet.Fleet, n int) error {
+	has, err := f.Admin.Usable(ctx, localfleet.Backend)
 	if err == nil && has != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", has, n)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // programEnv turns a program that calls Odd into one that knows nothing of rollcall. It has the
@@ -20,8 +20,8 @@ import (
 const programEnv = "E2E_PROGRAM"
 
 // program runs this process's program under `rollcall run`.
-func (f *Fleet) program(ctx context.Context, port int) (*stage.Upstream, error) {
-	line, err := programAt(stage.Local(port))
+func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, error) {
+	line, err := programAt(localfleet.Local(port))
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // How a program registers itself.
@@ -26,8 +26,8 @@ const (
 const placeEnv = "E2E_PLACE"
 
 // registered starts a program that registers itself, and waits until it answers.
-func (f *Fleet) registered(ctx context.Context, port int) (*stage.Upstream, error) {
-	place := "http://" + f.Addresses.HTTP + Place(f.Service, stage.Local(port))
+func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream, error) {
+	place := "http://" + f.Addresses.HTTP + Place(f.Service, localfleet.Local(port))
 	if f.Registers == Held {
 		place += "?hold=true"
 	}
@@ -42,17 +42,17 @@ func (f *Fleet) registered(ctx context.Context, port int) (*stage.Upstream, erro
 func Place(service, addr string) string { return "/register/" + service + "/" + addr }
 
 // StartProgram starts a program that knows nothing of rollcall but what env says, and waits until it answers.
-func StartProgram(ctx context.Context, f *stage.Fleet, port int, env ...string) (*stage.Upstream, error) {
-	line, err := programAt(stage.Local(port))
+func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
+	line, err := programAt(localfleet.Local(port))
 	if err != nil {
 		return nil, err
 	}
 	name := "program-" + strconv.Itoa(port)
-	p, err := stage.Start(stage.Command{Name: name, Path: line[0], Args: line[1:], Env: env, LogFile: filepath.Join(f.Dir, name+".log")})
+	p, err := localfleet.Start(localfleet.Command{Name: name, Path: line[0], Args: line[1:], Env: env, LogFile: filepath.Join(f.Dir, name+".log")})
 	if err != nil {
 		return nil, err
 	}
-	u, direct := &stage.Upstream{Process: p, Port: port}, stage.NewClient(stage.Local(port), false)
+	u, direct := &localfleet.Upstream{Process: p, Port: port}, localfleet.NewClient(localfleet.Local(port), false)
 	return u, p.Await(ctx, func(ctx context.Context) error {
 		a := direct.Get(ctx)
 		u.ID = a.ID()
@@ -126,11 +126,11 @@ func send(ctx context.Context, method, url, body string, hear func(line []byte) 
 
 // Registers registers a program of which rollcall does not know, and returns how long it took until the answer to its first
 // request. It ends the registration after that.
-func Registers(ctx context.Context, f *stage.Fleet, u *stage.Upstream) (time.Duration, error) {
-	place := Place(f.Service, stage.Local(u.Port))
-	load := stage.StartLoad(ctx, stage.NewClient(f.Addresses.Listener, true), 1000)
+func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
+	place := Place(f.Service, localfleet.Local(u.Port))
+	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
 	defer load.Stop()
-	if _, err := load.First(ctx, func(a stage.Answer) bool { return a.ID() != "" }); err != nil {
+	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
 		return 0, err
 	}
 	time.Sleep(200 * time.Millisecond) // changes that follow others closely are sent together
@@ -138,7 +138,7 @@ func Registers(ctx context.Context, f *stage.Fleet, u *stage.Upstream) (time.Dur
 	if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, place, ""); err != nil {
 		return 0, err
 	}
-	first, err := load.First(ctx, func(a stage.Answer) bool { return a.ID() == u.ID })
+	first, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() == u.ID })
 	if err != nil {
 		return 0, err
 	}

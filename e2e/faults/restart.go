@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Restart describes how the EDS servers of a fleet stop, all at once, and are started again while
@@ -59,15 +59,15 @@ const (
 type restarting struct {
 	*Fleet
 	Restart
-	at      []stage.Addresses
-	servers []*stage.Process
+	at      []localfleet.Addresses
+	servers []*localfleet.Process
 }
 
 // Run starts a fleet in f, restarts its servers, and returns the effect.
-func (r Restart) Run(ctx context.Context, f *stage.Fleet) (Restarted, error) {
-	fleet := &restarting{Fleet: &Fleet{Fleet: f}, Restart: r, at: []stage.Addresses{f.Addresses}}
+func (r Restart) Run(ctx context.Context, f *localfleet.Fleet) (Restarted, error) {
+	fleet := &restarting{Fleet: &Fleet{Fleet: f}, Restart: r, at: []localfleet.Addresses{f.Addresses}}
 	if r.Pair {
-		second, err := stage.Fresh()
+		second, err := localfleet.Fresh()
 		if err != nil {
 			return Restarted{}, err
 		}
@@ -84,7 +84,7 @@ func (f *restarting) start(ctx context.Context) error {
 	if err := f.startServers(); err != nil {
 		return err
 	}
-	if err := f.each(ctx, func(ctx context.Context, api *stage.API) error { return api.Ready(ctx) }); err != nil {
+	if err := f.each(ctx, func(ctx context.Context, api *localfleet.API) error { return api.Ready(ctx) }); err != nil {
 		return err
 	}
 	args := []string{"--no-retries", "--refresh-delay", "100ms"}
@@ -99,7 +99,7 @@ func (f *restarting) start(ctx context.Context) error {
 		return err
 	}
 	for range f.Restart.Upstreams {
-		port, err := stage.FreePort()
+		port, err := localfleet.FreePort()
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (f *restarting) start(ctx context.Context) error {
 	return f.each(ctx, f.serves)
 }
 
-func (f *restarting) startUpstream(port int) (*stage.Process, error) {
+func (f *restarting) startUpstream(port int) (*localfleet.Process, error) {
 	if f.Join == "" {
 		return f.StartUpstream(port)
 	}
@@ -137,9 +137,9 @@ func (f *restarting) startServers() error {
 }
 
 // each waits until check succeeds for every server.
-func (f *restarting) each(ctx context.Context, check func(context.Context, *stage.API) error) error {
+func (f *restarting) each(ctx context.Context, check func(context.Context, *localfleet.API) error) error {
 	for i, a := range f.at {
-		api := stage.NewAPI(a.HTTP)
+		api := localfleet.NewAPI(a.HTTP)
 		if err := f.servers[i].Await(ctx, func(ctx context.Context) error { return check(ctx, api) }); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (f *restarting) each(ctx context.Context, check func(context.Context, *stag
 }
 
 // serves returns an error unless a server serves every upstream.
-func (f *restarting) serves(ctx context.Context, api *stage.API) error {
+func (f *restarting) serves(ctx context.Context, api *localfleet.API) error {
 	service, err := api.Service(ctx, f.Service)
 	served := 0
 	for _, h := range service.Hosts {
@@ -179,7 +179,7 @@ func (f *restarting) restart(ctx context.Context) (r Restarted, err error) {
 	r.Took = time.Since(began)
 	time.Sleep(restartAfter)
 	if err == nil {
-		err = stage.Eventually(ctx, loads.Enough)
+		err = localfleet.Eventually(ctx, loads.Enough)
 	}
 	stop()
 	r.Fewest = <-fewest
@@ -219,7 +219,7 @@ func (f *restarting) replace(ctx context.Context) error {
 func (f *restarting) fewest(ctx context.Context) int {
 	least := f.Restart.Upstreams
 	for ctx.Err() == nil {
-		if n, err := f.Admin.Usable(ctx, stage.Backend); err == nil {
+		if n, err := f.Admin.Usable(ctx, localfleet.Backend); err == nil {
 			least = min(least, n)
 		}
 		time.Sleep(restartLook)

@@ -6,26 +6,26 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Pair is two fleets in one pool, each with an EDS server and an Envoy that can use both servers.
 // All upstreams belong to the first.
 type Pair struct {
 	*Fleet
-	Other *stage.Fleet
+	Other *localfleet.Fleet
 }
 
 // NewPair starts both fleets, with n upstreams that join through both servers, and waits until both
 // Envoys have all upstreams.
-func NewPair(ctx context.Context, first, second *stage.Fleet, n int) (*Pair, error) {
+func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair, error) {
 	second.Pool = first.Pool
-	for _, f := range []*stage.Fleet{first, second} {
+	for _, f := range []*localfleet.Fleet{first, second} {
 		if _, err := f.EDS(ctx, "--join", first.Addresses.Gossip+","+second.Addresses.Gossip); err != nil {
 			return nil, err
 		}
 	}
-	for _, f := range []*stage.Fleet{first, second} {
+	for _, f := range []*localfleet.Fleet{first, second} {
 		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id", "envoy-at-"+f.Addresses.HTTP, "--eds", other(f, first, second).Addresses.XDS); err != nil {
 			return nil, err
 		}
@@ -34,10 +34,10 @@ func NewPair(ctx context.Context, first, second *stage.Fleet, n int) (*Pair, err
 	if err := p.Fill(ctx, n); err != nil {
 		return nil, err
 	}
-	return p, stage.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, second.Admin, n) })
+	return p, localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, second.Admin, n) })
 }
 
-func other(f, first, second *stage.Fleet) *stage.Fleet {
+func other(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 	if f == first {
 		return second
 	}
@@ -47,7 +47,7 @@ func other(f, first, second *stage.Fleet) *stage.Fleet {
 // Roll restarts every upstream of f on its own port, one after the other: it sends SIGTERM, waits
 // for the exit, starts a new process, and waits until Envoy has it. It returns how long each took
 // to exit.
-func (f *Fleet) Roll(ctx context.Context, also ...*stage.Admin) ([]time.Duration, error) {
+func (f *Fleet) Roll(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
 	var gone []time.Duration
 	for i, u := range f.Upstreams {
 		since := time.Now()
@@ -61,7 +61,7 @@ func (f *Fleet) Roll(ctx context.Context, also ...*stage.Admin) ([]time.Duration
 		}
 		f.Upstreams[i] = again
 		for _, admin := range append(also, f.Admin) {
-			if err := stage.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, admin, len(f.Upstreams)) }); err != nil {
+			if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, admin, len(f.Upstreams)) }); err != nil {
 				return gone, err
 			}
 		}
@@ -70,14 +70,14 @@ func (f *Fleet) Roll(ctx context.Context, also ...*stage.Admin) ([]time.Duration
 }
 
 // Loads are requests, half of them GETs, half POSTs.
-type Loads []*stage.Load
+type Loads []*localfleet.Load
 
 // StartLoads sends rate requests a second to each Envoy.
 func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 	var all Loads
 	for _, l := range listeners {
-		c := stage.NewClient(l, true)
-		all = append(all, stage.StartLoad(ctx, c, rate/2), stage.StartLoad(ctx, c.Posting(), rate/2))
+		c := localfleet.NewClient(l, true)
+		all = append(all, localfleet.StartLoad(ctx, c, rate/2), localfleet.StartLoad(ctx, c.Posting(), rate/2))
 	}
 	return all
 }
@@ -115,8 +115,8 @@ func (f *Fleet) Drain(ctx context.Context) (closed, gone time.Duration, err erro
 	if err := u.Signal(syscall.SIGTERM); err != nil {
 		return 0, 0, err
 	}
-	err = stage.Eventually(ctx, func(context.Context) error {
-		if err := stage.CheckFree(stage.Local(u.Port)); err != nil {
+	err = localfleet.Eventually(ctx, func(context.Context) error {
+		if err := localfleet.CheckFree(localfleet.Local(u.Port)); err != nil {
 			return fmt.Errorf("port %d is still open: %w", u.Port, err)
 		}
 		return nil

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // singleServer serves one connection at a time until the client closes it, as Python's http.server
@@ -41,7 +41,7 @@ type Single struct {
 
 // NewSingle writes a program that answers with body, and at /health after pause seconds.
 func NewSingle(dir, body string, pause float64) (Single, error) {
-	port, err := stage.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		return Single{}, err
 	}
@@ -50,15 +50,15 @@ func NewSingle(dir, body string, pause float64) (Single, error) {
 }
 
 // Start runs the program directly.
-func (s Single) Start() (*stage.Process, error) {
-	return stage.Start(stage.Command{Name: "program", Path: "python3", Dir: s.Dir, Args: s.Args, LogFile: filepath.Join(s.Dir, "program.log")})
+func (s Single) Start() (*localfleet.Process, error) {
+	return localfleet.Start(localfleet.Command{Name: "program", Path: "python3", Dir: s.Dir, Args: s.Args, LogFile: filepath.Join(s.Dir, "program.log")})
 }
 
 // Run runs it with `rollcall run` in f's pool, with additional flags.
-func (s Single) Run(f *stage.Fleet, flags ...string) (*stage.Process, error) {
+func (s Single) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
 	args := append([]string{"run", "--service", f.Service, "--port", strconv.Itoa(s.Port), "--health", "/health",
 		"--join", f.Addresses.Gossip, "--fleet", f.Pool}, flags...)
-	return stage.Start(stage.Command{Name: "run", Path: f.Binary, Dir: s.Dir, Args: append(append(args, "--", "python3"), s.Args...),
+	return localfleet.Start(localfleet.Command{Name: "run", Path: f.Binary, Dir: s.Dir, Args: append(append(args, "--", "python3"), s.Args...),
 		LogFile: filepath.Join(s.Dir, "run.log")})
 }
 
@@ -82,8 +82,8 @@ func (s Single) Checks() (int, error) {
 
 // Answers waits until the program answers.
 func (s Single) Answers(ctx context.Context) error {
-	c := stage.NewClient(stage.Local(s.Port), false)
-	return stage.Eventually(ctx, func(ctx context.Context) error {
+	c := localfleet.NewClient(localfleet.Local(s.Port), false)
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		a := c.Get(ctx)
 		if a.Err == nil && a.Status != 200 {
 			return fmt.Errorf("status %d", a.Status)

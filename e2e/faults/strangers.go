@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Strangers sends so many requests to register from each of many addresses, every one with another token, service, address and
@@ -76,7 +76,7 @@ func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomi
 
 // Heap returns the bytes in the heap of an EDS server after a collection. debug is the address of its flag --debug.
 func Heap(ctx context.Context, debug string) (int, error) {
-	profile, err := stage.NewAPI(debug).Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
+	profile, err := localfleet.NewAPI(debug).Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
 	if err != nil {
 		return 0, err
 	}

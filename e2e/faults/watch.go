@@ -4,20 +4,20 @@ import (
 	"context"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // loses watches Envoy for d and returns how many of n endpoints it lost: the largest number missing
 // in any answer, or 1 if only Envoy's own counter shows that hosts changed.
-func loses(ctx context.Context, envoy *stage.Admin, n int, d time.Duration) (lost int, err error) {
-	before, err := envoy.Changes(ctx, stage.Backend)
+func loses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Duration) (lost int, err error) {
+	before, err := envoy.Changes(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err
 	}
 	tick := time.NewTicker(100 * time.Millisecond) // the counter misses nothing between two looks
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		hosts, err := envoy.Healthy(ctx, stage.Backend)
+		hosts, err := envoy.Healthy(ctx, localfleet.Backend)
 		if err != nil {
 			return lost, err
 		}
@@ -28,7 +28,7 @@ func loses(ctx context.Context, envoy *stage.Admin, n int, d time.Duration) (los
 		case <-tick.C:
 		}
 	}
-	after, err := envoy.Changes(ctx, stage.Backend)
+	after, err := envoy.Changes(ctx, localfleet.Backend)
 	if after != before {
 		lost = max(lost, 1)
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e"
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
-	"github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
@@ -71,22 +71,22 @@ func run(ctx context.Context) error {
 }
 
 // start runs a fleet of two services with one endpoint killed and one drained.
-func start(ctx context.Context, dir string) (*stage.Fleet, error) {
+func start(ctx context.Context, dir string) (*localfleet.Fleet, error) {
 	binary, err := e2e.Build(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := stage.Fresh()
+	addresses, err := localfleet.Fresh()
 	if err != nil {
 		return nil, err
 	}
-	f := stage.NewFleet(stage.Options{Binary: binary, Dir: dir, Addresses: addresses, Service: "shop", Pool: stage.OwnPool()})
+	f := localfleet.NewFleet(localfleet.Options{Binary: binary, Dir: dir, Addresses: addresses, Service: "shop", Pool: localfleet.OwnPool()})
 	if _, err := f.EDS(ctx); err != nil {
 		return f, err
 	}
-	var last *stage.Upstream
+	var last *localfleet.Upstream
 	for _, args := range [][]string{{"--az", "us-east1-b"}, {"--az", "us-east1-b"}, {"--az", "us-east1-c"}, {"--az", "us-east1-c"}, {"--service", "payments", "--az", "us-east1-b"}, {"--service", "payments", "--az", "us-east1-c"}} {
-		port, err := stage.FreePort()
+		port, err := localfleet.FreePort()
 		if err != nil {
 			return f, err
 		}
@@ -97,15 +97,15 @@ func start(ctx context.Context, dir string) (*stage.Fleet, error) {
 	if _, err := f.Envoy(ctx, "grpc", "--service", "payments", "--node-id", "edge-1"); err != nil {
 		return f, err
 	}
-	requests := stage.NewClient(addresses.Listener, true)
+	requests := localfleet.NewClient(addresses.Listener, true)
 	context.AfterFunc(ctx, requests.Close)
-	stage.StartLoad(ctx, requests, 50)
+	localfleet.StartLoad(ctx, requests, 50)
 	last.Kill()
 	shop, err := f.API.Service(ctx, "shop")
 	if err != nil {
 		return f, err
 	}
-	_, err = f.API.Expect(ctx, 200, "PATCH", "/edsservice/shop/hosts/"+stage.Local(shop.Hosts[0].Port), `{"state":"drain","expires_in":"1h","reason":"disk errors"}`)
+	_, err = f.API.Expect(ctx, 200, "PATCH", "/edsservice/shop/hosts/"+localfleet.Local(shop.Hosts[0].Port), `{"state":"drain","expires_in":"1h","reason":"disk errors"}`)
 	return f, err
 }
 

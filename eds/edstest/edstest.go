@@ -20,17 +20,17 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
@@ -63,14 +63,14 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)
-	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loads.New(time.Now())
+	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	discovery := xds.New(xds.Options{Ledger: clients, Loads: reports, Logger: logger})
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: clients.Connected, Rollouts: clients})
 	past, err := history.New(history.Options{DB: db, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
-	registrations, err := register.New(register.Options{Self: uuid.UUID{1}, DB: db, Logger: logger}) // none, and no path to register one
+	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Logger: logger}) // none, and no path to register one
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 			return true, int(s.clients.Load()), nil
 		},
 		Lost:  func() status.Losses { return status.Losses{} },
-		Edges: new(edges.Table), Registered: registered.New(registered.Options{Store: registrations}),
+		Edges: new(certreports.Table), Registered: lifecycle.New(lifecycle.Options{Store: registrations}),
 		Look: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients.Clients()), Failing: reports.Failing}

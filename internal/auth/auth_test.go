@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
 func newToken(t testing.TB, id Identity) (token, line string) {

@@ -3,7 +3,7 @@ package auth
 import (
 	"errors"
 
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // entries are the ids of a policy, and each with its services.

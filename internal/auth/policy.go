@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
 // everyService means all services in a policy.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // maxFile limits the size of a file of tokens or of a policy, in bytes.

@@ -20,8 +20,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // Role is what a client of the API may do.
@@ -155,7 +155,7 @@ func ParseTokens(file []byte) (Tokens, error) {
 func parseEntry(line string) (e entry, err error) {
 	fields := strings.Fields(line)
 	if len(fields) > 3 && fields[0] == string(Registrar) {
-		services := typed.List(strings.Join(fields[3:], " "))
+		services := userinput.List(strings.Join(fields[3:], " "))
 		if slices.ContainsFunc(services, func(name string) bool { return strings.Contains(name, " ") }) {
 			return e, errors.New("want commas between the services of a registrar, such as payments, users")
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
 )
 
 // failuresEvery is how often the failures of one address with one cause are logged: a client that
@@ -19,14 +19,14 @@ type Failures struct {
 	port    string
 	logger  *slog.Logger
 	refused func()
-	lines   map[string]*rates.Table // by what to check
+	lines   map[string]*ratelimit.Table // by what to check
 }
 
 // NewFailures returns Failures of a port, which log names so; refused is called for each.
 func NewFailures(port string, logger *slog.Logger, refused func()) *Failures {
-	f := &Failures{port: port, logger: logger, refused: refused, lines: map[string]*rates.Table{unknown: rates.Every(failuresEvery)}}
+	f := &Failures{port: port, logger: logger, refused: refused, lines: map[string]*ratelimit.Table{unknown: ratelimit.Every(failuresEvery)}}
 	for _, a := range advices {
-		f.lines[a.check] = rates.Every(failuresEvery)
+		f.lines[a.check] = ratelimit.Every(failuresEvery)
 	}
 	return f
 }

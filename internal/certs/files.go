@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // Files are the PEM files for one side of TLS.

@@ -19,11 +19,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 // place is a folder with a CA and the files of a server.
 type place struct {

@@ -17,7 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // The leaf certificates that Init creates, by the names of their files, and the identities of
@@ -53,7 +53,7 @@ func Init(o InitOptions) error {
 	w.pair("ca", ca.PEM, ca.KeyPEM)
 	server := Leaf{Name: "rollcall eds", Hosts: []string{"127.0.0.1", "::1", "localhost"}, Life: o.Life}
 	for _, host := range o.Hosts {
-		server.Hosts = append(server.Hosts, typed.Host(host))
+		server.Hosts = append(server.Hosts, userinput.Host(host))
 	}
 	for name, leaf := range map[string]Leaf{
 		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Life: o.Life}, OperatorLeaf: {Name: OperatorID, Life: o.Life},

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
 // maxFile limits the size of a file of certificates, in bytes.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
 func TestCertificatesAreTheSameHoweverTheirFilesAreSaved(t *testing.T) {

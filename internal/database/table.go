@@ -51,3 +51,9 @@ func (t Table[V]) Write(tx *bbolt.Tx, put map[string]V, forget []string) error {
 	}
 	return nil
 }
+
+// Transactor runs transactions. *DB and *bbolt.DB implement it.
+type Transactor interface {
+	View(func(*bbolt.Tx) error) error
+	Update(func(*bbolt.Tx) error) error
+}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
 // configFlag names a file of flags.

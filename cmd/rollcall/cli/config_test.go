@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
 // configured is what a command gets from the file text, after its own args.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/internal/child"
+	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
 // Execute runs the command that the arguments of this process name, and returns the exit code.
@@ -21,7 +21,7 @@ func Execute(root *cobra.Command) int {
 	defer stop()
 	context.AfterFunc(ctx, stop)
 	if os.Getpid() == 1 {
-		defer child.Reap()()
+		defer subprocess.Reap()()
 	}
 	root.SetErr(Stderr)
 	err := UnknownSubcommand(root, os.Args[1:])

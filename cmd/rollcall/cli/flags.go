@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // addrPort is a flag for ip:port.
@@ -120,7 +120,7 @@ func ShutdownTimeoutVar(fs *pflag.FlagSet, v *time.Duration, def time.Duration, 
 type positive struct{ v *time.Duration }
 
 func (p positive) Set(s string) error {
-	d, err := typed.Duration(s)
+	d, err := userinput.Duration(s)
 	if err != nil || d <= 0 {
 		return errors.New("want a duration above 0, such as 500ms or 10s")
 	}
@@ -184,7 +184,7 @@ type networks struct{ v *[]netip.Prefix }
 
 // Set takes several, since a variable cannot be repeated.
 func (p networks) Set(s string) error {
-	for _, text := range typed.List(s) {
+	for _, text := range userinput.List(s) {
 		v, err := netip.ParsePrefix(text)
 		if err != nil {
 			ip, err := netip.ParseAddr(text)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // path is the value of a flag for a file or a folder. ~ is the home folder: shells do not replace it behind the = of a
@@ -47,8 +47,8 @@ func (p *path) Named() []File {
 func (p *path) Set(text string) error {
 	delete(p.flag.Annotations, mistakes)
 	name := "--" + p.flag.Name
-	plain, quoted := typed.Unquote(strings.TrimSpace(text))
-	in := typed.AtHome(plain)
+	plain, quoted := userinput.Unquote(strings.TrimSpace(text))
+	in := userinput.AtHome(plain)
 	if _, err := os.Stat(filepath.Join(text, p.has)); err == nil && in != text && text != "" {
 		was, _ := filepath.Abs(text) // fails without a working folder, in which it was found
 		mistaken(p.flag, name, "earlier versions took ~ and quotes for parts of a name, and what they have there is used",
@@ -75,5 +75,5 @@ func Program(path string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	return typed.AtHome(path)
+	return userinput.AtHome(path)
 }

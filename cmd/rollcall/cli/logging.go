@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 // LogFlags are the flags of a command that logs to standard error.

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // joinedFlag names the folder of a machine that has joined.
@@ -26,12 +26,12 @@ func addJoined(fs *pflag.FlagSet) {
 }
 
 // Machine returns the folder of this machine for c.
-func Machine(c *cobra.Command) joined.Folder {
+func Machine(c *cobra.Command) joinclient.Folder {
 	f := c.Flag(joinedFlag)
 	if f == nil {
 		return ""
 	}
-	return joined.Find(f.Value.String())
+	return joinclient.Find(f.Value.String())
 }
 
 // machineGroups are the settings of the folder that belong together, by the names of flags. The first is one that each command of the
@@ -58,7 +58,7 @@ func FromMachine(c *cobra.Command) {
 		return
 	}
 	if c.Name() == "eds" {
-		if has.Role() != joined.EDS {
+		if has.Role() != joinclient.EDS {
 			return // it is the user's own
 		}
 		delete(has, "eds-pub")         // it has the private key
@@ -88,7 +88,7 @@ func differs(f *pflag.Flag, has []string) bool {
 		return !slices.Contains(has, f.Value.String())
 	}
 	return slices.ContainsFunc(servers.GetSlice(), func(given string) bool {
-		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(has, func(known string) bool { return typed.Host(known) == typed.Host(given) })
+		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(has, func(known string) bool { return userinput.Host(known) == userinput.Host(given) })
 	})
 }
 
@@ -109,7 +109,7 @@ const invitation = "ROLLCALL_INVITATION"
 
 // accept joins by the invitation in the environment, if c is to run for long and the machine has not joined.
 func accept(c *cobra.Command) error {
-	text, _ := typed.Unquote(strings.TrimSpace(os.Getenv(invitation)))
+	text, _ := userinput.Unquote(strings.TrimSpace(os.Getenv(invitation)))
 	_ = os.Unsetenv(invitation) // it is a secret, which no program that this one starts is to have
 	folder := Machine(c)
 	if text == "" || !runs(c) || folder == "" || folder.Joined() {
@@ -119,7 +119,7 @@ func accept(c *cobra.Command) error {
 	if i < 0 {
 		return Usage(errors.New(invitation + ": want HOST/TOKEN, such as 10.0.0.5/rollcall_join_…"))
 	}
-	r, err := folder.Join(c.Context(), joined.Options{Server: text[:i], Token: text[i+1:]})
+	r, err := folder.Join(c.Context(), joinclient.Options{Server: text[:i], Token: text[i+1:]})
 	if err != nil {
 		return fmt.Errorf("%s: %w", invitation, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // mistakes annotates a flag with what is wrong with its value, although it counts: each has the name by which the value
@@ -52,7 +52,7 @@ var keepsQuotes = map[string]bool{"http-operators": true, "http-viewers": true, 
 // setTyped sets a flag to what was typed, without space and quotes around it. name is the variable or the flag as it was
 // given. A variable that has nothing else is not given.
 func setTyped(c *cobra.Command, f *pflag.Flag, name, text string) error {
-	value, quoted := typed.Unquote(strings.TrimSpace(text))
+	value, quoted := userinput.Unquote(strings.TrimSpace(text))
 	keeps := keepsQuotes[f.Name]
 	switch {
 	case f.Name != fleetFlag && value == "" && !f.Changed:
@@ -82,7 +82,7 @@ const (
 // unquoteArguments takes quotes off texts that were given on the command line.
 func unquoteArguments(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if _, quoted := typed.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !takesPaths(f) && err == nil {
+		if _, quoted := userinput.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !takesPaths(f) && err == nil {
 			err = setTyped(c, f, "--"+f.Name, f.Value.String())
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // readTyped has all lists, durations and sizes of c, and of the commands below it, read by package typed in place of
@@ -61,7 +61,7 @@ type list struct {
 func (l *list) Replace(values []string) error {
 	for i, value := range values {
 		if l.paths {
-			values[i] = typed.AtHome(value)
+			values[i] = userinput.AtHome(value)
 		}
 	}
 	return l.sliceValue.Replace(values)
@@ -69,9 +69,9 @@ func (l *list) Replace(values []string) error {
 
 func (l *list) Set(text string) error {
 	if !l.quotes || strings.HasPrefix(text, "'") {
-		text, _ = typed.Unquote(text)
+		text, _ = userinput.Unquote(text)
 	}
-	values := typed.List(text)
+	values := userinput.List(text)
 	if l.given {
 		values = append(l.GetSlice(), values...)
 	}
@@ -82,7 +82,7 @@ func (l *list) Set(text string) error {
 type duration struct{ pflag.Value }
 
 func (d duration) Set(text string) error {
-	v, err := typed.Duration(text)
+	v, err := userinput.Duration(text)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (d duration) Set(text string) error {
 type size struct{ pflag.Value }
 
 func (s size) Set(text string) error {
-	n, err := typed.Size(text)
+	n, err := userinput.Size(text)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func TagsVar(fs *pflag.FlagSet, v *map[string]string, name, usage string) {
 func (t *tags) Set(text string) error {
 	pairs := []string{strings.TrimSpace(text)}
 	if strings.Count(text, "=") != 1 || strings.HasPrefix(pairs[0], `"`) {
-		pairs = typed.List(text)
+		pairs = userinput.List(text)
 	}
 	read := make(map[string]string, len(pairs))
 	for _, pair := range pairs {

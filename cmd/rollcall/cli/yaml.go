@@ -8,8 +8,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
 // maxYAML is the length of the longest file that is read, in bytes.

@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/agent"
-	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -58,7 +58,7 @@ would not.`,
 			if check {
 				return listContainers(c, o)
 			}
-			return option.Rename(option.Rename(agent.Run(c.Context(), o), poolOptions), portOptions)
+			return opterr.Rename(opterr.Rename(agent.Run(c.Context(), o), poolOptions), portOptions)
 		},
 	}
 	flags.add(c.Flags())
@@ -116,12 +116,12 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		return o, nil, err
 	}
 	if err := a.ports.Check(); err != nil {
-		return o, nil, cli.Usage(option.Rename(err, portOptions))
+		return o, nil, cli.Usage(opterr.Rename(err, portOptions))
 	}
 	bind := a.pool.Gossip
 	if !bind.IsValid() {
 		if bind, err = a.here(ctx); err != nil {
-			return o, nil, option.Rename(err, poolOptions)
+			return o, nil, opterr.Rename(err, poolOptions)
 		}
 	}
 	if err := a.pool.Check(bind); err != nil {

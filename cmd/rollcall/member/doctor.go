@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/run"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -60,7 +60,7 @@ The exit code is 5 if there is a problem.`,
 				return err
 			}
 			defer stop()
-			return option.Rename(examine(c.Context(), c.OutOrStdout(), e), poolOptions)
+			return opterr.Rename(examine(c.Context(), c.OutOrStdout(), e), poolOptions)
 		},
 	}
 	fs := c.Flags()

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/run"
 )
 
 func TestDoctorGivesAHealthCheckItsTimeoutAndClaimsNoMoreThanItSaw(t *testing.T) {

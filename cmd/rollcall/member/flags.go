@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -66,7 +66,7 @@ func (p *PoolFlags) Check(bind netip.AddrPort) error {
 	if !p.Gossip.IsValid() {
 		names["Bind"] = "--address"
 	}
-	return cli.Usage(option.Rename(err, names))
+	return cli.Usage(opterr.Rename(err, names))
 }
 
 // poolOptions are the flags by the option that each sets.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/run"
-	"github.com/rollcall-fleet/rollcall/internal/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 // managerFlags say when the service manager hears that an endpoint has started.

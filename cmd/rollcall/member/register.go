@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/heap"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/run"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -51,14 +51,14 @@ another machine is served only by EDS servers that were started with
 			case check && twice:
 				return cli.Usage(fmt.Errorf("%s: %s", registeredTwice, otherPort))
 			case check:
-				return wouldStart(c, option.Rename(e.Check(), poolOptions))
+				return wouldStart(c, opterr.Rename(e.Check(), poolOptions))
 			case twice:
 				e.Logger.Warn(registeredTwice, "service", e.Service.Name, "address", address, "do", otherPort)
 			}
-			heap.CollectLate()
+			gctune.CollectLate()
 			e.Manager = manager.open()
 			defer e.Manager.Close()
-			return option.Rename(run.Register(c.Context(), e), poolOptions)
+			return opterr.Rename(run.Register(c.Context(), e), poolOptions)
 		},
 	}
 	cli.AddrPortVar(c.Flags(), &address, "address", "", "address of the endpoint, to which Envoy connects")
@@ -118,7 +118,7 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	at := p.pool.Gossip
 	if !at.IsValid() {
 		if at, err = upstream.EndpointGossip(ctx, addr, p.pool.Join); err != nil {
-			return e, nil, option.Rename(err, poolOptions)
+			return e, nil, opterr.Rename(err, poolOptions)
 		}
 	}
 	stop, err = p.checkGossip(e.Logger, at)

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 func newRollingRestart() *cobra.Command {

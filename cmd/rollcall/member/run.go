@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/child"
-	"github.com/rollcall-fleet/rollcall/internal/heap"
-	"github.com/rollcall-fleet/rollcall/internal/option"
-	"github.com/rollcall-fleet/rollcall/internal/run"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
+	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
 func newRun() *cobra.Command {
@@ -71,7 +71,7 @@ The health check is one of
 			opts.Stdin, opts.Stdout, opts.Stderr = os.Stdin, os.Stdout, os.Stderr
 			opts.Manager = manager.open()
 			defer opts.Manager.Close()
-			heap.CollectLate()
+			gctune.CollectLate()
 			return runProgram(c.Context(), opts)
 		},
 	}
@@ -101,7 +101,7 @@ func runProgram(ctx context.Context, opts run.Options) error {
 	defer signal.Stop(signals)
 	opts.Signals = signals
 	if os.Getpid() != 1 { // which has all orphans anyway
-		defer child.Adopt()()
+		defer subprocess.Adopt()()
 	}
 	code, err := run.Run(ctx, opts)
 	if err != nil || code != 0 {
@@ -112,5 +112,5 @@ func runProgram(ctx context.Context, opts run.Options) error {
 
 // explainRun names flags in place of options.
 func explainRun(err error) error {
-	return option.Rename(option.Rename(err, poolOptions), map[string]string{"Address": "--port", "Health": "--health"})
+	return opterr.Rename(opterr.Rename(err, poolOptions), map[string]string{"Address": "--port", "Health": "--health"})
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/agent"
-	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
-	"github.com/rollcall-fleet/rollcall/internal/agent/stop"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -91,7 +91,7 @@ func (s seconds) Set(text string) error {
 	n, err := strconv.Atoi(text)
 	if err != nil {
 		var d time.Duration
-		if d, err = typed.Duration(text); err != nil || d%time.Second != 0 {
+		if d, err = userinput.Duration(text); err != nil || d%time.Second != 0 {
 			return errors.New("want a number of seconds, such as 30")
 		}
 		n = int(d / time.Second)

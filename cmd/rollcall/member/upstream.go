@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/hello"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/heap"
-	"github.com/rollcall-fleet/rollcall/internal/hello"
-	"github.com/rollcall-fleet/rollcall/internal/option"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -58,10 +58,10 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise), upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
 				free := netip.AddrPortFrom(at.Addr(), cmp.Or(port, math.MaxUint16))
-				return wouldStart(c, option.Rename(upstream.Check(free, flags.service, pool...), helloOptions))
+				return wouldStart(c, opterr.Rename(upstream.Check(free, flags.service, pool...), helloOptions))
 			}
-			heap.CollectLate()
-			return option.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloOptions)
+			gctune.CollectLate()
+			return opterr.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloOptions)
 		},
 	}
 	fs := c.Flags()

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/show"
 )
 
 // declaring are the flags of commands that compare a file with the overrides.

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/show"
-	wire "github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // selectorFlags select endpoints of all services.
@@ -46,7 +46,7 @@ func machines(ctx context.Context, c *client.Client) []string {
 	names := make(map[string]bool)
 	for _, s := range got.Value {
 		for _, h := range s.Hosts {
-			if name := h.Tags.Further[wire.TagMachine]; name != "" {
+			if name := h.Tags.Further[agentproto.TagMachine]; name != "" {
 				names[name] = true
 			}
 		}
@@ -59,7 +59,7 @@ func machines(ctx context.Context, c *client.Client) []string {
 func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 	selector := make(client.Selector)
 	for _, c := range []struct{ flag, name, value string }{
-		{"zone", "zone", s.zone}, {"region", "region", s.region}, {"member-host", "ip", s.ip}, {"machine", "tag." + wire.TagMachine, s.machine},
+		{"zone", "zone", s.zone}, {"region", "region", s.region}, {"member-host", "ip", s.ip}, {"machine", "tag." + agentproto.TagMachine, s.machine},
 	} {
 		switch {
 		case !fs.Changed(c.flag):

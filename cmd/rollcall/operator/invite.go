@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 func newInvite() *cobra.Command {
@@ -39,7 +39,7 @@ machine may do follows from its role:
 			if lasts != 0 {
 				i.For = lasts.String()
 			}
-			if i.Role == string(joined.EDS) && i.From != "" && !yes { // the server refuses one without an address
+			if i.Role == string(joinclient.EDS) && i.From != "" && !yes { // the server refuses one without an address
 				if err := flags.confirm(ctx, "The machine at "+i.From+" gets the key of the fleet's CA, and can let others in.", true); err != nil {
 					return err
 				}
@@ -58,8 +58,8 @@ machine may do follows from its role:
 	}
 	flags.add(c)
 	fs := c.Flags()
-	roles := make([]string, len(joined.Roles))
-	for i, r := range joined.Roles {
+	roles := make([]string, len(joinclient.Roles))
+	for i, r := range joinclient.Roles {
 		roles[i] = string(r)
 	}
 	cli.ChoiceVar(fs, &i.Role, "role", roles[0], "what the machine is for: "+strings.Join(roles, ", "), roles...)

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/show"
 )
 
 // keysTimeout bounds one call: members have 5 s to answer, and some calls ask them twice.

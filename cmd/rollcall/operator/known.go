@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/spelling"
+	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
 // findService returns a service. If it has neither members nor overrides, the error is a

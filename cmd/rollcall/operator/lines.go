@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/show"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 )
 
 // progress is the name of the events that say how many clients have acknowledged a change. They are

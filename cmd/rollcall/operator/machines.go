@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/show"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 func newMachines() *cobra.Command {
@@ -59,7 +59,7 @@ off meanwhile gets the new key when it is back.`,
 					return err
 				}
 			}
-			if got.Value.Machine.Role == string(joined.EDS) {
+			if got.Value.Machine.Role == string(joinclient.EDS) {
 				flags.warn(got.Value.Machine.Name + " had the key of the fleet's CA, with which its thief can let machines in: docs/security.md#machines-that-join has how to begin with another one")
 			}
 			return flags.print(out, got.JSON, func(w io.Writer, _ time.Time) error {

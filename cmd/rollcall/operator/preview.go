@@ -13,8 +13,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/show"
 )
 
 // preview makes a write after a dry run of it, and reports whether it was made. With --dry-run

@@ -13,16 +13,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/show"
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
 // remoteFlags select the EDS server, the credentials, and the output format.

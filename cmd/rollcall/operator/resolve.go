@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	wire "github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // partOfID matches the beginning of a uuid.
@@ -72,7 +72,7 @@ func resolveContainer(ctx context.Context, c *client.Client, service, name strin
 	got, _ := c.Service(ctx, service) // without an answer it is as unknown as any other word
 	var addrs []string
 	for _, h := range got.Value.Hosts {
-		if has, is := h.Tags.Further[wire.TagContainer]; is && has == name {
+		if has, is := h.Tags.Further[agentproto.TagContainer]; is && has == name {
 			addrs = append(addrs, netip.AddrPortFrom(h.IPAddress, h.Port).String())
 		}
 	}

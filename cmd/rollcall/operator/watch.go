@@ -15,8 +15,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/show"
 )
 
 func newWatch() *cobra.Command {

@@ -10,15 +10,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 // renewTimer renews what a machine has, where packages have installed it.
 const renewTimer = "rollcall-renew.timer"
 
 func newJoin() *cobra.Command {
-	var o joined.Options
+	var o joinclient.Options
 	c := &cobra.Command{
 		Use:   "join [HOST[:PORT] TOKEN]",
 		Short: "Let this machine into a fleet",
@@ -68,15 +68,15 @@ else ~/.config/rollcall/machine.`,
 }
 
 // may says what a machine with a role may do.
-var may = map[joined.Role]string{
-	joined.Upstream: "registers endpoints, and reads what EDS servers know",
-	joined.Envoy:    "reads where services are",
-	joined.EDS:      "runs an EDS server, which lets other machines in",
-	joined.Operator: "changes what is served",
+var may = map[joinclient.Role]string{
+	joinclient.Upstream: "registers endpoints, and reads what EDS servers know",
+	joinclient.Envoy:    "reads where services are",
+	joinclient.EDS:      "runs an EDS server, which lets other machines in",
+	joinclient.Operator: "changes what is served",
 }
 
 // describe writes who the machine is, and whether it and the server reach each other.
-func describe(out io.Writer, r joined.Report) error {
+func describe(out io.Writer, r joinclient.Report) error {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, may[r.Role])
 	fmt.Fprintf(out, "Its certificate lasts until %s, and is renewed before.\n", r.Until.Format(time.DateOnly))
 	if r.Seen != r.Address {
@@ -100,11 +100,11 @@ func apart(ahead time.Duration) string {
 }
 
 // next writes what to type next.
-func next(out io.Writer, role joined.Role) error {
-	lines := map[joined.Role]string{
-		joined.Upstream: "rollcall upstream -p 8081", joined.Envoy: "rollcall envoy run --dynamic", joined.EDS: "rollcall eds", joined.Operator: "rollcall status",
+func next(out io.Writer, role joinclient.Role) error {
+	lines := map[joinclient.Role]string{
+		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic", joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
 	}
-	if _, err := exec.LookPath("envoy"); role == joined.Envoy && err != nil && os.Getenv("ENVOY") == "" {
+	if _, err := exec.LookPath("envoy"); role == joinclient.Envoy && err != nil && os.Getenv("ENVOY") == "" {
 		fmt.Fprintln(out, "There is no Envoy on the PATH: https://www.envoyproxy.io/docs/envoy/latest/start/install says how to get one. The unit rollcall-envoy of the packages runs it.")
 	}
 	_, err := fmt.Fprintln(out, "Next: "+lines[role])

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
 func newKeygen() *cobra.Command {

@@ -4,14 +4,14 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
 // acks are how far the clients of all EDS servers are with one service, and what they report of it.
 type acks struct {
-	load   loads.Loads
+	load   loadstats.Loads
 	own    ledger.Standings
 	others []peers.ServiceAcks
 }

@@ -16,26 +16,27 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api/console"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/figures"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/eds/internal/web/join"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/programs"
-	"github.com/rollcall-fleet/rollcall/internal/quiet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 // Registry has the current Snapshot.
@@ -61,7 +62,7 @@ type Overrides interface {
 	Get(id string) (override.Override, bool)
 	Newest(k override.Key) override.Override
 	ServiceTag(service string) string
-	StampOf(id string) (override.Stamp, uint64)
+	StampOf(id string) (replica.Stamp, uint64)
 	Audit(since time.Time, limit int, before string) ([]override.Entry, error)
 	Note(d override.Done) error
 	Ramp(service string) (override.Ramp, bool)
@@ -87,7 +88,7 @@ type Options struct {
 	Overrides Overrides
 
 	Registrations Registrations
-	Registered    *registered.Follower
+	Registered    *lifecycle.Follower
 	Allow         []netip.Prefix                                  // where endpoints may be that another machine registers
 	Home          netip.Addr                                      // where this server gossips
 	Try           func(ctx context.Context, m fleet.Member) error // makes one health check
@@ -97,7 +98,7 @@ type Options struct {
 	Clients   func() []ledger.Client // the connected xDS clients
 	Consul    Catalog                // nil: off
 	Standings func(service string) ledger.Standings
-	Loads     *loads.Table                                                                                          // what clients report of their requests
+	Loads     *loadstats.Table                                                                                      // what clients report of their requests
 	Route     func(r fleet.Route) ledger.Standing                                                                   // of the clients that follow routes
 	Acked     func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string) // waits for the clients of all EDS servers
 	Preview   func(registry.Service) (version string, clients int)                                                  // of its assignment, and who would receive it
@@ -106,15 +107,15 @@ type Options struct {
 	Peers     Peers
 	Look      func(now time.Time) status.Input // what a status is made of
 	Lost      func() status.Losses
-	Near      near.Scope // which endpoints clients prefer
-	Aperture  int        // how many endpoints of a larger service they have; 0 for all
+	Near      zoneaware.Scope // which endpoints clients prefer
+	Aperture  int             // how many endpoints of a larger service they have; 0 for all
 	Probe     func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
 	Events    func(lastID string) (*events.Reader, error) // GET /events
 	History   func(history.Query) []client.StateChange    // newest first
-	Figures   *figures.Figures                            // the last hour of each service
-	Edges     *edges.Table                                // what is wrong with the certificates of Envoys
+	Figures   *timeseries.Figures                         // the last hour of each service
+	Edges     *certreports.Table                          // what is wrong with the certificates of Envoys
 	Keys      Keyring
-	Door      *join.Door          // where machines join; nil: nowhere
+	Door      *joinserver.Door    // where machines join; nil: nowhere
 	Metrics   http.Handler        // GET /metrics
 	Refused   func(reason string) // called when a request is refused because a limit is reached
 	Logger    *slog.Logger
@@ -142,7 +143,7 @@ const hostPath = "/edsservice/{service:[^/]*}/hosts/{host:.*}"
 const splitPath = "/edsservice/{service:[^/]*}/split"
 
 func newRouter(opts Options) *mux.Router {
-	a := &api{Options: opts, comparing: semaphore.NewWeighted(1), again: quiet.Logger(opts.Logger)}
+	a := &api{Options: opts, comparing: semaphore.NewWeighted(1), again: logthrottle.Logger(opts.Logger)}
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true)
 	r.NotFoundHandler = a.edge(notFound)
 	r.MethodNotAllowedHandler = a.edge(methodNotAllowed(r))
@@ -199,8 +200,8 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPut, "/keys/{fingerprint:[0-9a-f]+}", a.useKey)
 	on(http.MethodDelete, "/keys/{fingerprint:[0-9a-f]+}", a.removeKey)
 
-	on(http.MethodPost, joined.JoinPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Join(w, r) }))
-	on(http.MethodPost, joined.RenewPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Renew(w, r) }))
+	on(http.MethodPost, joinclient.JoinPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Join(w, r) }))
+	on(http.MethodPost, joinclient.RenewPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Renew(w, r) }))
 	on(http.MethodPost, "/invitations", a.door(a.invite))
 	get("/machines", a.door(a.listMachines))
 	on(http.MethodDelete, "/machines/{machine}", a.door(a.revokeMachine))
@@ -210,7 +211,7 @@ func newRouter(opts Options) *mux.Router {
 	get("/v1/registration/"+serviceVar, a.registration)
 
 	if opts.Consul != nil {
-		for _, path := range programs.ConsulPaths { // written in another way, a query would be held without its bounds
+		for _, path := range regapi.ConsulPaths { // written in another way, a query would be held without its bounds
 			r.PathPrefix(path).Handler(opts.Consul)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // The limits of a page of the audit. Entries with long lists are large, so bytes are limited too.
@@ -43,7 +44,7 @@ func (a *api) listAudit(w http.ResponseWriter, r *http.Request) error {
 			return problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxAudit)
 		}
 	}
-	if _, err := override.ParseID(before); before != "" && err != nil {
+	if _, err := replica.ParseID(before); before != "" && err != nil {
 		return problemf(http.StatusBadRequest, "before: %v", err)
 	}
 	page, next, err := a.readAudit(since, limit, before)

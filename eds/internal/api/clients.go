@@ -6,14 +6,14 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 func viewClient(c ledger.Envoy) client.Follower {
 	v := client.Follower{
-		Node:        text.Name(c.Node),
-		Region:      text.Clean(c.Locality.Region),
-		Zone:        text.Clean(c.Locality.Zone),
+		Node:        sanitize.Name(c.Node),
+		Region:      sanitize.Clean(c.Locality.Region),
+		Zone:        sanitize.Clean(c.Locality.Zone),
 		Transport:   c.Transport,
 		Streams:     c.Streams,
 		Peer:        c.Peer,
@@ -24,7 +24,7 @@ func viewClient(c ledger.Envoy) client.Follower {
 	}
 	for _, s := range c.Services {
 		v.Services = append(v.Services, client.Followed{
-			Name:        text.Shorten(s.Name, ledger.MaxNode),
+			Name:        sanitize.Shorten(s.Name, ledger.MaxNode),
 			Sent:        s.Sent,
 			Acked:       s.Acked,
 			BehindSince: s.BehindSince,
@@ -60,7 +60,7 @@ func (a *api) listClients(w http.ResponseWriter, r *http.Request) error {
 	views := make([]client.Follower, 0)
 	for _, e := range ledger.Envoys(clients) {
 		asks := func(s ledger.Progress) bool { return s.Name == query.Get("service") }
-		if query.Has("node") && text.Name(e.Node) != query.Get("node") || query.Has("service") && !slices.ContainsFunc(e.Services, asks) {
+		if query.Has("node") && sanitize.Name(e.Node) != query.Get("node") || query.Has("service") && !slices.ContainsFunc(e.Services, asks) {
 			continue
 		}
 		views = append(views, viewClient(e))

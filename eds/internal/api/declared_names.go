@@ -8,7 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/spelling"
+	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
 // missing is a name in a declared state that nothing has: overrides wait for it, or it is misspelt.

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The names in a declared state, beside those of the requests that make one override.
@@ -157,7 +157,7 @@ func (r *stateReader) terms(at jsontext.Pointer, fields map[string]jsontext.Valu
 			r.wrong(pointer(at, inReason), err)
 			delete(fields, inReason)
 		}
-		reason = text.Line(reason)
+		reason = sanitize.Line(reason)
 	}
 	if v := fields[inUntil]; v != nil {
 		var text string

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/spelling"
+	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
 func pointer(at jsontext.Pointer, name string) jsontext.Pointer { return at.AppendToken(name) }

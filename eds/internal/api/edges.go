@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
@@ -27,7 +27,7 @@ func (a *api) reportCertificates(w http.ResponseWriter, r *http.Request) error {
 		return problemf(http.StatusBadRequest, "%v", explain(err))
 	}
 	switch err := a.Edges.Put(time.Now(), from, report); {
-	case errors.Is(err, edges.ErrFull):
+	case errors.Is(err, certreports.ErrFull):
 		return problemf(http.StatusInsufficientStorage, "%v", err)
 	case err != nil:
 		return problemf(http.StatusBadRequest, "%v", err)

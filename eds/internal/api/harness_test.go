@@ -20,25 +20,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/figures"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
+	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
-	"github.com/rollcall-fleet/rollcall/internal/places"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
 const payload = `{"hosts":[{"ip_address":"127.0.0.1","port":18080,"tags":{"az":"us-central1-a","canary":false,"load_balancing_weight":50}}]}`
@@ -58,7 +59,7 @@ type merged struct {
 	hangs   bool               // it answers no Preview
 	waited  func()             // called by Wait; may be nil
 
-	registered *register.Store
+	registered *regstore.Store
 }
 
 func (m *merged) Snapshot() *registry.Snapshot {
@@ -103,9 +104,9 @@ type rig struct {
 	opts      Options
 	registry  *merged
 	store     *override.Store
-	disk      override.DB // of the registrations
-	hub       *events.Hub // not running
-	discovery *xds.Server // as the registry was at the start
+	disk      database.Transactor // of the registrations
+	hub       *events.Hub         // not running
+	discovery *xds.Server         // as the registry was at the start
 	clients   *ledger.Ledger
 	asking    sync.Mutex // guards asked
 	asked     []await.Question
@@ -120,20 +121,20 @@ func newRig(t testing.TB) *rig {
 	}
 	logger := slog.New(slog.DiscardHandler)
 	disk := databasetest.New(t)
-	registrations, err := register.New(register.Options{Self: uuid.UUID{1}, DB: disk, Forget: time.Hour, Logger: logger})
+	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: disk, Forget: time.Hour, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
 	reg := &merged{store: store, registered: registrations, settled: true, members: []*fleet.Member{upstream(), quarantined()}}
-	connected, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loads.New(time.Now())
+	connected, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	clients := func() []ledger.Client { return append(connected.Clients(), rejecting()) }
 	discovery := xds.New(xds.Options{Ledger: connected, Loads: reports, Logger: logger})
 	discovery.Update(reg.Snapshot())
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
-	programs := registered.New(registered.Options{
-		Store: registrations, Standings: discovery.Standings, Check: func(probe.Key) {}, Places: places.New(2, 1),
-		Others: func(context.Context, probe.Key) registered.Gone { return registered.Gone{Gone: true} }, Note: store.Note, Logger: logger,
+	programs := lifecycle.New(lifecycle.Options{
+		Store: registrations, Standings: discovery.Standings, Check: func(probe.Key) {}, Places: connlimit.New(2, 1),
+		Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} }, Note: store.Note, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var saving sync.WaitGroup
@@ -167,11 +168,11 @@ func newRig(t testing.TB) *rig {
 			return r.behind == nil, 2, r.behind
 		},
 		Refuses: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &ring{}, Refused: func(string) {},
-		Figures: figures.New(figures.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
+		Figures: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
 		History: past, Route: func(fleet.Route) ledger.Standing { return ledger.Standing{Have: 2, Of: 3, Behind: []string{"edge-1"}} },
 		Clients: clients,
 		Lost:    func() status.Losses { return status.Losses{} },
-		Edges:   new(edges.Table),
+		Edges:   new(certreports.Table),
 		Look: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: others{}.Servers(), Failing: reports.Failing}

@@ -8,8 +8,8 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/stream"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -17,7 +17,7 @@ import (
 
 // holdRegistration keeps a request open for as long as its program runs, and sends a line whenever something changes for its
 // endpoint. The kernel closes the connection with the process: the endpoint is looked at then.
-func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms register.Terms, watch *registered.Watch, said registered.Standing) error {
+func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.Terms, watch *lifecycle.Watch, said lifecycle.Standing) error {
 	held := holding{take: func() (func(), bool) { return a.Registered.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
 	if !held.resume() {
 		a.Refused(refusedHeld)

@@ -17,11 +17,11 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
-	"github.com/rollcall-fleet/rollcall/internal/places"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
 // joining is another EDS server that joins while a program holds its request.
@@ -42,7 +42,7 @@ func TestProgramThatHoldsItsRequestHearsOfOtherServers(t *testing.T) {
 	r.opts.Peers = others
 	r.registers(registering, `{}`)
 	synctest.Test(t, func(t *testing.T) {
-		r.opts.Registered = registered.New(registered.Options{Store: r.registry.registered, Standings: r.discovery.Standings, Check: func(probe.Key) {}, Places: places.New(1, 1)})
+		r.opts.Registered = lifecycle.New(lifecycle.Options{Store: r.registry.registered, Standings: r.discovery.Standings, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
 		ctx, stop := context.WithTimeout(t.Context(), 4*heartbeat+time.Second)
 		defer stop()
 		time.AfterFunc(2*heartbeat+time.Second, func() { others.joined.Store(true) })
@@ -90,7 +90,7 @@ func TestProgramRenewsWhereTooManyRequestsAreHeld(t *testing.T) {
 func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 	r, db := newRig(t), databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		store, err := register.New(register.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: r.opts.Logger})
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: r.opts.Logger})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +102,7 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 			}
 			return max(0, time.Since(cut))
 		}
-		r.opts.Registered = registered.New(registered.Options{Store: store, Standings: r.discovery.Standings, Check: func(probe.Key) {}, Places: places.New(1, 1)})
+		r.opts.Registered = lifecycle.New(lifecycle.Options{Store: store, Standings: r.discovery.Standings, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -7,19 +7,19 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-func viewLoad(l loads.Load) client.Load {
+func viewLoad(l loadstats.Load) client.Load {
 	return client.Load{Requests: rounded(l.Requests), Failed: rounded(l.Failed), InFlight: l.Active}
 }
 
 // rounded is for people: reports are a second apart.
 func rounded(n float64) float64 { return math.Round(n*100) / 100 }
 
-func viewServiceLoad(l loads.Loads) *client.ServiceLoad {
+func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 	if l.Clients == 0 {
 		return nil
 	}
@@ -33,12 +33,12 @@ func viewServiceLoad(l loads.Loads) *client.ServiceLoad {
 // maxLoads is how many clients are listed with their requests.
 const maxLoads = 10
 
-func viewParts(parts []loads.Part) (v []client.ClientLoad) {
+func viewParts(parts []loadstats.Part) (v []client.ClientLoad) {
 	for _, p := range parts[:min(len(parts), maxLoads)] {
 		v = append(v, client.ClientLoad{
-			Node:   cmp.Or(text.Name(p.Node), "unknown"),
-			Region: text.Clean(p.At.Region),
-			AZ:     text.Clean(p.At.Zone),
+			Node:   cmp.Or(sanitize.Name(p.Node), "unknown"),
+			Region: sanitize.Clean(p.At.Region),
+			AZ:     sanitize.Clean(p.At.Zone),
 			Load:   viewLoad(p.Load),
 		})
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/web/join"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // door answers a request where machines may join.
@@ -30,7 +30,7 @@ func (a *api) door(h handler) handler {
 	}
 }
 
-func viewMachine(m join.Machine) client.Machine {
+func viewMachine(m joinserver.Machine) client.Machine {
 	v := client.Machine{
 		Name: m.Name, Key: m.Key, Role: string(m.Role), Address: m.Address.String(), Invitation: m.Invitation, Joined: m.Joined, Until: m.Until, RevokedBy: m.By,
 	}
@@ -61,10 +61,10 @@ func (a *api) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal(body, &asked, json.RejectUnknownMembers(true)); err != nil {
 		return problemf(http.StatusBadRequest, "%v", explain(err))
 	}
-	i := join.Invitation{Role: cmp.Or(joined.Role(asked.Role), joined.Upstream), By: by, Maker: join.Asker(r), Most: cmp.Or(asked.Uses, 1)}
-	lasts := join.DefaultFor
-	if i.Role == joined.EDS {
-		lasts = join.EDSFor
+	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(asked.Role), joinclient.Upstream), By: by, Maker: joinserver.Asker(r), Most: cmp.Or(asked.Uses, 1)}
+	lasts := joinserver.DefaultFor
+	if i.Role == joinclient.EDS {
+		lasts = joinserver.EDSFor
 	}
 	if asked.For != "" {
 		if lasts, err = parseDuration(asked.For); err != nil {

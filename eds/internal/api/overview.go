@@ -7,7 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/figures"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -26,7 +26,7 @@ func (a *api) getOverview(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		list, points = []registry.Service{s}, figures.Points
+		list, points = []registry.Service{s}, timeseries.Points
 	}
 	markUnsettled(w, snap)
 	overrides, _ := a.Overrides.InForce()
@@ -40,15 +40,15 @@ func (a *api) overview(snap *registry.Snapshot, list []registry.Service, points 
 	}
 	at, series := a.Figures.Read(points, names)
 	set, now := setOf(snap, overrides), time.Now()
-	v := client.Overview{At: at.UTC().Truncate(time.Second), Every: int(figures.Every.Seconds()), Services: make([]client.ServiceOverview, len(list))}
+	v := client.Overview{At: at.UTC().Truncate(time.Second), Every: int(timeseries.Every.Seconds()), Services: make([]client.ServiceOverview, len(list))}
 	for i, s := range list {
-		st, past := figures.StandingOf(s, now), series[i]
+		st, past := timeseries.StandingOf(s, now), series[i]
 		row := client.ServiceOverview{
 			Name: s.Name, Served: st.Served, Of: st.Of, Out: st.Out, Zones: make([]client.ZoneOverview, len(st.Zones)),
 			Done: past.Done, Failures: past.Failed, Bar: past.Bar, Set: shortened(set[s.Name]),
 		}
 		if n := past.Latest(); n.Done > 0 {
-			row.Each = rounded(float64(n.Done) / figures.Every.Seconds())
+			row.Each = rounded(float64(n.Done) / timeseries.Every.Seconds())
 			row.Failed = new(math.Round(float64(n.Failed)/float64(n.Done)*1000) / 1000)
 		}
 		for j, z := range st.Zones {

@@ -16,8 +16,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/figures"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -38,8 +38,8 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 		t.Errorf("before the first request: %+v", first)
 	}
 	edge := r.opts.Loads.Join("edge-1", fleet.Locality{}, netip.MustParseAddr("10.0.0.1"), func(time.Duration) {}, time.Now())
-	edge.Report([]loads.Service{{Name: "myservice", Places: []loads.Counted{
-		{Place: loads.Place{Addr: upstream().Endpoint.Addr}, Count: loads.Count{Done: 160, Failed: 70}},
+	edge.Report([]loadstats.Service{{Name: "myservice", Places: []loadstats.Counted{
+		{Place: loadstats.Place{Addr: upstream().Endpoint.Addr}, Count: loadstats.Count{Done: 160, Failed: 70}},
 	}}}, time.Now())
 	r.opts.Figures.Follow(r.registry.Snapshot(), time.Now())
 	r.opts.Figures.Point(t.Context())
@@ -74,7 +74,7 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 // BenchmarkOverview asks for 5,000 services with two endpoints each, all of which have requests.
 func BenchmarkOverview(b *testing.B) {
 	r := newRig(b)
-	requests := make(map[string]loads.Requests)
+	requests := make(map[string]loadstats.Requests)
 	var members []*fleet.Member
 	for i := range 10_000 {
 		m := upstream()
@@ -85,12 +85,12 @@ func BenchmarkOverview(b *testing.B) {
 	}
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: start, Settled: true, Members: members})
 	r.registry.stale = snap
-	r.opts.Figures = figures.New(figures.Options{Take: func() map[string]loads.Requests { return requests }, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}})
+	r.opts.Figures = timeseries.New(timeseries.Options{Take: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}})
 	r.opts.Figures.Follow(snap, time.Now())
 	chance := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
 		for i, s := range snap.Services { // up to 100 requests a second, with the noise that they have
-			requests[s.Name] = loads.Requests{Done: uint64(max(0, float64(i%1000)+chance.NormFloat64()*math.Sqrt(float64(i%1000)))), Failed: chance.Uint64N(100) / 97}
+			requests[s.Name] = loadstats.Requests{Done: uint64(max(0, float64(i%1000)+chance.NormFloat64()*math.Sqrt(float64(i%1000)))), Failed: chance.Uint64N(100) / 97}
 		}
 		r.opts.Figures.Point(b.Context())
 	}

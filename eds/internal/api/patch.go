@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // patch is a merge patch (RFC 7396) for the override of a host or the settings of a service: an absent field stays
@@ -129,7 +129,7 @@ func (p patch) set(o *override.Override, name string, now time.Time) (err error)
 		return err
 	case "reason":
 		err = field(v, name, "a string", &o.Reason)
-		o.Reason = text.Line(o.Reason)
+		o.Reason = sanitize.Line(o.Reason)
 		return err
 	case "expires_in":
 		var text string

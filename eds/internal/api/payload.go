@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
 // maxBody bounds a request body, in bytes.

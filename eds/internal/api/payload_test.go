@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
 // The store accepts whatever the decoder accepts, and a client that sends back what it read

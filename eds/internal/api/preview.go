@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // dryRun is the error with which a dry run ends before anything is stored.
@@ -129,7 +130,7 @@ func (d decided) about(k override.Key) *override.Override {
 func (a *api) changes(t terms, before, after *registry.Snapshot) ([]*preview, error) {
 	list := []*preview{}
 	var refused error
-	pairs.Sorted(before.Services, after.Services, byName, func(was, will *registry.Service) {
+	slicediff.Sorted(before.Services, after.Services, byName, func(was, will *registry.Service) {
 		if was == nil {
 			was = &registry.Service{Name: will.Name}
 		} else if will == nil {
@@ -157,7 +158,7 @@ func differs(was, will *registry.Service) bool {
 	return len(changedHosts(was, will)) > 0 || settingsOf(was) != settingsOf(will) || splitOf(was) != splitOf(will)
 }
 
-func splitOf(s *registry.Service) (by override.Stamp) {
+func splitOf(s *registry.Service) (by replica.Stamp) {
 	if s.Split != nil {
 		by = s.Split.By.Stamp
 	}
@@ -187,7 +188,7 @@ func (a *api) previewOf(was, will registry.Service) *preview {
 func changedHosts(was, will *registry.Service) []client.HostPreview {
 	changed, before, after := []client.HostPreview{}, weighed(was), weighed(will)
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
-	pairs.Shared(before.served, after.served, byAddr, func(a, b *registry.Endpoint) {
+	slicediff.Shared(before.served, after.served, byAddr, func(a, b *registry.Endpoint) {
 		v := client.HostPreview{Served: client.BeforeAfter[bool]{Before: a != nil, After: b != nil}}
 		if a != nil {
 			v.Host, v.Share.Before = a.Addr.String(), float64(a.Weight)/before.sum

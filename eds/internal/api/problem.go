@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
-	"github.com/rollcall-fleet/rollcall/internal/programs"
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
 // handler answers a request, or returns an error before it has written anything.
@@ -101,7 +101,7 @@ func failed(r *http.Request) *problem.Problem {
 }
 
 func notFound(_ http.ResponseWriter, r *http.Request) error {
-	if programs.IsConsul(r.URL.EscapedPath()) {
+	if regapi.IsConsul(r.URL.EscapedPath()) {
 		return problemf(http.StatusNotFound, "no such path %s: to answer Consul's API, start the EDS servers with --consul", r.URL.Path)
 	}
 	return problemf(http.StatusNotFound, "no such path %s: the page at /api lists what exists", r.URL.Path)

@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // The console shows the sentence of a refusal to the person in front of it.

@@ -18,21 +18,21 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // Registrations are the endpoints that programs register by a request.
 type Registrations interface {
-	Put(c register.Request) (uuid.UUID, register.Terms, error)
+	Put(c regstore.Request) (uuid.UUID, regstore.Terms, error)
 	Saved(ctx context.Context, addr netip.AddrPort)
-	Check(c register.Request) error
+	Check(c regstore.Request) error
 	Stands(service string, addr netip.AddrPort) bool
-	Renew(endpoint probe.Key) (terms register.Terms, stands bool)
-	Renewal(endpoint probe.Key) (register.Renewal, bool)
+	Renew(endpoint probe.Key) (terms regstore.Terms, stands bool)
+	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
 const (
@@ -78,7 +78,7 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	c := register.Request{Instance: body.Instance, By: by.Registered}
+	c := regstore.Request{Instance: body.Instance, By: by.Registered}
 	if c.Member, err = body.member(service, addr); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
@@ -136,7 +136,7 @@ func (a *api) registeredBy(endpoint probe.Key) *client.Registered {
 	return &client.Registered{By: r.By, Renewed: r.At.UTC().Truncate(time.Millisecond), Late: r.Late, Server: r.Server.String()}
 }
 
-func (a *api) viewRegistration(r *http.Request, said registered.Standing, terms register.Terms) client.Registration {
+func (a *api) viewRegistration(r *http.Request, said lifecycle.Standing, terms regstore.Terms) client.Registration {
 	v := client.Registration{
 		Served: said.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.servers(r), Earlier: a.Peers.Earlier(),
 	}
@@ -156,11 +156,11 @@ func (a *api) servers(r *http.Request) []string {
 }
 
 func refusedRegistration(err error) error {
-	_, taken := errors.AsType[register.TakenError](err)
+	_, taken := errors.AsType[regstore.TakenError](err)
 	switch {
-	case taken, errors.Is(err, register.ErrEnded):
+	case taken, errors.Is(err, regstore.ErrEnded):
 		return problemf(http.StatusConflict, "%v", err)
-	case errors.Is(err, register.ErrFull):
+	case errors.Is(err, regstore.ErrFull):
 		return problemf(http.StatusInsufficientStorage, "%v", err)
 	default:
 		return problemf(http.StatusBadRequest, "%v", err)
@@ -291,7 +291,7 @@ func checkTime(name, text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
-	d, err := typed.Duration(text)
+	d, err := userinput.Duration(text)
 	if err != nil || d <= 0 {
 		return 0, fmt.Errorf("%s is %.60q: want a duration such as 2s", name, text)
 	}

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/register"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/textfile/textfiletest"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
 const registering = "/register/shop/127.0.0.1:9000"
@@ -73,7 +73,7 @@ func TestOneRequestRegistersAProgram(t *testing.T) {
 func TestWhatAProgramIsAnsweredSurvivesACrash(t *testing.T) {
 	r := newRig(t)
 	stands := func(addr netip.AddrPort) bool { // for a server that starts with the disk as it is
-		restarted, err := register.New(register.Options{DB: r.disk, Logger: r.opts.Logger})
+		restarted, err := regstore.New(regstore.Options{DB: r.disk, Logger: r.opts.Logger})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
-	"github.com/rollcall-fleet/rollcall/internal/text"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // terms are what every write has beside its body.
@@ -100,14 +100,14 @@ func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 		}
 	}
 	if query.Has(inReason) {
-		query.Set(inReason, text.Line(query.Get(inReason)))
+		query.Set(inReason, sanitize.Line(query.Get(inReason)))
 	}
 	return query, nil
 }
 
 // parseDuration reads the duration of an override.
 func parseDuration(text string) (time.Duration, error) {
-	d, err := typed.Duration(text)
+	d, err := userinput.Duration(text)
 	if err != nil || d < 0 {
 		return 0, fmt.Errorf("is %.60q: want a duration such as 30m, 1h30m or 7d", text)
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // The bounds of a write that waits until its change is acknowledged.
@@ -38,7 +39,7 @@ func readWait(query url.Values) (time.Duration, error) {
 	case !query.Has("timeout"):
 		return defaultWait, nil
 	}
-	d, err := typed.Duration(query.Get("timeout"))
+	d, err := userinput.Duration(query.Get("timeout"))
 	if err != nil || d <= 0 || d > maxWait {
 		return 0, problemf(http.StatusBadRequest, "timeout is %.60q: want a duration such as 10s, at most %v", query.Get("timeout"), maxWait)
 	}
@@ -92,8 +93,8 @@ func (a *api) waitAcked(w http.ResponseWriter, r *http.Request, t terms, writes 
 }
 
 // stampsOf returns the stamps of a write by the ids of its overrides, and whether a later one has replaced one.
-func (a *api) stampsOf(s stored) (stamps map[string]override.Stamp, replaced bool) {
-	stamps = make(map[string]override.Stamp)
+func (a *api) stampsOf(s stored) (stamps map[string]replica.Stamp, replaced bool) {
+	stamps = make(map[string]replica.Stamp)
 	for i, k := range s.keys {
 		stamp, _ := a.Overrides.StampOf(k.ID())
 		if made := s.made[i].Stamp; !made.IsZero() && stamp != made {

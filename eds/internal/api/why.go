@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -36,7 +36,7 @@ func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case v.Host.IsValid():
 		v.Cause, v.Rules = s.Cause(&n.shown), s.Rules(&n.shown)
-		if said := (near.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.shown.Locality}).Spread(s.Localities()); said != "" {
+		if said := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.shown.Locality}).Spread(s.Localities()); said != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: said})
 		}
 	case m == nil:

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // everybody are the members of the pool, and those that are registered, sorted by id. The list is made again only after one
@@ -15,8 +15,8 @@ func (e *everybody) with(pool, registered []*fleet.Member) []*fleet.Member {
 	if len(registered) == 0 {
 		return pool
 	}
-	if !pairs.Same(pool, e.pool) || !pairs.Same(registered, e.registered) {
-		*e = everybody{pool, registered, pairs.Merge(registered, slices.SortedFunc(slices.Values(pool), fleet.CompareIDs), fleet.CompareIDs)}
+	if !slicediff.Same(pool, e.pool) || !slicediff.Same(registered, e.registered) {
+		*e = everybody{pool, registered, slicediff.Merge(registered, slices.SortedFunc(slices.Values(pool), fleet.CompareIDs), fleet.CompareIDs)}
 	}
 	return e.all
 }

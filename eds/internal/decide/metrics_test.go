@@ -6,7 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/metric/metrictest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
 func TestAServiceWhoseLastEndpointLeftHasMetrics(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // narrator logs what changes from one Snapshot to the next: which endpoints are added and
@@ -132,7 +132,7 @@ func (n *narrator) doubts(was, now registry.Service) {
 		first := now.Doubts[0]
 		where := slog.Attr{}
 		if first.Zone != (fleet.Locality{}) {
-			where = slog.String("from_zone", near.NameOf(first.Zone))
+			where = slog.String("from_zone", zoneaware.NameOf(first.Zone))
 		}
 		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status", "service", now.Name, "address", first.Addr, where)
 	case len(was.Doubts) > 0 && len(now.Doubts) == 0:
@@ -154,7 +154,7 @@ func (n *narrator) endpoints(snap *registry.Snapshot, was, now registry.Service)
 	}
 	old, served := was.Served(), now.Served()
 	empty := len(old) > 0 && len(served) == 0
-	pairs.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 		switch {
 		case a == nil:
 			n.logger.Info("endpoint added", "service", now.Name, "address", b.Addr, idOf(b), "source", b.Source, "cause", now.Cause(b))

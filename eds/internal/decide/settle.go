@@ -7,10 +7,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/order"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // How long a new server waits for gossip, and then for its probes, before it
@@ -72,9 +72,9 @@ func (s *settling) at(now time.Time, untried time.Duration, silent bool) (bool, 
 			s.muteEnd = now
 			return false, now.Add(settleQuiet) // without limit: what is heard changes it
 		}
-		start = order.Later(start, s.muteEnd)
+		start = cmpx.Later(start, s.muteEnd)
 		if !s.muteEnd.IsZero() { // every member has a turn after the silence
-			s.quiet = order.Later(s.quiet, s.muteEnd.Add(settleTurn-settleQuiet))
+			s.quiet = cmpx.Later(s.quiet, s.muteEnd.Add(settleTurn-settleQuiet))
 		}
 	}
 	due := start.Add(settleMost)
@@ -111,7 +111,7 @@ func (l *Loop) silent(evidence map[probe.Key]probe.Evidence) bool {
 func (l *Loop) unknown(admitted admit.Result, evidence map[probe.Key]probe.Evidence) time.Duration {
 	switch untried := l.untried(evidence); {
 	case admitted.Pending > 0:
-		return max(untried, settleProbe+vouch.Rounds(admitted.Pending))
+		return max(untried, settleProbe+challenger.Rounds(admitted.Pending))
 	case untried > 0:
 		return untried
 	case admitted.Fresh: // and not a target yet

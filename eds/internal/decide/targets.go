@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/turns"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // provenFor is how long an endpoint whose ports refuse is asked again, once gossip
@@ -24,7 +24,7 @@ const provenFor = time.Minute
 // stays as it was costs nothing. The loop's goroutine owns them.
 type targets struct {
 	self   uuid.UUID
-	turn   turns.Turn
+	turn   healthcheck.Turn
 	aims   []aim // of the members, by id
 	manual []*probe.Target
 	list   []*probe.Target // of both, by key; replaced and never written
@@ -37,7 +37,7 @@ type targets struct {
 }
 
 // turnOf is the place of self among the live EDS servers, by id.
-func turnOf(self uuid.UUID, members []*fleet.Member) (t turns.Turn) {
+func turnOf(self uuid.UUID, members []*fleet.Member) (t healthcheck.Turn) {
 	for _, m := range members {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
 			continue
@@ -54,7 +54,7 @@ func turnOf(self uuid.UUID, members []*fleet.Member) (t turns.Turn) {
 // aim is how a member is probed.
 type aim struct {
 	member  *fleet.Member
-	turn    turns.Turn
+	turn    healthcheck.Turn
 	target  *probe.Target // nil: not at all
 	lost    bool          // whether it is given up depends on the time and the evidence
 	givenUp bool          // stays set while it is lost
@@ -126,7 +126,7 @@ func (t *targets) end(key probe.Key, evidence, ended map[probe.Key]probe.Evidenc
 
 // follow is the aim of m, which may be new, where a was the one before. Its target is
 // the same one if it says the same.
-func (a aim) follow(now time.Time, m *fleet.Member, mine turns.Turn, evidence map[probe.Key]probe.Evidence) aim {
+func (a aim) follow(now time.Time, m *fleet.Member, mine healthcheck.Turn, evidence map[probe.Key]probe.Evidence) aim {
 	if was := a; a.member != m || a.turn != mine {
 		a = aim{member: m, turn: mine, target: targetOf(m, mine), lost: m.Liveness == fleet.Dead}
 		if was.target != nil && a.target != nil {
@@ -151,7 +151,7 @@ func (a aim) asked() *probe.Target {
 // targetOf says how to probe m; nil: not at all. A program that another process registered
 // is checked by that one and the EDS servers in turns, unless it reports what it finds. One
 // that registered itself by a request is checked by the EDS servers alone.
-func targetOf(m *fleet.Member, mine turns.Turn) *probe.Target {
+func targetOf(m *fleet.Member, mine healthcheck.Turn) *probe.Target {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Liveness == fleet.Left || m.Registered.Refused {
 		return nil
 	}
@@ -175,7 +175,7 @@ func targetOf(m *fleet.Member, mine turns.Turn) *probe.Target {
 }
 
 // manualTargets are by address. One that is listed for several services is probed once.
-func manualTargets(overrides []override.Override, mine turns.Turn) (targets []*probe.Target) {
+func manualTargets(overrides []override.Override, mine healthcheck.Turn) (targets []*probe.Target) {
 	for i := range overrides {
 		for _, h := range overrides[i].Endpoints {
 			if h.Probe {

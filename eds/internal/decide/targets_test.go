@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/turns"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // Whatever comes, goes and changes: targets that remember are those that are made
@@ -118,7 +118,7 @@ func TestEDSServersHaveTheirTurnsByID(t *testing.T) {
 	}
 	members := []*fleet.Member{server(1, fleet.Alive), server(2, fleet.Dead), server(3, fleet.Alive), server(5, fleet.Alive),
 		{ID: uuid.UUID{4}, Role: fleet.RoleUpstream, Liveness: fleet.Alive}}
-	for self, want := range map[byte]turns.Turn{1: {Share: 0, Shares: 3}, 3: {Share: 1, Shares: 3}, 5: {Share: 2, Shares: 3}, 4: {Share: 2, Shares: 4}} { // 4: it is not in the list
+	for self, want := range map[byte]healthcheck.Turn{1: {Share: 0, Shares: 3}, 3: {Share: 1, Shares: 3}, 5: {Share: 2, Shares: 3}, 4: {Share: 2, Shares: 4}} { // 4: it is not in the list
 		if got := turnOf(uuid.UUID{self}, members); got != want {
 			t.Errorf("server %d has turn %+v, want %+v", self, got, want)
 		}
@@ -134,9 +134,9 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		want   *probe.Target // of how it is asked alone
 	}{
 		{fleet.Probe{Kind: fleet.ProbeHTTP}, gossips, &probe.Target{Gossip: gossips}},
-		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{Foreign: true, Gossip: gossips, Turn: turns.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{Foreign: true, Turn: turns.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{Foreign: true, Registered: true, Turn: turns.Turn{Share: 1, Shares: 3}}},
+		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{Foreign: true, Gossip: gossips, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{Foreign: true, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{Foreign: true, Registered: true, Turn: healthcheck.Turn{Share: 1, Shares: 3}}},
 		{fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, gossips, &probe.Target{Gossip: gossips}},
 		{fleet.Probe{Kind: fleet.ProbeNone}, netip.AddrPort{}, nil},
 	} {
@@ -144,7 +144,7 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		if !tt.gossip.IsValid() {
 			m.Registered.By = "a program"
 		}
-		got := targetOf(m, turns.Turn{Share: 1, Shares: 3})
+		got := targetOf(m, healthcheck.Turn{Share: 1, Shares: 3})
 		if want := tt.want; want != nil {
 			want.Key, want.Kind = probe.KeyOf(m), tt.probe.Kind
 		}

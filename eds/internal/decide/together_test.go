@@ -9,7 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
-	"github.com/rollcall-fleet/rollcall/internal/pace"
+	"github.com/rollcall-fleet/rollcall/internal/limit/debounce"
 )
 
 // restless is a pool that says that it has changed.
@@ -56,9 +56,9 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		slow := at
-		for range pace.Early {
+		for range debounce.Early {
 			p.change()
-			time.Sleep(pace.Busy)
+			time.Sleep(debounce.Busy)
 		}
 		p.change()
 		time.Sleep(time.Millisecond)
@@ -67,7 +67,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		time.Sleep(time.Second)
 		stop()
 		wg.Wait()
-		if n := len(at); n != len(slow)+pace.Early+2 || at[n-1].Sub(at[n-2]) != pace.Urgent {
+		if n := len(at); n != len(slow)+debounce.Early+2 || at[n-1].Sub(at[n-2]) != debounce.Urgent {
 			t.Errorf("an urgent change that follows another closely was acted upon at %v", at[len(slow):])
 		}
 		at = slow
@@ -75,9 +75,9 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 			t.Fatalf("acted upon at %v, want the first at %v", at, began)
 		}
 		for i := 1; i < len(at); i++ {
-			least := pace.Together
-			if i < pace.Early {
-				least = pace.Urgent
+			least := debounce.Together
+			if i < debounce.Early {
+				least = debounce.Urgent
 			}
 			if d := at[i].Sub(at[i-1]); d < least {
 				t.Errorf("Snapshot %d came %s after the one before", i, d)
@@ -89,7 +89,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		if d := at[len(at)-1].Sub(last); d < -time.Millisecond || d > 50*time.Millisecond {
 			t.Errorf("the last change was acted upon %s after it", d)
 		}
-		if len(at) > 6+pace.Early-1 {
+		if len(at) > 6+debounce.Early-1 {
 			t.Errorf("%d Snapshots for 100 ms of changes", len(at))
 		}
 	})

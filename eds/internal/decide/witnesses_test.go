@@ -1,10 +1,10 @@
 package decide
 
-import "github.com/rollcall-fleet/rollcall/eds/internal/loads"
+import "github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 
 // quietClients say nothing of any endpoint.
 type quietClients struct{}
 
-func (quietClients) Said() map[string][]loads.Verdict { return nil }
+func (quietClients) Said() map[string][]loadstats.Verdict { return nil }
 
 func (quietClients) Changed() <-chan struct{} { return nil }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // Action is what happened to an override.
@@ -103,7 +105,7 @@ func (s *Store) Audit(since time.Time, limit int, before string) ([]Entry, error
 // newest moves to the last entry, or to the last one before the given ID.
 func newest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
 	if before != "" {
-		n, err := ParseID(before)
+		n, err := replica.ParseID(before)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -124,7 +126,7 @@ func readEntry(k, v []byte) (Entry, error) {
 	if err := json.Unmarshal(v, &e); err != nil {
 		return Entry{}, err
 	}
-	e.ID = FormatID(binary.BigEndian.Uint64(k))
+	e.ID = replica.FormatID(binary.BigEndian.Uint64(k))
 	e.Override.ID = e.Override.Key.ID()
 	if e.Before != nil {
 		e.Before.ID = e.Override.ID
@@ -293,7 +295,7 @@ func (s *Store) skip(k []byte, err error) {
 }
 
 // knows reports whether the audit has an entry of the override with this stamp.
-func (s *Store) knows(stamp Stamp) (known bool) {
+func (s *Store) knows(stamp replica.Stamp) (known bool) {
 	_ = s.db.View(func(tx *bbolt.Tx) error { // at worst the audit has a duplicate entry
 		k, _ := tx.Bucket(stampsBucket).Cursor().Seek([]byte(stamp.String()))
 		known = string(k) == stamp.String()

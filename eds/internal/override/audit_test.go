@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/uuid"
 	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // journal is the audit of a store, written to without storing overrides.
@@ -48,7 +50,7 @@ func (j *journal) write(n int, more string) {
 	var entries []Entry
 	for range n {
 		entries = append(entries, Entry{At: j.now, Action: Created, Override: Override{
-			Key: Key{Service: "s"}, Reason: strconv.Itoa(j.count) + more, Stamp: Stamp{Wall: int64(j.count), Server: uuid.Max},
+			Key: Key{Service: "s"}, Reason: strconv.Itoa(j.count) + more, Stamp: replica.Stamp{Wall: int64(j.count), Server: uuid.Max},
 		}})
 		j.count++
 	}
@@ -149,7 +151,7 @@ func TestAuditContinuesFromAnyPosition(t *testing.T) {
 		t.Helper()
 		id := ""
 		if before > 0 {
-			id = FormatID(before)
+			id = replica.FormatID(before)
 		}
 		entries, err := j.store.Audit(since, limit, id)
 		if err != nil {

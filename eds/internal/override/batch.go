@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // batch is the content of one transaction, on top of the store's state.
 type batch struct {
 	store *Store
 	now   time.Time
-	clock Clock
+	clock replica.Clock
 	puts  []put
 	at    map[Key]int // the latest of puts for each key
 	tags  map[string]etag
@@ -26,9 +28,9 @@ type batch struct {
 	expired   []Override // by themselves
 	restamped int        // number of corrected stamps
 
-	evicted   Stamp   // the highest stamp evicted
-	oldest    *oldest // what may be evicted next; nil until needed
-	rescanned bool    // ended overrides were already looked for
+	evicted   replica.Stamp // the highest stamp evicted
+	oldest    *oldest       // what may be evicted next; nil until needed
+	rescanned bool          // ended overrides were already looked for
 }
 
 type put struct {

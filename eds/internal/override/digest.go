@@ -6,17 +6,12 @@ import (
 	"encoding/hex"
 
 	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Buckets is how many parts the keys are divided into to compare two servers.
-const Buckets = 256
-
-// Digest has checksums of everything in a Store, including ended overrides: two servers with
-// equal digests have the same overrides.
-type Digest [Buckets]uint64
-
 // Digest returns the current digest.
-func (s *Store) Digest() Digest {
+func (s *Store) Digest() replica.Digest {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.buckets

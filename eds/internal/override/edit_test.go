@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 var drained = Key{Service: "s", Endpoint: "10.0.0.1:80"}
@@ -164,13 +166,13 @@ func TestOverrideOfAnotherServerHoldsEvenIfTheDiskFails(t *testing.T) {
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
 	_ = db.Close()
 	news, err := s.Merge(list)
-	if len(news) != 1 || !errors.Is(err, ErrUnwritten) {
+	if len(news) != 1 || !errors.Is(err, replica.ErrUnwritten) {
 		t.Errorf("%d are news, and it says %v", len(news), err)
 	}
 	if mine, _ := s.InForce(); len(mine) != 1 || s.Digest() != other.Digest() || !signalled(s) {
 		t.Errorf("%+v is in force", mine)
 	}
-	if _, _, err := s.Edit(Edit{Key: drained, Change: func(o Override, _ bool) (Override, error) { o.Weight = 7; return o, nil }}); err == nil || errors.Is(err, ErrUnwritten) {
+	if _, _, err := s.Edit(Edit{Key: drained, Change: func(o Override, _ bool) (Override, error) { o.Weight = 7; return o, nil }}); err == nil || errors.Is(err, replica.ErrUnwritten) {
 		t.Errorf("a change of its own says %v", err)
 	}
 	if mine, _ := s.InForce(); len(mine) != 1 || mine[0].Weight == 7 {
@@ -218,14 +220,14 @@ func TestOvertakenOverrideIsInTheAuditOnce(t *testing.T) {
 }
 
 func TestOneBadClockDoesNotSpoilTheOthers(t *testing.T) {
-	clock, fast := &fake{epoch}, &fake{epoch.Add(maxAhead + time.Second)}
+	clock, fast := &fake{epoch}, &fake{epoch.Add(replica.MaxAhead + time.Second)}
 	s, other := newStore(t), newStore(t)
 	s.now, other.now = clock.now, fast.now
 	bad := drain(t, other, drained, 0)
 	good := bad
 	good.Key.Endpoint, good.Stamp.Wall = "10.0.0.2:80", epoch.UnixMilli()
 	news, err := s.Merge([]Override{bad, good})
-	if !errors.Is(err, ErrAhead) || len(news) != 1 || news[0].Endpoint != good.Endpoint {
+	if !errors.Is(err, replica.ErrAhead) || len(news) != 1 || news[0].Endpoint != good.Endpoint {
 		t.Fatalf("news %+v, %v", news, err)
 	}
 	if o := drain(t, s, drained, 0); o.Stamp.Wall != epoch.UnixMilli() {
@@ -247,7 +249,7 @@ func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
 		var list []Override
 		for i := range n {
 			o := Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.%d.%d.%d:80", host, i>>8, i&255)}, State: Drain, Revoked: revoked, Since: epoch}
-			o.Stamp = Stamp{Wall: time.Now().UnixMilli(), Server: uuid.UUID{1}}
+			o.Stamp = replica.Stamp{Wall: time.Now().UnixMilli(), Server: uuid.UUID{1}}
 			list = append(list, o)
 		}
 		return list
@@ -291,7 +293,7 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 			t.Errorf("after %s %d are kept, want %d", tt.after, n, tt.kept)
 		}
 	}
-	if s.Digest() != (Digest{}) {
+	if s.Digest() != (replica.Digest{}) {
 		t.Error("what was forgotten is in the sums")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // Ended overrides are kept, so that a server that was offline cannot restore them. There is as
@@ -43,7 +45,7 @@ func (b *batch) evict() {
 	}
 }
 
-func (b *batch) noteEvicted(s Stamp) {
+func (b *batch) noteEvicted(s replica.Stamp) {
 	if b.evicted.Compare(s) < 0 {
 		b.evicted = s
 	}
@@ -132,7 +134,7 @@ func (b *batch) saveEvicted(tx *bbolt.Tx) error {
 
 func (s *Store) readEvicted(meta *bbolt.Bucket) {
 	if v := meta.Get(evictedKey); v != nil {
-		if stamp, err := parseStamp(string(v)); err == nil {
+		if stamp, err := replica.ParseStamp(string(v)); err == nil {
 			s.evicted = stamp
 		} else {
 			s.unreadable(UnreadableOverride)

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"go.etcd.io/bbolt"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
@@ -100,9 +101,9 @@ func TestForgottenOverridesDoNotReturn(t *testing.T) {
 func TestServersThatHoldTheSameForgetTheSame(t *testing.T) {
 	var all []Override
 	for i := range 60 {
-		all = append(all, Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.0.0.%d:80", i)}, Revoked: true, Actor: "ann", Stamp: Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}}})
+		all = append(all, Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.0.0.%d:80", i)}, Revoked: true, Actor: "ann", Stamp: replica.Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}}})
 	}
-	var want Digest
+	var want replica.Digest
 	for round := range 10 {
 		s, _ := few(t, 10)
 		clock := &fake{epoch}

@@ -8,7 +8,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 // EDS servers of different versions share overrides, and a database outlives its server.
@@ -16,7 +17,7 @@ func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
 	made := time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC)
 	l := list("web", Merge, "10.0.0.1:80", "[fd00::1]:80")
 	l.Endpoints[0].Probe, l.Endpoints[0].Tags = true, map[string]string{"version": "2"}
-	l.Stamp = Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}
+	l.Stamp = replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}
 	one := Override{
 		Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Weight: 5, Tags: map[string]string{"az": "a"},
 		Actor: "ann", Reason: "disk", Since: made, Until: made.Add(time.Hour), For: time.Hour, Left: time.Minute, Revoked: true,

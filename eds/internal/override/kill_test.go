@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 const childEnv = "ROLLCALL_TEST_WRITE_IN"
@@ -83,7 +85,7 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 			t.Errorf("%s is at %s, but %s was answered", host, last, most)
 		}
 		for _, text := range stamps {
-			if stamp, err := parseStamp(text); err != nil || !s.knows(stamp) {
+			if stamp, err := replica.ParseStamp(text); err != nil || !s.knows(stamp) {
 				t.Errorf("%s was answered, and the audit does not know it", text)
 			}
 		}
@@ -114,7 +116,7 @@ func writeUntilKilled(t *testing.T, path string, answered map[string][]string) {
 			kill = time.AfterFunc(rand.N(30*time.Millisecond), func() { _ = cmd.Process.Kill() })
 		}
 		host, stamp, _ := strings.Cut(lines.Text(), " ")
-		if len(stamp) != stampText { // incomplete because of the kill
+		if len(stamp) != replica.StampLen { // incomplete because of the kill
 			break
 		}
 		answered[host] = append(answered[host], stamp)

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // Merge takes overrides of other servers. For each key the highest stamp wins, in any order of
@@ -26,7 +28,7 @@ func (s *Store) Merge(others []Override) ([]Override, error) {
 		}
 		return nil
 	}})
-	if err != nil && !errors.Is(err, ErrUnwritten) {
+	if err != nil && !errors.Is(err, replica.ErrUnwritten) {
 		return nil, err
 	}
 	return news, errors.Join(err, joinFew(refused))
@@ -37,8 +39,8 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
 	}
-	if o.Stamp.ahead(b.now) && b.store.sameTime(maxAhead) {
-		return false, ErrAhead
+	if o.Stamp.Ahead(b.now) && b.store.sameTime(replica.MaxAhead) {
+		return false, replica.ErrAhead
 	}
 	o = o.begin(b.now)
 	was := b.get(o.Key)
@@ -89,7 +91,7 @@ func joinFew(errs []error) error {
 }
 
 // Version implements share.Record.
-func (o Override) Version() (id string, made Stamp) { return o.ID, o.Stamp }
+func (o Override) Version() (id string, made replica.Stamp) { return o.ID, o.Stamp }
 
 // Length implements share.Record.
 func (o Override) Length() int {

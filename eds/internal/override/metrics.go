@@ -3,7 +3,7 @@ package override
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rollcall-fleet/rollcall/internal/metric"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
 // Metrics say what is in force.

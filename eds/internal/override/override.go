@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -67,19 +67,7 @@ func (k Key) text() string {
 // ID returns the id of the override in URLs: 16 hexadecimal digits, the same on every server.
 func (k Key) ID() string {
 	sum := sha256.Sum256([]byte(k.text()))
-	return FormatID(binary.BigEndian.Uint64(sum[:]))
-}
-
-// FormatID formats an id.
-func FormatID(n uint64) string { return fmt.Sprintf("%016x", n) }
-
-// ParseID parses what FormatID returned.
-func ParseID(id string) (uint64, error) {
-	n, err := strconv.ParseUint(id, 16, 64)
-	if err != nil || FormatID(n) != id {
-		return 0, fmt.Errorf("id %.60q is not 16 hexadecimal digits", id)
-	}
-	return n, nil
+	return replica.FormatID(binary.BigEndian.Uint64(sum[:]))
 }
 
 // Name describes k for people.
@@ -120,9 +108,9 @@ func (k Key) Later() bool { return k.Kind() != OfEndpoint && k.Kind() != OfList 
 // Endpoints, Tags, To or Split once it is in a Store.
 type Override struct {
 	Key
-	ID      string `json:"-"`          // Key.ID; filled in by the Store
-	Stamp   Stamp  `json:",omitzero"`  // filled in by the Store
-	Revoked bool   `json:",omitempty"` // a tombstone: the override was revoked
+	ID      string        `json:"-"`          // Key.ID; filled in by the Store
+	Stamp   replica.Stamp `json:",omitzero"`  // filled in by the Store
+	Revoked bool          `json:",omitempty"` // a tombstone: the override was revoked
 
 	// For a manual list.
 	Mode      Mode       `json:",omitempty"` // Merge or Pin

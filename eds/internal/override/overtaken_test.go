@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // A revocation that arrives after a later override changes nothing, and the audit
@@ -12,8 +14,8 @@ import (
 func TestLateRevocationIsInTheAudit(t *testing.T) {
 	s := newStore(t)
 	wall, server := time.Now().UnixMilli(), uuid.UUID{1}
-	later := Override{Key: drained, State: Drain, Since: epoch, Stamp: Stamp{Wall: wall, Server: server}}
-	earlier := Override{Key: drained, Revoked: true, Since: epoch, Actor: "bob", Stamp: Stamp{Wall: wall - 1, Server: server}}
+	later := Override{Key: drained, State: Drain, Since: epoch, Stamp: replica.Stamp{Wall: wall, Server: server}}
+	earlier := Override{Key: drained, Revoked: true, Since: epoch, Actor: "bob", Stamp: replica.Stamp{Wall: wall - 1, Server: server}}
 	for _, o := range []Override{later, earlier, earlier} {
 		if _, err := s.Merge([]Override{o}); err != nil {
 			t.Fatal(err)

@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 	"pgregory.net/rapid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -75,7 +77,7 @@ func drawOverride(t *rapid.T) Override {
 	o := Override{
 		Key:     rapid.SampledFrom(someKeys).Draw(t, "key"),
 		Revoked: rapid.Bool().Draw(t, "revoked"),
-		Stamp: Stamp{
+		Stamp: replica.Stamp{
 			Wall: epoch.UnixMilli() + rapid.Int64Range(0, 3).Draw(t, "wall"), Count: rapid.Uint32Range(0, 1).Draw(t, "count"),
 			Server: uuid.UUID{rapid.ByteRange(1, 2).Draw(t, "server")},
 		},
@@ -147,7 +149,7 @@ func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 
 // checkSums recomputes the checksums that a store maintains.
 func checkSums(t *rapid.T, s *Store, now time.Time) {
-	var digest Digest
+	var digest replica.Digest
 	etags := make(map[string]etag)
 	var force []Override
 	for _, r := range s.all {
@@ -244,20 +246,20 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 
 func TestStampsOnlyGoUpAndReadAsTheyAreWritten(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := Clock{Server: uuid.UUID{1}}
+		c := replica.Clock{Server: uuid.UUID{1}}
 		now := epoch
-		last := Stamp{}
+		last := replica.Stamp{}
 		for range 20 {
 			now = now.Add(time.Duration(rapid.IntRange(-1000, 1000).Draw(t, "ms")) * time.Millisecond)
 			if rapid.Bool().Draw(t, "hear") {
-				c.Observe(Stamp{Wall: now.UnixMilli() + rapid.Int64Range(-10, 10).Draw(t, "ahead"), Count: rapid.SampledFrom([]uint32{0, 5, 1<<32 - 1}).Draw(t, "count"), Server: uuid.UUID{2}})
+				c.Observe(replica.Stamp{Wall: now.UnixMilli() + rapid.Int64Range(-10, 10).Draw(t, "ahead"), Count: rapid.SampledFrom([]uint32{0, 5, 1<<32 - 1}).Draw(t, "count"), Server: uuid.UUID{2}})
 				last = c.Last
 			}
 			s := c.Next(now)
 			if s.Compare(last) <= 0 || s.String() <= last.String() {
 				t.Fatalf("%s comes after %s", s, last)
 			}
-			if back, err := parseStamp(s.String()); err != nil || back != s {
+			if back, err := replica.ParseStamp(s.String()); err != nil || back != s {
 				t.Fatalf("%s reads as %s, %v", s, back, err)
 			}
 			last = s
@@ -266,7 +268,7 @@ func TestStampsOnlyGoUpAndReadAsTheyAreWritten(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	good, err := Encode([]Override{list("a", Merge, "10.0.0.1:80"), {Key: someKeys[1], State: Drain, Stamp: Stamp{Wall: 1, Server: uuid.UUID{1}}, Until: epoch}})
+	good, err := Encode([]Override{list("a", Merge, "10.0.0.1:80"), {Key: someKeys[1], State: Drain, Stamp: replica.Stamp{Wall: 1, Server: uuid.UUID{1}}, Until: epoch}})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // What changes a ramp is shared beside its override, so that no server overwrites what another one
@@ -13,8 +14,8 @@ import (
 
 // Control is about one ramp: a later split of the service has another stamp.
 type Control struct {
-	Of     Stamp        // of the split
-	Course split.Course // zero where it is taken back
+	Of     replica.Stamp // of the split
+	Course split.Course  // zero where it is taken back
 }
 
 func (o Override) ramps() bool { return o.Split != nil && o.Split.Ramp != nil }
@@ -103,7 +104,7 @@ func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) 
 }
 
 // rampOf returns the ramp that a split with this stamp is, if it is in force.
-func (b *batch) rampOf(split Stamp, service string) (Ramp, bool) {
+func (b *batch) rampOf(split replica.Stamp, service string) (Ramp, bool) {
 	r := b.get(Key{Service: service, Endpoint: Split})
 	if !r.inForce || !r.ramps() || r.Stamp != split {
 		return Ramp{}, false

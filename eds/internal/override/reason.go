@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 func checkReason(reason string) error {
@@ -18,7 +18,7 @@ func checkReason(reason string) error {
 		return errors.New("reason is not UTF-8")
 	}
 	for _, r := range reason {
-		if !text.Shown(r) {
+		if !sanitize.Shown(r) {
 			return fmt.Errorf("reason has the unprintable character %U: leave it out", r)
 		}
 	}

@@ -6,12 +6,14 @@ import (
 	"unicode"
 
 	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // Earlier versions refuse an override whose reason has characters that are not printable.
 func TestReasonsWithJoinersReachEarlierVersionsAndComeBackWhole(t *testing.T) {
 	const persian = "می\u200cخواهم"
-	o := Override{Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Reason: persian, Stamp: Stamp{Wall: 1, Server: uuid.UUID{1}}}
+	o := Override{Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Reason: persian, Stamp: replica.Stamp{Wall: 1, Server: uuid.UUID{1}}}
 	sent, err := Encode([]Override{o, {Reason: "disk"}})
 	if err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
 func TestReservedNamesAreRefused(t *testing.T) {

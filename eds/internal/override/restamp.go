@@ -1,6 +1,10 @@
 package override
 
-import "time"
+import (
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+)
 
 // A clock that is wrong, often for seconds only, stamps overrides days or years ahead. Servers whose
 // clocks are right refuse those (servers of earlier versions always do), and every later override of
@@ -13,7 +17,7 @@ const day = 24 * time.Hour
 // Restamp corrects stamps if they are ahead and the clocks agree. Each write does so, too.
 func (s *Store) Restamp() {
 	s.mu.RLock()
-	ahead := s.clock.Last.ahead(s.now())
+	ahead := s.clock.Last.Ahead(s.now())
 	s.mu.RUnlock()
 	if ahead {
 		s.expireAll()
@@ -23,13 +27,13 @@ func (s *Store) Restamp() {
 // restamp corrects the stamps that are ahead, once the clocks agree.
 func (b *batch) restamp() {
 	s := b.store
-	if !b.clock.Last.ahead(b.now) || !s.sameTime(maxAhead) {
+	if !b.clock.Last.Ahead(b.now) || !s.sameTime(replica.MaxAhead) {
 		return
 	}
-	b.clock.Last = Stamp{}
+	b.clock.Last = replica.Stamp{}
 	for k := range s.all {
 		r := b.get(k)
-		if r.Stamp.ahead(b.now) {
+		if r.Stamp.Ahead(b.now) {
 			r = r.back(b.now)
 			b.put(put{record: r, fresh: true})
 			b.restamped++
@@ -38,10 +42,10 @@ func (b *batch) restamp() {
 	}
 }
 
-// back returns s at the same time of an earlier day, less than a day ahead: it is later than all stamps
+// stampBack returns s at the same time of an earlier day, less than a day ahead: it is later than all stamps
 // of clocks that are right. All servers that have s make the same of it, and keep the order of two.
-func (s Stamp) back(now time.Time) Stamp {
-	if s.ahead(now) {
+func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
+	if s.Ahead(now) {
 		s.Wall -= (s.Wall - now.UnixMilli()) / day.Milliseconds() * day.Milliseconds()
 	}
 	return s
@@ -49,9 +53,9 @@ func (s Stamp) back(now time.Time) Stamp {
 
 // back returns r with its stamp corrected, as if it was made at now.
 func (r record) back(now time.Time) record {
-	r.Stamp = r.Stamp.back(now)
+	r.Stamp = stampBack(r.Stamp, now)
 	if r.Control != nil {
-		r.Control = &Control{Of: r.Control.Of.back(now), Course: r.Control.Course}
+		r.Control = &Control{Of: stampBack(r.Control.Of, now), Course: r.Control.Course}
 	}
 	if since := Moment(now); r.Since.After(since) {
 		if !r.Until.IsZero() && (r.For > 0 || r.Until.Sub(since) > MaxFor) {

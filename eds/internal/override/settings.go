@@ -10,22 +10,22 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // ServiceSettings are what an operator can set for a service as a whole. A field is zero where nothing is set.
 //
 // This file has all that the server knows of a setting: a new one needs a line in each type and most functions below, and
 // TestEachSettingIsKnownEverywhere names those that lack it. Outside the server it has a field in three types of
-// client/override.go, its words in internal/show/settings.go and the console's words.js, its command in
+// client/override.go, its words in cmd/internal/show/settings.go and the console's words.js, its command in
 // cmd/rollcall/operator/settings.go with a place in the help (cli/help.go), and its place in openapi.yaml.
 type ServiceSettings struct {
-	Protocol string        `json:",omitempty"` // HTTP1 or HTTP2
-	Policy   string        `json:",omitempty"` // one of policies
-	Near     near.Scope    `json:",omitempty"` // which endpoints clients prefer
-	Warmup   time.Duration `json:",omitempty"` // in which a new endpoint comes to its weight
-	Aperture int           `json:",omitempty"` // how many endpoints each client has; ApertureOff for all
+	Protocol string          `json:",omitempty"` // HTTP1 or HTTP2
+	Policy   string          `json:",omitempty"` // one of policies
+	Near     zoneaware.Scope `json:",omitempty"` // which endpoints clients prefer
+	Warmup   time.Duration   `json:",omitempty"` // in which a new endpoint comes to its weight
+	Aperture int             `json:",omitempty"` // how many endpoints each client has; ApertureOff for all
 }
 
 // ApertureOff is the Aperture of a service of which each client has all endpoints.
@@ -116,10 +116,10 @@ func (s ServiceSettings) JSON() SettingsJSON {
 
 // Settings returns what j says. Override.Check checks the values.
 func (j SettingsJSON) Settings() (ServiceSettings, error) {
-	s := ServiceSettings{Protocol: j.Protocol, Policy: j.Policy, Near: near.Scope(j.Near)}
+	s := ServiceSettings{Protocol: j.Protocol, Policy: j.Policy, Near: zoneaware.Scope(j.Near)}
 	if j.Warmup != "" {
 		var err error
-		if s.Warmup, err = typed.Duration(j.Warmup); err != nil || s.Warmup <= 0 {
+		if s.Warmup, err = userinput.Duration(j.Warmup); err != nil || s.Warmup <= 0 {
 			return s, fmt.Errorf("warmup is %.60q: want a duration such as 60s, or null to revoke it", j.Warmup)
 		}
 	}
@@ -200,8 +200,8 @@ func (s ServiceSettings) check() error {
 		return fmt.Errorf("warmup is %s: want 1s to %s", s.Warmup, MaxWarmup)
 	case s.Aperture != 0 && s.Aperture != ApertureOff && (s.Aperture < MinAperture || s.Aperture > MaxAperture):
 		return fmt.Errorf("aperture is %d: want %d to %d, or off", s.Aperture, MinAperture, MaxAperture)
-	case s.Near != "" && !slices.Contains(near.Scopes(), string(s.Near)):
-		return fmt.Errorf("near is %.100q: want one of %s", s.Near, strings.Join(near.Scopes(), ", "))
+	case s.Near != "" && !slices.Contains(zoneaware.Scopes(), string(s.Near)):
+		return fmt.Errorf("near is %.100q: want one of %s", s.Near, strings.Join(zoneaware.Scopes(), ", "))
 	}
 	return nil
 }

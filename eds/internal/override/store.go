@@ -17,8 +17,10 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // format is the version of the records. A database without one has this version; any other
@@ -59,12 +61,6 @@ const (
 	UnreadableAudit    = "audit"
 )
 
-// DB stores the records of a Store.
-type DB interface {
-	View(func(*bbolt.Tx) error) error
-	Update(func(*bbolt.Tx) error) error
-}
-
 // BucketNames returns the names of the buckets of a Store in its DB.
 func BucketNames() []string {
 	return []string{string(bucket), string(metaBucket), string(auditBucket), string(stampsBucket)}
@@ -73,7 +69,7 @@ func BucketNames() []string {
 // Store keeps the newest override for each key. All methods may be called from any goroutine,
 // except Run and TakeMade, which have one caller. A write returns after bbolt has synced it to disk.
 type Store struct {
-	db       DB
+	db       database.Transactor
 	now      func() time.Time
 	logger   *slog.Logger
 	most     int // limit of overrides in force; with ended ones twice as many
@@ -91,9 +87,9 @@ type Store struct {
 
 	// writing is held by the goroutine that writes the queue. It guards the fields below.
 	writing   sync.Mutex
-	clock     Clock // changes while mu is held, too
+	clock     replica.Clock // changes while mu is held, too
 	keptAudit auditSize
-	evicted   Stamp // see evict.go
+	evicted   replica.Stamp // see evict.go
 
 	mu       sync.RWMutex // guards the fields below; only the writer changes them
 	all      map[Key]record
@@ -101,7 +97,7 @@ type Store struct {
 	force    int             // records that are in force
 	ramps    map[Key]bool    // that are in force
 	etags    map[string]etag // of each service
-	buckets  Digest          // see Digest
+	buckets  replica.Digest  // see Digest
 	stale    map[Key]bool    // keys that changed since sorted was made
 	sorted   []Override      // in force; replaced, never modified
 	claims   []Override      // see Claims; nil: one of them has changed
@@ -124,9 +120,9 @@ type record struct {
 
 // NewStore reads the overrides in db. The caller owns db and closes it after the
 // last call to the Store.
-func NewStore(db DB, opts Options) (*Store, error) {
+func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	s := &Store{
-		db: db, now: opts.Now, logger: opts.Logger, most: cmp.Or(opts.MaxInForce, DefaultMaxInForce), reserved: opts.Reserved, changed: latest.NewSignal(), made: latest.NewSignal(), sooner: latest.NewSignal(), clock: Clock{Server: opts.Server},
+		db: db, now: opts.Now, logger: opts.Logger, most: cmp.Or(opts.MaxInForce, DefaultMaxInForce), reserved: opts.Reserved, changed: latest.NewSignal(), made: latest.NewSignal(), sooner: latest.NewSignal(), clock: replica.Clock{Server: opts.Server},
 		all: make(map[Key]record), byID: make(map[string]Key), etags: make(map[string]etag), stale: make(map[Key]bool), ramps: make(map[Key]bool),
 	}
 	if s.now == nil {
@@ -192,7 +188,7 @@ func readRecord(k, v []byte, self uuid.UUID) (record, error) {
 		return r, fmt.Errorf("its key does not match its contents, which name the %s", r.Key.Name())
 	}
 	if r.Stamp.IsZero() { // written by a version without stamps
-		r.Stamp = Stamp{Wall: max(r.Since.UnixMilli(), 1), Server: self}
+		r.Stamp = replica.Stamp{Wall: max(r.Since.UnixMilli(), 1), Server: self}
 	}
 	r.Override = r.exact()
 	return r, r.Check()
@@ -313,7 +309,7 @@ func (s *Store) Get(id string) (Override, bool) {
 
 // StampOf returns the stamp of the newest override with this id, in force or not, and a
 // revision that has it; zero where none is known.
-func (s *Store) StampOf(id string) (Stamp, uint64) {
+func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.all[s.byID[id]].Stamp, s.revision

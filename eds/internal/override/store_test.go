@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -41,7 +42,7 @@ func plain(s *Store) ([]Override, uint64) {
 	list, revision := s.InForce()
 	list = slices.Clone(list)
 	for i := range list {
-		list[i].ID, list[i].Stamp = "", Stamp{}
+		list[i].ID, list[i].Stamp = "", replica.Stamp{}
 	}
 	return list, revision
 }

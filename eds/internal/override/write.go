@@ -3,6 +3,8 @@ package override
 import (
 	"errors"
 	"fmt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // write is a change that waits for the disk.
@@ -13,10 +15,6 @@ type write struct {
 	revision uint64
 	done     bool
 }
-
-// ErrUnwritten is returned for an override that is in force until this server stops, but is
-// not on disk.
-var ErrUnwritten = errors.New("it cannot be written, and is in force after a restart only once another server has sent it again")
 
 var errAbandoned = errors.New("the change was abandoned before it was written")
 
@@ -59,7 +57,7 @@ func (s *Store) commit(queue []*write) {
 		for i, w := range queue {
 			w.err = fmt.Errorf("store the override: %w", err) // the reason for refusing it may not be on disk
 			if w.heard {
-				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", ErrUnwritten, err))
+				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", replica.ErrUnwritten, err))
 			}
 			ends[i] = len(b.puts)
 		}

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -22,7 +22,7 @@ type Acks struct {
 type ServiceAcks struct {
 	Clients int                    `json:"clients"`          // that ask for it
 	Report  int                    `json:"report,omitempty"` // that report of their requests
-	Load    loads.Load             `json:"load,omitzero"`    // of these
+	Load    loadstats.Load         `json:"load,omitzero"`    // of these
 	At      map[netip.AddrPort]Ack `json:"at,omitempty"`
 }
 
@@ -33,7 +33,7 @@ type Ack struct {
 	Of     int      `json:"of"`
 	Behind []string `json:"behind,omitempty"` // some of the others
 
-	Load loads.Load `json:"load,omitzero"`
+	Load loadstats.Load `json:"load,omitzero"`
 }
 
 func ackOf(st ledger.Standing) Ack {
@@ -49,8 +49,8 @@ func (a Ack) Add(st ledger.Standing) ledger.Standing {
 }
 
 // Loads returns what they report of each endpoint.
-func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loads.Load] {
-	return func(yield func(netip.AddrPort, loads.Load) bool) {
+func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
+	return func(yield func(netip.AddrPort, loadstats.Load) bool) {
 		for addr, a := range s.At {
 			if !yield(addr, a.Load) {
 				return
@@ -77,7 +77,7 @@ func (a Asked) acks(q question) Acks {
 			continue
 		}
 		for addr, st := range standings.Each() {
-			if load := reported.At(addr); st.In || !st.Acked() || load != (loads.Load{}) {
+			if load := reported.At(addr); st.In || !st.Acked() || load != (loadstats.Load{}) {
 				ack := ackOf(st)
 				ack.Load = load
 				s.At[addr] = ack

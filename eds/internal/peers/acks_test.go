@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -19,7 +19,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	envoy, _ := there.Open(ledger.TransportADS, "10.0.0.5:1", time.Now())
 	there.Heard(envoy, "edge-2", false, time.Now())
 	envoy.Acks.Subscribe([]string{"web"})
-	p.loads = func(string) loads.Loads { return loads.Loads{Clients: 1, Total: loads.Load{Requests: 5}} }
+	p.loads = func(string) loadstats.Loads { return loadstats.Loads{Clients: 1, Total: loadstats.Load{Requests: 5}} }
 	p.standings, p.route = there.Standings, func(fleet.Route) ledger.Standing { return ledger.Standing{Have: 2, Of: 3} }
 
 	stays, leaves := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")

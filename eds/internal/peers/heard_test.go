@@ -6,21 +6,21 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 func TestOtherServersSayWhatTheirClientsReport(t *testing.T) {
 	p := newPair()
 	machine := netip.MustParseAddr("10.0.0.7")
-	p.heard = func(about loads.About) loads.Heard {
-		said := make(map[string][]loads.Testimony)
+	p.heard = func(about loadstats.About) loadstats.Heard {
+		said := make(map[string][]loadstats.Testimony)
 		for _, addr := range about["web"] {
-			said["web"] = append(said["web"], loads.Testimony{Endpoint: addr, Against: []loads.Witness{{Zone: "a", Machine: machine}}})
+			said["web"] = append(said["web"], loadstats.Testimony{Endpoint: addr, Against: []loadstats.Witness{{Zone: "a", Machine: machine}}})
 		}
-		return loads.Heard{Said: said, Machines: []netip.Addr{machine}}
+		return loadstats.Heard{Said: said, Machines: []netip.Addr{machine}}
 	}
-	about := loads.About{"web": {netip.MustParseAddrPort("10.0.0.9:80")}}
+	about := loadstats.About{"web": {netip.MustParseAddrPort("10.0.0.9:80")}}
 	if heard, all := p.here.Others(t.Context(), about); !all || len(heard) != 1 || !reflect.DeepEqual(heard[0], p.heard(about)) {
 		t.Errorf("all: %v, heard %+v", all, heard)
 	}
@@ -36,12 +36,12 @@ func TestOtherServersSayWhatTheirClientsReport(t *testing.T) {
 
 func TestWhatOtherServersSayIsBounded(t *testing.T) {
 	p := newPair()
-	p.heard = func(loads.About) loads.Heard { return loads.Heard{} }
-	many := loads.Heard{Said: map[string][]loads.Testimony{"web": make([]loads.Testimony, 10_000)}, Machines: []netip.Addr{}}
+	p.heard = func(loadstats.About) loadstats.Heard { return loadstats.Heard{} }
+	many := loadstats.Heard{Said: map[string][]loadstats.Testimony{"web": make([]loadstats.Testimony, 10_000)}, Machines: []netip.Addr{}}
 	for i := range many.Said["web"] {
 		many.Said["web"][i].Endpoint = netip.MustParseAddrPort("10.0.0.9:80")
 	}
-	many.Said["web"][0] = loads.Testimony{Endpoint: netip.MustParseAddrPort("10.0.0.1:80"), For: make([]loads.Witness, 10_000)}
+	many.Said["web"][0] = loadstats.Testimony{Endpoint: netip.MustParseAddrPort("10.0.0.1:80"), For: make([]loadstats.Witness, 10_000)}
 	p.here.Ask = func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encode(many), nil }
 	heard, _ := p.here.Others(t.Context(), nil)
 	if said := heard[0].Said["web"]; len(said) > 1000 || len(said[0].For) > 100 {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/internal/metric/metrictest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
 func TestMetricsSayHowTheOtherServersAre(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 const (
@@ -106,16 +106,16 @@ func (p *Peers) APIs() []string {
 }
 
 // Reachable returns the other servers that answer, as other machines reach them, sorted.
-func (p *Peers) Reachable() []joined.Server {
+func (p *Peers) Reachable() []joinclient.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []joined.Server
+	var all []joinclient.Server
 	for _, o := range p.known {
 		if o.Reached && o.API != "" && o.xds != "" {
-			all = append(all, joined.Server{HTTP: o.API, XDS: o.xds, Gossip: o.Address})
+			all = append(all, joinclient.Server{HTTP: o.API, XDS: o.xds, Gossip: o.Address})
 		}
 	}
-	slices.SortFunc(all, func(a, b joined.Server) int { return cmp.Compare(a.HTTP, b.HTTP) })
+	slices.SortFunc(all, func(a, b joinclient.Server) int { return cmp.Compare(a.HTTP, b.HTTP) })
 	return all
 }
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
@@ -34,11 +34,11 @@ type pair struct {
 	silent      atomic.Bool
 	slow        atomic.Int64 // how long an answer is on its way, in ns
 	asked       atomic.Int32
-	heard       func(loads.About) loads.Heard // of there, as api is
+	heard       func(loadstats.About) loadstats.Heard // of there, as api is
 	report      func(time.Time) status.Report
 	api         http.HandlerFunc
 	standings   func(service string) ledger.Standings
-	loads       func(service string) loads.Loads
+	loads       func(service string) loadstats.Loads
 	route       func(fleet.Route) ledger.Standing
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/registered"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -27,7 +27,7 @@ type Registered interface {
 	Reaches(ctx context.Context, endpoint probe.Key) bool
 
 	// Gone says how far the clients of this server are with one that leaves. It waits a moment for them.
-	Gone(ctx context.Context, endpoint probe.Key) registered.Gone
+	Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone
 }
 
 // Reaches reports whether another server reaches a registered endpoint, and whether any has tried.
@@ -59,30 +59,30 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 }
 
 // Gone asks all other servers whether their clients are done with an endpoint that leaves.
-func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) registered.Gone {
+func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
 	ctx, cancel := context.WithTimeout(ctx, goneWithin)
 	defer cancel()
 	if !p.leaving.TryAcquire(1) && p.leaving.Acquire(ctx, 1) != nil { // its time may be over from the start
-		return registered.Gone{Behind: "other EDS servers: not asked yet, since many endpoints leave"}
+		return lifecycle.Gone{Behind: "other EDS servers: not asked yet, since many endpoints leave"}
 	}
 	defer p.leaving.Release(1)
 	var (
 		asking sync.WaitGroup
 		mu     sync.Mutex // guards all
-		all    = registered.Gone{Gone: true}
+		all    = lifecycle.Gone{Gone: true}
 	)
 	for _, m := range p.others() {
 		if m.Liveness != fleet.Alive {
 			continue
 		}
 		asking.Go(func() {
-			var one registered.Gone
+			var one lifecycle.Gone
 			b, err := p.Ask(ctx, m, encode(question{Peer: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
 			switch {
 			case err == nil && len(b) == 0: // of an earlier version, whose clients never had it
 				return
 			case err != nil, json.Unmarshal(b, &one) != nil:
-				one = registered.Gone{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}
+				one = lifecycle.Gone{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -32,7 +32,7 @@ type question struct {
 	Actor  string    `json:"actor,omitempty"`
 	Role   auth.Role `json:"role,omitempty"` // of actor; "" where no identity is required
 
-	About loads.About `json:"about,omitempty"` // with requests: endpoints that are in doubt
+	About loadstats.About `json:"about,omitempty"` // with requests: endpoints that are in doubt
 
 	Services []string `json:"services,omitempty"` // with acks; with holders one, and Addr
 	Routes   []string `json:"routes,omitempty"`   // likewise, as HOST[/PREFIX]
@@ -119,10 +119,10 @@ func (p *Peers) view(ctx context.Context, m *fleet.Member, q question) (v View, 
 
 // Asked is what knows the answers to questions of other servers.
 type Asked struct {
-	Heard      func(about loads.About) loads.Heard // what this server's clients say of endpoints
-	Report     func(now time.Time) status.Report   // what this server sees
+	Heard      func(about loadstats.About) loadstats.Heard // what this server's clients say of endpoints
+	Report     func(now time.Time) status.Report           // what this server sees
 	Standings  func(service string) ledger.Standings
-	Loads      func(service string) loads.Loads
+	Loads      func(service string) loadstats.Loads
 	Route      func(r fleet.Route) ledger.Standing // of the clients that follow routes
 	Registered Registered
 	API        http.Handler // without its access control: the server that asks has checked

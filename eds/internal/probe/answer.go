@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/page"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 const (
@@ -36,11 +36,11 @@ func readAnswers(conn io.Reader, yield hearing) error {
 		if resp.StatusCode < 200 {
 			continue // the real answer follows
 		}
-		good, id := page.Healthy(resp), answererOf([]byte(resp.Header.Get(fleet.IDHeader)))
+		good, id := healthcheck.Healthy(resp), answererOf([]byte(resp.Header.Get(fleet.IDHeader)))
 		if !yield(good, id, false) {
 			return nil
 		}
-		if ended := page.Finish(resp); !yield(good, id, true) || !ended || resp.Close {
+		if ended := healthcheck.Finish(resp); !yield(good, id, true) || !ended || resp.Close {
 			return nil
 		}
 		limited.N = answerLimit

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // loop is the one goroutine that owns all watchers. What takes time is done by
@@ -185,7 +185,7 @@ func (l *loop) settle(w *watcher) {
 // its own, so that all probes are spread evenly in time.
 func (l *loop) watch(targets []*Target) {
 	var fresh []*Target
-	pairs.Shared(l.watched, targets, CompareTargets, func(was, now *Target) {
+	slicediff.Shared(l.watched, targets, CompareTargets, func(was, now *Target) {
 		if was != nil && now != nil && *was == *now {
 			return
 		}

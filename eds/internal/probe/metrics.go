@@ -1,6 +1,6 @@
 package probe
 
-import "github.com/rollcall-fleet/rollcall/internal/metric"
+import "github.com/rollcall-fleet/rollcall/internal/util/metric"
 
 // Times returns the metric of probes, for Options.Probed.
 func Times() metric.Durations {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/turns"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // The registrar's host has ended its stream, which no firewall does: what refuses then has ended, too.
@@ -36,7 +36,7 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 					t.Errorf("%d checks in a minute, in which this server has 20 turns", n)
 				}
 			}, func(s *stage) {
-				s.targets[0].Foreign, s.targets[0].Turn = true, turns.Turn{Shares: 3}
+				s.targets[0].Foreign, s.targets[0].Turn = true, healthcheck.Turn{Shares: 3}
 			})
 		})
 	}

@@ -23,7 +23,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
 // roleEnv makes the test binary one of the processes that the tests play with.
@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		// where a bubble has many timers; with one it finds the same races.
 		runtime.GOMAXPROCS(1)
 		_ = flag.Set("test.parallel", "16") // such tests wait for sockets, not for a processor
-		leaks.Main(m)
+		leakcheck.Main(m)
 	case "member":
 		err = beMember(uuid.MustParse(arg))
 	case "servers":

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	demo "github.com/rollcall-fleet/rollcall/internal/demo/stage"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // soon is before the next probe would have found it, on most days.
@@ -65,11 +65,11 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 // listen opens a port that refuses once it is closed: the kernel gives it to no other test.
 func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	t.Helper()
-	port, err := demo.FreePort()
+	port, err := localfleet.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", demo.Local(port))
+	ln, err := net.Listen("tcp", localfleet.Local(port))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/turns"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // memStream is a stream to a member: its gossip port answers as an endpoint does.
@@ -183,7 +183,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 			}
 			target := first.targets[0]
 			target.Foreign, target.Gossip, target.Interval, target.Timeout = true, noPort, interval, 5*time.Second
-			target.Turn = turns.Turn{Share: i, Shares: servers}
+			target.Turn = healthcheck.Turn{Share: i, Shares: servers}
 			s.p.Watch(listOf([]Target{target}))
 		}
 		synctest.Wait()
@@ -220,7 +220,7 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 	const servers, timeout = 3, 5 * time.Second
 	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
 		target := s.targets[0]
-		target.Foreign, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, turns.Turn{Shares: servers}
+		target.Foreign, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Shares: servers}
 		s.watch(target)
 		s.pass(10 * time.Second)
 		s.do(0, "hang")

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/order"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // candidate is one endpoint with what its own facts ask for.
@@ -298,17 +298,17 @@ func compareContenders(a, b *candidate) int {
 		return cmp.Or(b.shown.Started.Compare(a.shown.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
 	}
 	class := cmp.Or(
-		order.First(a.shown.Source == Manual, b.shown.Source == Manual),
-		order.First(!a.unseen(), !b.unseen()),
-		order.First(!a.past(), !b.past()),
+		cmpx.First(a.shown.Source == Manual, b.shown.Source == Manual),
+		cmpx.First(!a.unseen(), !b.unseen()),
+		cmpx.First(!a.past(), !b.past()),
 	)
 	if class != 0 || a.past() {
 		return cmp.Or(class, later())
 	}
 	return cmp.Or(
-		order.First(a.alive, b.alive),
-		order.First(!a.onBehalf, !b.onBehalf),
-		order.First(!a.yields(), !b.yields()),
+		cmpx.First(a.alive, b.alive),
+		cmpx.First(!a.onBehalf, !b.onBehalf),
+		cmpx.First(!a.yields(), !b.yields()),
 		later(),
 	)
 }

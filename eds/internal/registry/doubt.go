@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -116,7 +116,7 @@ func (d doubt) outcome() outcome {
 }
 
 // scope is which endpoints clients of c prefer.
-func (c *candidates) scope(fleet near.Scope) near.Scope {
+func (c *candidates) scope(fleet zoneaware.Scope) zoneaware.Scope {
 	if s := c.rulings.settings; s != nil {
 		return cmp.Or(s.Near, fleet)
 	}
@@ -135,12 +135,12 @@ type accused struct {
 // be left: then it is rather what they share that is broken.
 func (r *Registry) doubt(in *Input, c *candidates, due *soonest) {
 	reports, m := in.Reports[c.name], r.memories[c.name]
-	accusation := func(v loads.Verdict) bool { return v.Fails }
+	accusation := func(v loadstats.Verdict) bool { return v.Fails }
 	if (m == nil || len(m.doubts) == 0) && !slices.ContainsFunc(reports, accusation) {
 		return
 	}
 	m = r.memory(c.name)
-	list, able, out := m.accused(in.Now, c, func(cand *contender) []loads.Verdict { return r.heed(in.Now, m, cand, reports, due) })
+	list, able, out := m.accused(in.Now, c, func(cand *contender) []loadstats.Verdict { return r.heed(in.Now, m, cand, reports, due) })
 	for _, a := range list {
 		if a.zone == (fleet.Locality{}) && a.counts(in.Now, a.said) {
 			out++
@@ -171,7 +171,7 @@ func (r *Registry) doubt(in *Input, c *candidates, due *soonest) {
 
 // accused returns the endpoints that are healthy and of which clients say something, or did so lately. It
 // counts those that could serve, and those of them that wait since they came and went too often.
-func (m *memory) accused(now time.Time, c *candidates, said func(*contender) []loads.Verdict) (list []accused, able, waiting int) {
+func (m *memory) accused(now time.Time, c *candidates, said func(*contender) []loadstats.Verdict) (list []accused, able, waiting int) {
 	for i := range c.ranked {
 		cand := &c.ranked[i]
 		if cand.outranked || cand.proposal.reason != none {
@@ -191,7 +191,7 @@ func (m *memory) accused(now time.Time, c *candidates, said func(*contender) []l
 
 // heed returns what reports say of an endpoint. At first that may be about the process that was at its address
 // before, or about requests that failed while it was out of service.
-func (r *Registry) heed(now time.Time, m *memory, cand *contender, reports []loads.Verdict, due *soonest) []loads.Verdict {
+func (r *Registry) heed(now time.Time, m *memory, cand *contender, reports []loadstats.Verdict, due *soonest) []loadstats.Verdict {
 	said, from := of(reports, cand.key.Addr), cand.shown.Since.Add(r.opts.Reach)
 	if len(said) == 0 || len(m.doubts[cand.key]) > 0 || !now.Before(from) {
 		return said
@@ -201,8 +201,8 @@ func (r *Registry) heed(now time.Time, m *memory, cand *contender, reports []loa
 }
 
 // of returns what reports, which are by address, say of an endpoint.
-func of(reports []loads.Verdict, addr netip.AddrPort) []loads.Verdict {
-	from, _ := slices.BinarySearchFunc(reports, addr, func(v loads.Verdict, a netip.AddrPort) int { return v.Addr.Compare(a) })
+func of(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Verdict {
+	from, _ := slices.BinarySearchFunc(reports, addr, func(v loadstats.Verdict, a netip.AddrPort) int { return v.Addr.Compare(a) })
 	to := from
 	for to < len(reports) && reports[to].Addr == addr {
 		to++
@@ -211,7 +211,7 @@ func of(reports []loads.Verdict, addr netip.AddrPort) []loads.Verdict {
 }
 
 // accuse brings together what is remembered of an endpoint and what clients say now, by zone.
-func accuse(cand *contender, doubts []doubt, said []loads.Verdict) (list []accused) {
+func accuse(cand *contender, doubts []doubt, said []loadstats.Verdict) (list []accused) {
 	doubts = slices.Clip(doubts)
 	for _, v := range said {
 		if v.Fails && !slices.ContainsFunc(doubts, func(d doubt) bool { return d.zone == v.Zone }) {

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
 func believing(o *Options) { o.Believe = true }
@@ -149,7 +149,7 @@ func TestOperatorsComeBeforeClients(t *testing.T) {
 }
 
 func TestEndpointThatAZoneDoesNotReachIsItsLastOne(t *testing.T) {
-	near := func(o *Options) { o.Near = near.Zone }
+	near := func(o *Options) { o.Near = zoneaware.Zone }
 	play(t, `
 		abc join and abc good
 		1s a cut

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // index holds the candidates of every service from one Snapshot to the next, and
@@ -174,7 +174,7 @@ func (x *index) list(in *Input, before continued) {
 			continue
 		}
 		c := x.get(o.Service)
-		same := c.list != nil && c.list.Since.Equal(o.Since) && pairs.Same(was[c], o.Endpoints)
+		same := c.list != nil && c.list.Since.Equal(o.Since) && slicediff.Same(was[c], o.Endpoints)
 		c.mode, c.list, c.changed = o.Mode, new(*o), true
 		c.list.Endpoints, x.listed[c] = nil, o.Endpoints
 		if same {

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -71,7 +71,7 @@ var (
 )
 
 // all has every option that makes a difference.
-var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultRound, Near: near.Zone, Believe: true, Reach: 12 * time.Second}
+var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultRound, Near: zoneaware.Zone, Believe: true, Reach: 12 * time.Second}
 
 // claims returns the endpoints of all services that may be served, by service.
 func (s *script) claims(svc Service) []*Endpoint {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -30,12 +30,12 @@ type Options struct {
 	// Guard is the share of a service's endpoints that may go by silence within
 	// 30 s; more than that are held. 0 turns the guard off.
 	Guard     float64
-	GuardHold time.Duration // the longest that the guard holds
-	Round     time.Duration // in which every endpoint that can be heard is heard
-	Past      Past          // from before a restart; nil for none
-	Near      near.Scope    // which endpoints clients prefer, unless an operator says otherwise for a service
-	Believe   bool          // take out endpoints on which the requests of all clients fail
-	Reach     time.Duration // how long ago the requests were that clients speak of, at most
+	GuardHold time.Duration   // the longest that the guard holds
+	Round     time.Duration   // in which every endpoint that can be heard is heard
+	Past      Past            // from before a restart; nil for none
+	Near      zoneaware.Scope // which endpoints clients prefer, unless an operator says otherwise for a service
+	Believe   bool            // take out endpoints on which the requests of all clients fail
+	Reach     time.Duration   // how long ago the requests were that clients speak of, at most
 }
 
 // Input is what Decide decides from. Decide keeps Members, and the values in the
@@ -55,7 +55,7 @@ type Input struct {
 	EvidenceRevision uint64
 	Woke             time.Time // when this process last came back from a pause
 
-	Reports map[string][]loads.Verdict // what clients say of endpoints, by service and then address
+	Reports map[string][]loadstats.Verdict // what clients say of endpoints, by service and then address
 
 	Rights *route.Rights       // another one when something about it has changed
 	Claims []override.Override // who has contested routes; see override.Store.Claims
@@ -237,7 +237,7 @@ func (r *Registry) serve(in *Input, c *candidates, due *soonest) Service {
 
 // decide judges each candidate. What is remembered of the service may be nil: those
 // that were judged without, and have not changed, are not judged again.
-func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope near.Scope) Service {
+func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope zoneaware.Scope) Service {
 	s := Service{Name: c.name, Mode: c.mode, List: c.list, Protocol: c.protocol()}
 	s.configure(c.rulings.settings)
 	var kept Guard

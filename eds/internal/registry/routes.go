@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // routed is what the members of a service say of its routes. It is counted, so that a member that
@@ -115,7 +115,7 @@ func (r *Registry) routes(in *Input) *route.Table {
 // claimed takes in who has contested routes. It reports whether that is news: a store that has
 // nothing new hands over what it did before.
 func (r *Registry) claimed(claims []override.Override) bool {
-	if pairs.Same(r.claims, claims) {
+	if slicediff.Same(r.claims, claims) {
 		return false
 	}
 	r.claims, r.holders = claims, route.HoldersOf(claims)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // Rules returns what led to the state of the endpoint h of s, and to whether it is served, in the
@@ -51,7 +51,7 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	}
 	for _, d := range s.Doubts {
 		if d.Addr == h.Addr && d.Zone != (fleet.Locality{}) {
-			add("near", "all requests from zone "+text.Clean(near.NameOf(d.Zone))+" to it fail, those from elsewhere do not"+map[bool]string{true: ": clients there use it last"}[d.Out])
+			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+" to it fail, those from elsewhere do not"+map[bool]string{true: ": clients there use it last"}[d.Out])
 		}
 	}
 	return rules

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // ruling is what operators set for one endpoint. An override may name the process by
@@ -233,7 +233,7 @@ func (r *rulings) same(overrides []override.Override) bool { return alike(r.made
 
 // alike reports whether two lists about the same service are the same.
 func alike(a, b []override.Override) bool {
-	return pairs.Same(a, b) || slices.EqualFunc(a, b, func(a, b override.Override) bool {
+	return slicediff.Same(a, b) || slices.EqualFunc(a, b, func(a, b override.Override) bool {
 		return a.Endpoint == b.Endpoint && a.Stamp == b.Stamp && a.Step == b.Step
 	})
 }

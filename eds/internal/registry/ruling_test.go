@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -338,7 +339,7 @@ func TestOverridesHold(t *testing.T) {
 func BenchmarkDecideWithOverrides(b *testing.B) {
 	in := manyMembers(10_000, func(int) string { return "myservice" })
 	for i := range in.Members {
-		o := override.Override{Key: override.Key{Service: "myservice", Endpoint: in.Members[i].ID.String()}, Stamp: override.Stamp{Wall: int64(i + 1)}, Weight: uint32(i%100 + 1)}
+		o := override.Override{Key: override.Key{Service: "myservice", Endpoint: in.Members[i].ID.String()}, Stamp: replica.Stamp{Wall: int64(i + 1)}, Weight: uint32(i%100 + 1)}
 		if i%2 == 0 {
 			o.Key.Endpoint, o.Tags = in.Members[i].Endpoint.Addr.String(), map[string]string{"az": "z", "stage": "prod"}
 		}

@@ -6,10 +6,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -44,7 +45,7 @@ var probeEvents = map[string]func(*probe.Evidence){
 var zoneB = fleet.Locality{Zone: "b"}
 
 // reports are what clients may say of an endpoint.
-var reports = map[string][]loads.Verdict{
+var reports = map[string][]loadstats.Verdict{
 	"fail":       {{Fails: true, Firm: true}},
 	"suspicious": {{Fails: true}},
 	"cut":        {{}, {Zone: zoneB, Fails: true, Firm: true}},
@@ -53,22 +54,22 @@ var reports = map[string][]loads.Verdict{
 }
 
 // say replaces what clients say of endpoints.
-func (s *script) say(names []string, said []loads.Verdict) {
+func (s *script) say(names []string, said []loadstats.Verdict) {
 	s.in.Reports = maps.Clone(s.in.Reports) // Decide keeps it
 	if s.in.Reports == nil {
-		s.in.Reports = make(map[string][]loads.Verdict)
+		s.in.Reports = make(map[string][]loadstats.Verdict)
 	}
 	for _, name := range names {
 		m := s.members[name]
 		if m == nil {
 			continue
 		}
-		list := slices.DeleteFunc(slices.Clone(s.in.Reports[m.Service]), func(v loads.Verdict) bool { return v.Addr == addrOf(name) })
+		list := slices.DeleteFunc(slices.Clone(s.in.Reports[m.Service]), func(v loadstats.Verdict) bool { return v.Addr == addrOf(name) })
 		for _, v := range said {
 			v.Addr = addrOf(name)
 			list = append(list, v)
 		}
-		slices.SortStableFunc(list, func(a, b loads.Verdict) int { return a.Addr.Compare(b.Addr) })
+		slices.SortStableFunc(list, func(a, b loadstats.Verdict) int { return a.Addr.Compare(b.Addr) })
 		s.in.Reports[m.Service] = list
 	}
 }
@@ -141,7 +142,7 @@ func (s *script) rule(state override.State, words []string) {
 	}
 	for _, name := range s.names(words) {
 		s.stamp++
-		o := override.Override{Key: keyOf(name), Stamp: override.Stamp{Wall: s.stamp}, State: state, Since: s.in.Now}
+		o := override.Override{Key: keyOf(name), Stamp: replica.Stamp{Wall: s.stamp}, State: state, Since: s.in.Now}
 		if s.made[o.Key] = o; state == "" {
 			delete(s.made, o.Key)
 		}
@@ -162,7 +163,7 @@ func (s *script) split(percent string) {
 		s.t.Errorf("%q is no share", percent)
 	}
 	s.stamp++
-	s.made[k] = override.Override{Key: k, Stamp: override.Stamp{Wall: s.stamp}, Since: s.in.Now, Split: &split.Split{
+	s.made[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}},
 	}}
 }
@@ -179,7 +180,7 @@ func (s *script) warmup(d string) {
 		s.t.Errorf("%v", err)
 	}
 	s.stamp++
-	s.made[k] = override.Override{Key: k, Stamp: override.Stamp{Wall: s.stamp}, Since: s.in.Now, ServiceSettings: override.ServiceSettings{Warmup: warmup}}
+	s.made[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, ServiceSettings: override.ServiceSettings{Warmup: warmup}}
 }
 
 func (s *script) gossip(names []string, service string, change func(*fleet.Member)) {

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // made is an override as a store has it, with its stamp.
 func made(stamp int64, o override.Override) override.Override {
-	o.Stamp = override.Stamp{Wall: stamp}
+	o.Stamp = replica.Stamp{Wall: stamp}
 	return o
 }
 

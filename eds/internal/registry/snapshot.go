@@ -13,11 +13,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // Source says who put an endpoint on the list.
@@ -197,14 +197,14 @@ func (s *Snapshot) endpoint(service string, key probe.Key) (h Endpoint, inServic
 // the next since nothing asked for another. Two that are not the same may still
 // say the same.
 func (s Service) Same(o Service) bool {
-	return len(s.Endpoints) > 0 && pairs.Same(s.Endpoints, o.Endpoints) && s.Mode == o.Mode && s.Guard == o.Guard
+	return len(s.Endpoints) > 0 && slicediff.Same(s.Endpoints, o.Endpoints) && s.Mode == o.Mode && s.Guard == o.Guard
 }
 
 // Changes calls f with each service that may not be the same in two Snapshots, by name: as it was, and as it is. One of the two is nil
 // where there is none.
 func Changes(was, now []Service, f func(was, now *Service)) {
 	byName := func(a, b *Service) int { return strings.Compare(a.Name, b.Name) }
-	pairs.Sorted(was, now, byName, func(a, b *Service) {
+	slicediff.Sorted(was, now, byName, func(a, b *Service) {
 		if a == nil || b == nil || !a.Same(*b) {
 			f(a, b)
 		}
@@ -263,12 +263,12 @@ func (s Service) Again(was *Endpoint) *Endpoint {
 }
 
 // Localities returns where the endpoints in service are, sorted.
-func (s Service) Localities() []near.Group {
-	var groups []near.Group
+func (s Service) Localities() []zoneaware.Group {
+	var groups []zoneaware.Group
 	for h := range s.EachServed() {
-		i, known := slices.BinarySearchFunc(groups, h.Locality, func(g near.Group, l fleet.Locality) int { return g.Locality.Compare(l) })
+		i, known := slices.BinarySearchFunc(groups, h.Locality, func(g zoneaware.Group, l fleet.Locality) int { return g.Locality.Compare(l) })
 		if !known {
-			groups = slices.Insert(groups, i, near.Group{Locality: h.Locality})
+			groups = slices.Insert(groups, i, zoneaware.Group{Locality: h.Locality})
 		}
 		groups[i].Endpoints++
 		groups[i].Weight += uint64(h.Weight)

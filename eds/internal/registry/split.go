@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
 // Split is how an operator shares the requests of a service, and what came of it.
@@ -80,7 +80,7 @@ func (c *candidates) groupOf(cand *contender) int {
 
 // weigh gives the endpoints in service the weights that a split and a warm-up ask for, or their own
 // again.
-func (c *candidates) weigh(now time.Time, scope near.Scope) *Split {
+func (c *candidates) weigh(now time.Time, scope zoneaware.Scope) *Split {
 	by := c.rulings.split
 	weighs := by != nil || c.trying || c.rulings.settings != nil && c.rulings.settings.Warmup > 0
 	if !weighs && !c.weighed {

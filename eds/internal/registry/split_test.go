@@ -6,8 +6,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -102,7 +102,7 @@ func TestSplitSaysWhatZonesMakeOfIt(t *testing.T) {
 		{"xxyyxx", 9_000, 10_900, false}, // the zone without any gets some from the other
 		{"xxxxyy", 15_000, 30_000, true}, // and one without others does not keep its requests
 	} {
-		s := play(t, "a-f join\nef newer\nsplit 10\n", func(o *Options) { o.Near = near.Zone })
+		s := play(t, "a-f join\nef newer\nsplit 10\n", func(o *Options) { o.Near = zoneaware.Zone })
 		for i, zone := range tt.zones {
 			m := s.members[string(rune('a'+i))]
 			m.Endpoint.Locality = fleet.Locality{Region: "eu", Zone: string(zone)}

@@ -1,8 +1,8 @@
 package registry
 
 import (
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -12,12 +12,12 @@ const mostZones = 100
 // overZones fills in what the groups of a split get where clients use near endpoints first, if each zone has
 // as many requests. The weights are those of the whole service, so that a zone that has endpoints of a small group
 // alone is too weak to keep its requests.
-func (s *Split) overZones(scope near.Scope, serving []*contender) {
+func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 	if !scope.Ranks() {
 		return
 	}
 	at := make(map[fleet.Locality]int)
-	var zones []near.Group
+	var zones []zoneaware.Group
 	var parts [][]uint64 // of the weight of each zone, by group
 	for _, cand := range serving {
 		h := cand.endpoint
@@ -27,7 +27,7 @@ func (s *Split) overZones(scope near.Scope, serving []*contender) {
 				return
 			}
 			at[h.Locality] = i
-			zones, parts = append(zones, near.Group{Locality: h.Locality}), append(parts, make([]uint64, len(s.Served)))
+			zones, parts = append(zones, zoneaware.Group{Locality: h.Locality}), append(parts, make([]uint64, len(s.Served)))
 		}
 		zones[i].Endpoints++
 		zones[i].Weight += uint64(h.Weight)
@@ -38,7 +38,7 @@ func (s *Split) overZones(scope near.Scope, serving []*contender) {
 	}
 	shares := make([]float64, len(s.Served))
 	for _, zone := range zones {
-		places := near.Client{Scope: scope, Locality: zone.Locality}.Places(zones)
+		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Places(zones)
 		first := uint64(0) // weight of the zones that this one's clients use
 		for i := range zones {
 			first += weightAt(places, zones, i)
@@ -64,7 +64,7 @@ func (s *Split) overZones(scope near.Scope, serving []*contender) {
 
 // weightAt is the weight of a zone for clients with these places, which are nil where all are alike; 0 where
 // they use others first.
-func weightAt(places []near.Place, zones []near.Group, i int) uint64 {
+func weightAt(places []zoneaware.Place, zones []zoneaware.Group, i int) uint64 {
 	switch {
 	case places == nil:
 		return zones[i].Weight

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The reasons for refusals, as they are counted.
@@ -48,8 +48,8 @@ func (s *Server) allowed(id string, names []string) error {
 	for _, name := range names {
 		if !policy.Allows(id, name) {
 			s.opts.Refused(refusedRead)
-			s.logRefusal("client may not read a service", "id", text.Shorten(id, ledger.MaxNode), "service", text.Shorten(name, ledger.MaxNode))
-			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it", text.Shorten(id, ledger.MaxNode), text.Shorten(name, ledger.MaxNode))
+			s.logRefusal("client may not read a service", "id", sanitize.Shorten(id, ledger.MaxNode), "service", sanitize.Shorten(name, ledger.MaxNode))
+			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it", sanitize.Shorten(id, ledger.MaxNode), sanitize.Shorten(name, ledger.MaxNode))
 		}
 	}
 	return nil

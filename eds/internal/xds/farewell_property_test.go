@@ -14,7 +14,7 @@ import (
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -184,7 +184,7 @@ func drawSteps() *rapid.Generator[[]step] {
 // play serves the steps to the visitors, and then waits for quiet.
 func play(t *testing.T, fail func(string, ...any), steps []step, visitors []habits, quiet time.Duration) {
 	synctest.Test(t, func(*testing.T) {
-		s := New(Options{Near: near.Zone})
+		s := New(Options{Near: zoneaware.Zone})
 		s.Update(settled())
 		dropped := make(map[string]time.Time)
 		for _, h := range visitors {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // routesWait is for how long at most a stream that follows clusters is sent no routes to new

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
@@ -262,7 +262,7 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 		another := service("a", hostA)
 		for what, change := range map[string]func(){
 			"protocol": func() { another.Protocol = fleet.ProtocolH2 },
-			"near":     func() { another.Near = near.Zone },
+			"near":     func() { another.Near = zoneaware.Zone },
 		} {
 			change()
 			s.Update(settled(another))

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // gRPC collects a message of each stream in memory until it is complete, and has no
@@ -39,7 +39,7 @@ var errIncomplete = errors.New("too many incomplete messages on one connection")
 // metered makes a gRPC server read its connections through a meter.
 type metered struct {
 	credentials.TransportCredentials
-	room     *budget.Budget
+	room     *fairsem.Budget
 	refused  func() // called for each connection that found no room
 	failures *certs.Failures
 }
@@ -65,7 +65,7 @@ func (m metered) Clone() credentials.TransportCredentials {
 // meter reads a client's frames. One goroutine calls Read, any may call Close.
 type meter struct {
 	net.Conn
-	room     *budget.Budget
+	room     *fairsem.Budget
 	refused  func()
 	answered func() // is called for each answer to a ping; may be nil
 	party    netip.Addr
@@ -100,7 +100,7 @@ type message struct {
 	taken int64 // of the budget
 }
 
-func newMeter(conn net.Conn, room *budget.Budget, refused func()) *meter {
+func newMeter(conn net.Conn, room *fairsem.Budget, refused func()) *meter {
 	m := &meter{
 		Conn: conn, room: room, refused: refused, party: fleet.PartyOf(conn.RemoteAddr().String()), skip: len(preface), messages: make(map[uint32]*message),
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // lengthed is the beginning of a gRPC message of n bytes.
@@ -53,7 +53,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add([]byte(http2.ClientPreface), uint64(1))
 	f.Add(append([]byte(http2.ClientPreface), 0, 0, 9, 0, 8, 0, 0, 0, 1, 3, 0, 0, 255, 255, 0, 0, 0, 0), uint64(2))
 	f.Fuzz(func(t *testing.T, sent []byte, seed uint64) {
-		room, random := budget.New(budget.Options{Total: 1 << 20, Waiting: 10}), rand.New(rand.NewPCG(seed, 0))
+		room, random := fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), rand.New(rand.NewPCG(seed, 0))
 		m := newMeter(fed{r: bytes.NewReader(sent)}, room, func() {})
 		var got []byte
 		for {

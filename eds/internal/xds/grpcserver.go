@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // warnServer logs once that a gRPC program waits for the settings of its server, which are not served:
@@ -18,7 +18,7 @@ func (s *stream) warnServer(listeners []string) {
 	if i := slices.IndexFunc(listeners, ofServer); i >= 0 {
 		s.other.serves = true
 		s.server.logRefusal("gRPC server never serves: it waits for settings over xDS, which rollcall has for clients only; create it with grpc.NewServer and not xds.NewGRPCServer",
-			"node", text.Shorten(s.id, ledger.MaxNode), "listener", text.Shorten(listeners[i], ledger.MaxNode))
+			"node", sanitize.Shorten(s.id, ledger.MaxNode), "listener", sanitize.Shorten(listeners[i], ledger.MaxNode))
 	}
 }
 

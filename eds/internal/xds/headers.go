@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // gRPC keeps the header fields of a stream in memory for as long as it is open. The bounds of
@@ -21,7 +21,7 @@ const (
 
 // boundHeaders refuses streams whose header fields find no room.
 func (s *Server) boundHeaders() grpc.StreamServerInterceptor {
-	room := budget.New(budget.Options{Total: allHeaders, Waiting: headerWaiters})
+	room := fairsem.New(fairsem.Options{Total: allHeaders, Waiting: headerWaiters})
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		size := headerSize(stream) - freeHeaders
 		if size <= 0 {

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
@@ -108,7 +108,7 @@ func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			all := halves(t, tt.write)
 			for _, most := range []int{1, 7, 100, len(all)} {
-				m := newMeter(fed{r: bytes.NewReader(all)}, budget.New(budget.Options{Total: 1 << 20, Waiting: 10}), func() {})
+				m := newMeter(fed{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
 				var got bytes.Buffer
 				if _, err := io.CopyBuffer(&got, struct{ io.Reader }{m}, make([]byte, most)); err != nil {
 					t.Fatal(err)
@@ -137,7 +137,7 @@ func TestReportOfManyLocalitiesTakesNoLongTime(t *testing.T) {
 	many.Endpoints[0].Locality.Zone = "a"
 	s := start(t, Options{})
 	s.Update(settled(many))
-	report := loads.Service{Name: "web", Places: make([]loads.Counted, maxCounted)}
+	report := loadstats.Service{Name: "web", Places: make([]loadstats.Counted, maxCounted)}
 	report.Places[0].At.Zone = "a"
 	for i := range report.Places[1:] {
 		report.Places[1+i].At.Zone = strconv.Itoa(i)
@@ -147,7 +147,7 @@ func TestReportOfManyLocalitiesTakesNoLongTime(t *testing.T) {
 		one := report
 		one.Places = slices.Clone(report.Places) // of which it leaves out some
 		began := time.Now()
-		if known := s.believed("", []loads.Service{one}); len(known) != 1 || len(known[0].Places) != 1 {
+		if known := s.believed("", []loadstats.Service{one}); len(known) != 1 || len(known[0].Places) != 1 {
 			t.Errorf("it believes %+v", known)
 		}
 		least = min(least, time.Since(began))

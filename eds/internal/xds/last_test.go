@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -53,8 +53,8 @@ func TestReportsClearTheLastEndpointOfAServiceWhereEnvoyKeepsItAsUnhealthy(t *te
 		for range 2 { // the first may have been made before
 			must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("shop", "shop")}}))
 		}
-		s.reports(t, "shop", func(l loads.Loads) bool { return l.Clients == 1 })
-		unsure := s.Unsure(loads.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostA), Served: quiet.Add(time.Minute), Quiet: quiet})
+		s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
+		unsure := s.Unsure(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostA), Served: quiet.Add(time.Minute), Quiet: quiet})
 		if (len(unsure) == 0) != sure {
 			t.Errorf("with a panic threshold of %q its report leaves %v", threshold, unsure)
 		}

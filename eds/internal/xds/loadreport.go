@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // A report of 1,000 Envoys with 100 endpoints each, every second, would keep a core busy with
@@ -48,18 +48,18 @@ const (
 // loadReport is what is read of a LoadStatsRequest.
 type loadReport struct {
 	node     *corev3.Node // in the first one, and in each of some gRPC clients
-	counting loads.Counting
-	services []loads.Service
-	places   []loads.Counted // of all services, each of which has a part of them
-	counted  int             // services and places
+	counting loadstats.Counting
+	services []loadstats.Service
+	places   []loadstats.Counted // of all services, each of which has a part of them
+	counted  int                 // services and places
 
 	buffers *sync.Pool // for places; nil: none
 }
 
 // take returns a buffer for places: the reports of a second may have 100,000.
-func (r *loadReport) take() []loads.Counted {
+func (r *loadReport) take() []loadstats.Counted {
 	if r.buffers != nil {
-		if b, ok := r.buffers.Get().(*[]loads.Counted); ok {
+		if b, ok := r.buffers.Get().(*[]loadstats.Counted); ok {
 			return (*b)[:0]
 		}
 	}
@@ -98,9 +98,9 @@ const (
 )
 
 // countingOf returns how a node counts requests, which is also encoded.
-func countingOf(node *corev3.Node, encoded []byte) (loads.Counting, error) {
+func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
 	if node.GetUserAgentName() != "" { // which is kept of gRPC clients alone
-		return loads.ByLocality, nil
+		return loadstats.ByLocality, nil
 	}
 	var major, minor uint64
 	err := within(encoded, []protowire.Number{nodeBuild, buildVersion}, func(f wireField) {
@@ -114,9 +114,9 @@ func countingOf(node *corev3.Node, encoded []byte) (loads.Counting, error) {
 		}
 	})
 	if major == 1 && minor < countsInFlight {
-		return loads.NewRequests, err
+		return loadstats.NewRequests, err
 	}
-	return loads.ByEndpoint, err
+	return loadstats.ByEndpoint, err
 }
 
 // within calls read for each field of the message to which the path of fields leads.
@@ -143,21 +143,21 @@ func (r *loadReport) cluster(b []byte) error {
 		switch {
 		case f.typ != protowire.BytesType:
 		case f.num == inClusterName:
-			name = text.Clip(string(f.bytes()), maxNameLen)
+			name = sanitize.Clip(string(f.bytes()), maxNameLen)
 		case f.num == inClusterService:
-			service = text.Clip(string(f.bytes()), maxNameLen)
+			service = sanitize.Clip(string(f.bytes()), maxNameLen)
 		case f.num == inClusterPlaces:
 			return r.locality(f.bytes())
 		}
 		return nil
 	})
-	r.services = append(r.services, loads.Service{Name: cmp.Or(service, name), Places: r.places[from:len(r.places):len(r.places)]})
+	r.services = append(r.services, loadstats.Service{Name: cmp.Or(service, name), Places: r.places[from:len(r.places):len(r.places)]})
 	return err
 }
 
 // locality reads the endpoints of a locality, or the locality itself if it names none.
 func (r *loadReport) locality(b []byte) error {
-	var whole loads.Counted
+	var whole loadstats.Counted
 	var place corev3.Locality
 	single := false
 	err := eachField(b, func(f wireField) error {
@@ -184,14 +184,14 @@ func (r *loadReport) locality(b []byte) error {
 }
 
 // add adds a place that has requests.
-func (r *loadReport) add(c loads.Counted) {
-	if c.Count != (loads.Count{}) && r.counted < maxCounted {
+func (r *loadReport) add(c loadstats.Counted) {
+	if c.Count != (loadstats.Count{}) && r.counted < maxCounted {
 		r.places = append(r.places, c)
 		r.counted++
 	}
 }
 
-func readEndpointLoad(b []byte) (e loads.Counted, err error) {
+func readEndpointLoad(b []byte) (e loadstats.Counted, err error) {
 	err = eachField(b, func(f wireField) (err error) {
 		switch {
 		case f.typ == protowire.VarintType:
@@ -231,7 +231,7 @@ func readAddress(b []byte) (addr netip.AddrPort, err error) {
 
 // count reads a field that counts requests. Those that found no connection are among the failed
 // ones only, so what ended is the sum of both outcomes, not what was issued.
-func count(c *loads.Count, f wireField) {
+func count(c *loadstats.Count, f wireField) {
 	n, _ := protowire.ConsumeVarint(f.value)
 	n = min(n, maxCount)
 	switch f.num {

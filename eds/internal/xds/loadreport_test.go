@@ -11,7 +11,7 @@ import (
 	loadstatsv3 "github.com/envoyproxy/go-control-plane/envoy/service/load_stats/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -50,13 +50,13 @@ func TestLoadReportIsRead(t *testing.T) {
 	must(t, err)
 	var r loadReport
 	must(t, r.read(b))
-	at := func(addr string) loads.Place { return loads.Place{Addr: netip.MustParseAddrPort(addr)} }
-	want := []loads.Service{
-		{Name: "web", Places: []loads.Counted{
-			{Place: at(hostA), Count: loads.Count{Done: 8, Failed: 3, Active: 2}}, {Place: at("[2001:db8::1]:80"), Count: loads.Count{Done: 1, Failed: 1}},
+	at := func(addr string) loadstats.Place { return loadstats.Place{Addr: netip.MustParseAddrPort(addr)} }
+	want := []loadstats.Service{
+		{Name: "web", Places: []loadstats.Counted{
+			{Place: at(hostA), Count: loadstats.Count{Done: 8, Failed: 3, Active: 2}}, {Place: at("[2001:db8::1]:80"), Count: loadstats.Count{Done: 1, Failed: 1}},
 		}},
-		{Name: "api", Places: []loads.Counted{{Place: loads.Place{At: fleet.Locality{Region: "eu", Zone: "a"}}, Count: loads.Count{Done: 4, Active: 1}}}},
-		{Name: "idle", Places: []loads.Counted{}},
+		{Name: "api", Places: []loadstats.Counted{{Place: loadstats.Place{At: fleet.Locality{Region: "eu", Zone: "a"}}, Count: loadstats.Count{Done: 4, Active: 1}}}},
+		{Name: "idle", Places: []loadstats.Counted{}},
 	}
 	if r.node.GetId() != "envoy-1" || !reflect.DeepEqual(r.services, want) {
 		t.Errorf("it is %s %+v, want %+v", r.node.GetId(), r.services, want)

@@ -15,14 +15,14 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 type loadService struct {
@@ -100,15 +100,15 @@ type reporting struct {
 	id     string // in its certificate, else that of its node
 	from   netip.Addr
 	ask    func(every time.Duration)
-	client *loads.Client // nil until it has sent its node
-	last   time.Time     // when it sent something
+	client *loadstats.Client // nil until it has sent its node
+	last   time.Time         // when it sent something
 	loadReport
 }
 
 // pause waits if a client reports far more often than it is asked to: the time that a report takes is that of
 // all clients.
 func (r *reporting) pause(ctx context.Context) {
-	if early := time.Until(r.last.Add(loads.Soon / 2)); early > 0 {
+	if early := time.Until(r.last.Add(loadstats.Soon / 2)); early > 0 {
 		select {
 		case <-ctx.Done():
 		case <-time.After(early):
@@ -135,7 +135,7 @@ func (r *reporting) receive(b mem.Buffer) error {
 	}
 	r.id = cmp.Or(r.id, r.node.GetId())
 	place := r.node.GetLocality()
-	r.client = r.server.loads.Join(text.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: place.GetRegion(), Zone: place.GetZone()}, r.from, r.ask, r.last)
+	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: place.GetRegion(), Zone: place.GetZone()}, r.from, r.ask, r.last)
 	r.client.Counts(r.counting)
 	return nil
 }
@@ -172,7 +172,7 @@ func (s *Server) admitReports(ctx context.Context) (id string, done func(), err 
 
 // believed is what of a report is about services that the client may read, and places that they
 // have. A client reports all of its clusters, and others are none of this server's.
-func (s *Server) believed(id string, report []loads.Service) []loads.Service {
+func (s *Server) believed(id string, report []loadstats.Service) []loadstats.Service {
 	snap := s.feed.newest.Load()
 	if snap == nil {
 		return nil
@@ -187,7 +187,7 @@ func (s *Server) believed(id string, report []loads.Service) []loads.Service {
 		if !found || policy != nil && !policy.Allows(id, r.Name) {
 			continue
 		}
-		r.Places = slices.DeleteFunc(r.Places, func(c loads.Counted) bool {
+		r.Places = slices.DeleteFunc(r.Places, func(c loadstats.Counted) bool {
 			if c.Addr.IsValid() {
 				return len(of.At(c.Addr)) == 0
 			}

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
 // reporter opens a stream of load reports, and returns what the server asks for.
@@ -29,7 +29,7 @@ func reporter(t *testing.T, s *running, node *corev3.Node) (loadstatsv3.LoadRepo
 }
 
 // reports waits until the load of a service fits.
-func (s *running) reports(t *testing.T, service string, fits func(loads.Loads) bool) {
+func (s *running) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !fits(s.loads.Of(service)); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -51,16 +51,16 @@ func TestClientReportsOnlyEndpointsOfServicesThatItMayRead(t *testing.T) {
 	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{
 		loadOf("a", "theirs", count(hostB)), loadOf("b", "unknown", count(hostA)), loadOf("c", "mine", count(hostA), count(hostC)),
 	}}))
-	s.reports(t, "mine", func(l loads.Loads) bool { return l.Clients == 1 && l.Total.Active == 2 })
+	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 2 })
 	for range 3 {
 		must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("c", "mine", count(hostA), count(hostA))}}))
 	}
-	s.reports(t, "mine", func(l loads.Loads) bool { return l.Clients == 1 && l.Total.Active == 4 })
+	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 4 })
 	if all := s.loads.Totals(); len(all) != 1 {
 		t.Errorf("it believes %+v", all)
 	}
 	must(t, stream.CloseSend())
-	s.reports(t, "mine", func(l loads.Loads) bool { return l.Clients == 0 })
+	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 0 })
 }
 
 func TestReportsThatComeTooOftenWait(t *testing.T) {
@@ -73,8 +73,8 @@ func TestReportsThatComeTooOftenWait(t *testing.T) {
 			loadOf("web", "web", &endpointv3.UpstreamEndpointStats{Address: socketAddress(hostA), TotalSuccessfulRequests: 1}),
 		}}))
 	}
-	s.reports(t, "web", func(loads.Loads) bool { return s.loads.Totals()["web"].Done == 5 })
-	if took := time.Since(began); took < 2*loads.Soon {
+	s.reports(t, "web", func(loadstats.Loads) bool { return s.loads.Totals()["web"].Done == 5 })
+	if took := time.Since(began); took < 2*loadstats.Soon {
 		t.Errorf("5 reports were taken within %v", took)
 	}
 }

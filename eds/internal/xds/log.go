@@ -11,8 +11,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The kinds of requests in the log.
@@ -40,18 +40,18 @@ type request struct {
 func (s *Server) heard(c *ledger.Account, r request) {
 	who, first := s.ledger.Heard(c, r.node, r.verdict == verdictNACK && !r.repeated, time.Now())
 	if first {
-		s.logClient(slog.LevelInfo, "client connected", who, "services", text.Few(r.names))
+		s.logClient(slog.LevelInfo, "client connected", who, "services", sanitize.Few(r.names))
 	}
 	if r.verdict == verdictNACK && !r.repeated {
 		s.logClient(slog.LevelWarn, "client rejected a response: it keeps what it had before", who,
-			append(r.kind(), "services", text.Few(r.names), "version", r.version, "reason", text.Shorten(r.reason, ledger.MaxDetail))...)
+			append(r.kind(), "services", sanitize.Few(r.names), "version", r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
 		return
 	}
 	if !s.logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
 	s.logger.Debug("discovery request", append(r.kind(), "node", who.Node, "transport", who.Transport, "peer", who.Peer,
-		"says", r.verdict, "names", text.Few(r.names), "dropped", text.Few(r.dropped), "version", text.Shorten(r.version, maxVersion))...)
+		"says", r.verdict, "names", sanitize.Few(r.names), "dropped", sanitize.Few(r.dropped), "version", sanitize.Shorten(r.version, maxVersion))...)
 }
 
 // kind is the attribute of what is asked for, unless it is assignments.
@@ -95,7 +95,7 @@ func (s *Server) logRefusal(message string, attrs ...any) {
 }
 
 // logWithin logs a line about a party, within the bound on those. The next line says how many were left out.
-func (s *Server) logWithin(bound *rates.Table, party netip.Addr, level slog.Level, message string, attrs ...any) {
+func (s *Server) logWithin(bound *ratelimit.Table, party netip.Addr, level slog.Level, message string, attrs ...any) {
 	ok, leftOut := bound.Allow(party, time.Now())
 	if !ok {
 		return

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/metric"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
@@ -44,14 +44,14 @@ func subscribeFrom(c subscriber, host string, names ...string) {
 
 // versionFor is that of web for a client in the zone of a host.
 func (s *Server) versionFor(host string) string {
-	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Form{At: near.Client{Scope: s.opts.Near, Locality: zones[host]}})
+	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Form{At: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
 	return p.Version
 }
 
 func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, newServer(Options{Near: near.Zone}, 10*patience))
+			s := serve(t, newServer(Options{Near: zoneaware.Zone}, 10*patience))
 			s.Update(settled(zoned("web", hostA, hostB, hostC)))
 			if s.versionFor(hostA) == s.versionFor("") || s.versionFor(hostA) == s.versionFor(hostC) {
 				t.Fatal("two zones have one version")
@@ -76,7 +76,7 @@ func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
 }
 
 func TestClientThatReturnsWithTheVersionOfItsZoneIsSentNothing(t *testing.T) {
-	s := start(t, Options{Near: near.Zone})
+	s := start(t, Options{Near: zoneaware.Zone})
 	s.Update(settled(zoned("web", hostA, hostB)))
 	c := openDeltaADS(t, s.conn)
 	c.send(&discoveryv3.DeltaDiscoveryRequest{
@@ -90,21 +90,21 @@ func TestClientThatReturnsWithTheVersionOfItsZoneIsSentNothing(t *testing.T) {
 
 // What an operator sets for a service comes before what the server is told.
 func TestClientFollowsTheScopeOfTheService(t *testing.T) {
-	s := start(t, Options{Near: near.Off})
+	s := start(t, Options{Near: zoneaware.Off})
 	web := zoned("web", hostA, hostB)
 	s.Update(settled(web))
 	c := openDeltaADS(t, s.conn)
 	subscribeFrom(c, hostA, "web")
 	r := next(t, c, "1", "web: "+hostA+", "+hostB)
 	c.ack(r)
-	web.Near = near.Zone
+	web.Near = zoneaware.Zone
 	s.Update(settled(web))
 	zone := next(t, c, "2", "web: "+hostA+", "+hostB)
 	if zone.version == r.version {
 		t.Error("the client is sent what it had")
 	}
 	c.ack(zone)
-	web.Near = near.Off
+	web.Near = zoneaware.Off
 	s.Update(settled(web))
 	if again := next(t, c, "3", "web: "+hostA+", "+hostB); again.version != r.version {
 		t.Errorf("the version is %s, want %s", again.version, r.version)
@@ -112,7 +112,7 @@ func TestClientFollowsTheScopeOfTheService(t *testing.T) {
 }
 
 func TestPollerReceivesTheEndpointsOfItsZoneFirst(t *testing.T) {
-	s := abrupt(Options{Near: near.Zone})
+	s := abrupt(Options{Near: zoneaware.Zone})
 	body := func(version string) string {
 		return strings.Replace(pollBody(version, "web"), `"node":{`, `"node":{"locality":{"region":"us","zone":"a"},`, 1)
 	}
@@ -132,7 +132,7 @@ func TestPollerReceivesTheEndpointsOfItsZoneFirst(t *testing.T) {
 
 // go-control-plane keeps the first node for the life of a stream.
 func TestPlaceOfAClientIsKeptOnce(t *testing.T) {
-	s := New(Options{Near: near.Zone})
+	s := New(Options{Near: zoneaware.Zone})
 	c, _ := s.ledger.Open(ledger.TransportADS, "peer", time.Time{})
 	st := s.newStream(c, "")
 	node := &corev3.Node{Locality: &corev3.Locality{Region: "eu", Zone: "a"}}

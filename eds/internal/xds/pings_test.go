@@ -13,8 +13,8 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/rollcall-fleet/rollcall/internal/budget"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // busyClient is the other end of a connection of the gRPC server.
@@ -29,7 +29,7 @@ type busyClient struct {
 func newBusyClient(t *testing.T) *busyClient {
 	near, far := net.Pipe()
 	failures := certs.NewFailures("xds", slog.New(slog.DiscardHandler), func() {})
-	conn, _, err := metered{insecure.NewCredentials(), budget.New(budget.Options{Total: 1 << 20, Waiting: 1}), func() {}, failures}.ServerHandshake(near)
+	conn, _, err := metered{insecure.NewCredentials(), fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 1}), func() {}, failures}.ServerHandshake(near)
 	must(t, err)
 	c := &busyClient{Conn: conn, framer: http2.NewFramer(far, far)}
 	var reading sync.WaitGroup

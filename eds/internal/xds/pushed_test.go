@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/metric/metrictest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
 func TestResponsesAreCounted(t *testing.T) {

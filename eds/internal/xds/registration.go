@@ -6,7 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // registration is a service in the form of Envoy's v1 service discovery.
@@ -41,7 +41,7 @@ func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, servi
 		return
 	}
 	endpoints, settled := s.cache.Endpoints(service)
-	s.logger.Debug("registration request", "peer", r.RemoteAddr, "service", text.Shorten(service, ledger.MaxNode))
+	s.logger.Debug("registration request", "peer", r.RemoteAddr, "service", sanitize.Shorten(service, ledger.MaxNode))
 	if !settled {
 		refuse(w, http.StatusServiceUnavailable, errNotSettled)
 		return

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // An Envoy's NACK begins with the whole resource that it rejects, and ends with the reason. Of
@@ -39,7 +39,7 @@ func explained(reason string) string {
 	if !strings.Contains(reason, withoutADS) {
 		return reason
 	}
-	return text.Clip(needsADS+reason, ledger.MaxDetail)
+	return sanitize.Clip(needsADS+reason, ledger.MaxDetail)
 }
 
 // why returns the reason for the NACK of the response with this nonce. One that was lost is

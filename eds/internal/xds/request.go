@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // What is kept of a request besides its names, in bytes: longer versions and
@@ -76,15 +76,15 @@ func requestReader(v any, most int) func([]byte) error {
 // trim cuts the fields that a client may make of any length, and that go-control-plane
 // keeps until the next request: this is the only list of what is kept.
 func trim(r *discoveryv3.DiscoveryRequest) {
-	r.VersionInfo, r.ResponseNonce, r.TypeUrl = text.Clip(r.VersionInfo, maxVersion), text.Clip(r.ResponseNonce, maxNonce), text.Clip(r.TypeUrl, maxTypeURL+1)
+	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion), sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	r.ProtoReflect().SetUnknown(nil)
 }
 
 // trimDelta is trim for delta.
 func trimDelta(r *discoveryv3.DeltaDiscoveryRequest) {
-	r.ResponseNonce, r.TypeUrl = text.Clip(r.ResponseNonce, maxNonce), text.Clip(r.TypeUrl, maxTypeURL+1)
+	r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	for name, version := range r.InitialResourceVersions {
-		r.InitialResourceVersions[name] = text.Clip(version, maxVersion)
+		r.InitialResourceVersions[name] = sanitize.Clip(version, maxVersion)
 	}
 	r.ProtoReflect().SetUnknown(nil)
 }
@@ -177,7 +177,7 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 			if !utf8.Valid(f.bytes()) {
 				return nil, errNotUTF8
 			}
-			n.Id = text.Clip(string(f.bytes()), maxNameLen)
+			n.Id = sanitize.Clip(string(f.bytes()), maxNameLen)
 		case f.num == fieldAgent && string(f.bytes()) == agentJava:
 			n.UserAgentName = agentJava
 		case f.num == fieldAgent && bytes.HasPrefix(f.bytes(), []byte(agentGRPC)):
@@ -219,7 +219,7 @@ func readRefusal(b []byte, before *status.Status) (*status.Status, error) {
 			if !utf8.Valid(f.bytes()) {
 				return nil, errNotUTF8
 			}
-			s.Message = text.Clip(reasonOf(string(f.bytes())), ledger.MaxDetail)
+			s.Message = sanitize.Clip(reasonOf(string(f.bytes())), ledger.MaxDetail)
 		}
 		b = b[f.size:]
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // longest are as many names as a stream may ask for, each as long as a service's may be.
@@ -135,7 +135,7 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 				trimDelta(want)
 				want.ErrorDetail, want.ResourceLocatorsSubscribe, want.ResourceLocatorsUnsubscribe = cut(want.GetErrorDetail()), nil, nil
 			}
-			if gotID, wantID := idOf(got), text.Shorten(idOf(want), maxNameLen); gotID != wantID {
+			if gotID, wantID := idOf(got), sanitize.Shorten(idOf(want), maxNameLen); gotID != wantID {
 				t.Errorf("the id is %q, want %q", gotID, wantID)
 			}
 			if !proto.Equal(anonymous(got), anonymous(want)) {
@@ -150,7 +150,7 @@ func cut(d *rpcstatus.Status) *rpcstatus.Status {
 	if d == nil {
 		return nil
 	}
-	return &rpcstatus.Status{Code: d.Code, Message: text.Clip(reasonOf(d.Message), ledger.MaxDetail)}
+	return &rpcstatus.Status{Code: d.Code, Message: sanitize.Clip(reasonOf(d.Message), ledger.MaxDetail)}
 }
 
 // An empty message takes 2 bytes on the wire and 100 in memory.

@@ -24,8 +24,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
-	"github.com/rollcall-fleet/rollcall/internal/text"
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The bounds of a poll. Envoy asks for one name.
@@ -176,7 +176,7 @@ func (f flavor) poller(req *discoveryv3.DiscoveryRequest, address string) ledger
 func (s *Server) readPoll(w http.ResponseWriter, r *http.Request, typeURL string) (req *discoveryv3.DiscoveryRequest, status int, err error) {
 	if ct := r.Header.Get("Content-Type"); ct != "" && ct != "application/json" {
 		if mediaType, _, err := mime.ParseMediaType(ct); err != nil || mediaType != "application/json" {
-			return nil, http.StatusUnsupportedMediaType, fmt.Errorf("content type is %q: want application/json", text.Shorten(ct, ledger.MaxNode))
+			return nil, http.StatusUnsupportedMediaType, fmt.Errorf("content type is %q: want application/json", sanitize.Shorten(ct, ledger.MaxNode))
 		}
 	}
 	body, status, err := readBody(w, r)
@@ -287,14 +287,14 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 		return nil, fmt.Errorf("the body is not a DiscoveryRequest as JSON: %w", err)
 	}
 	if got := cmp.Or(read.TypeURL, read.TypeURL2); got != "" && got != typeURL {
-		return nil, fmt.Errorf("type_url is %q: want %s", text.Shorten(got, ledger.MaxNode), typeURL)
+		return nil, fmt.Errorf("type_url is %q: want %s", sanitize.Shorten(got, ledger.MaxNode), typeURL)
 	}
 	req := &discoveryv3.DiscoveryRequest{
-		VersionInfo: text.Clip(cmp.Or(read.Version, read.Version2), maxVersion), TypeUrl: typeURL,
-		Node: &corev3.Node{Id: text.Clip(read.Node.ID, maxNameLen), Locality: read.Node.Locality.message(), Metadata: read.Node.Metadata.Struct}, ResourceNames: slices.Concat([]string(read.Names), []string(read.Names2)),
+		VersionInfo: sanitize.Clip(cmp.Or(read.Version, read.Version2), maxVersion), TypeUrl: typeURL,
+		Node: &corev3.Node{Id: sanitize.Clip(read.Node.ID, maxNameLen), Locality: read.Node.Locality.message(), Metadata: read.Node.Metadata.Struct}, ResourceNames: slices.Concat([]string(read.Names), []string(read.Names2)),
 	}
 	if e := cmp.Or(read.Refusal, read.Refusal2); e != nil {
-		req.ErrorDetail = &statusv1.Status{Message: text.Clip(reasonOf(e.Message), ledger.MaxDetail)}
+		req.ErrorDetail = &statusv1.Status{Message: sanitize.Clip(reasonOf(e.Message), ledger.MaxDetail)}
 	}
 	if len(req.GetResourceNames()) == 0 {
 		return nil, errors.New("resource_names is empty: list the services to return")

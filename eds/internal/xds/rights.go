@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // policyEvery is how often a server looks whether it has another policy.
@@ -118,5 +118,5 @@ func (s *Server) denied(id string, services []string, why string) {
 		reason = refusedRead
 	}
 	s.opts.Refused(reason)
-	s.logRefusal("client has no endpoints of services for which it asks", "id", text.Shorten(id, ledger.MaxNode), "services", text.Few(services), "reason", why)
+	s.logRefusal("client has no endpoints of services for which it asks", "id", sanitize.Shorten(id, ledger.MaxNode), "services", sanitize.Few(services), "reason", why)
 }

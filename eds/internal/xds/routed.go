@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // fieldRemoved is that of the removed names in a DeltaDiscoveryResponse.
@@ -125,7 +125,7 @@ func (s *stream) explainRoutes(names []string) {
 	})
 	if len(unknown) > 0 {
 		s.server.logRefusal("client asks for routes that do not exist, and receives none: set route_config_name of its listener to the name that exists",
-			"node", text.Shorten(s.id, ledger.MaxNode), "routes", text.Few(unknown), "exists", routing.RoutesName)
+			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes", sanitize.Few(unknown), "exists", routing.RoutesName)
 	}
 }
 
@@ -136,7 +136,7 @@ func (s *stream) listeners(node *corev3.Node) routing.Set {
 		addr, err := netip.ParseAddrPort(v.GetStringValue())
 		if err != nil || addr.Addr().Zone() != "" || len(at) == maxListeners {
 			s.server.logRefusal("client asks for a listener that it cannot have: its node's metadata needs IP:PORT, 16 at most",
-				"node", text.Shorten(s.id, ledger.MaxNode), "listen", text.Shorten(v.String(), ledger.MaxNode))
+				"node", sanitize.Shorten(s.id, ledger.MaxNode), "listen", sanitize.Shorten(v.String(), ledger.MaxNode))
 			continue
 		}
 		if !slices.Contains(at, addr) {

@@ -24,8 +24,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // The settings of the gRPC server.
@@ -227,8 +227,8 @@ func (s *Server) boundOthers() grpc.StreamServerInterceptor {
 }
 
 // newStreamRoom returns room for so many streams, for which none waits.
-func newStreamRoom(most int) *budget.Budget {
-	return budget.New(budget.Options{Total: int64(most), Waiting: most})
+func newStreamRoom(most int) *fairsem.Budget {
+	return fairsem.New(fairsem.Options{Total: int64(most), Waiting: most})
 }
 
 // endWith makes the streams of every service end with ctx too: health and reflection know

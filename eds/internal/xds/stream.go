@@ -17,13 +17,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The bounds of one stream. reflect.Select, which go-control-plane waits with,
@@ -134,7 +134,7 @@ func (s *stream) explain(names []string) {
 
 // checkNode refuses ids that could not be shown or listed in a policy.
 func checkNode(id string) error {
-	if text.HasControls(id) {
+	if sanitize.HasControls(id) {
 		return errors.New("the node id has control characters, or is not UTF-8")
 	}
 	return nil
@@ -176,9 +176,9 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 }
 
 // place returns where a client is. It is kept for each, so that clients in one zone share its name.
-func (s *Server) place(l *corev3.Locality) near.Client {
-	return near.Client{Scope: s.opts.Near, Locality: unique.Make(fleet.Locality{
-		Region: text.Clip(l.GetRegion(), fleet.MaxServiceName), Zone: text.Clip(l.GetZone(), fleet.MaxServiceName),
+func (s *Server) place(l *corev3.Locality) zoneaware.Client {
+	return zoneaware.Client{Scope: s.opts.Near, Locality: unique.Make(fleet.Locality{
+		Region: sanitize.Clip(l.GetRegion(), fleet.MaxServiceName), Zone: sanitize.Clip(l.GetZone(), fleet.MaxServiceName),
 	}).Value()}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // Types that an Envoy asks for over ADS if its bootstrap says so, and of which there is nothing here.
@@ -95,8 +95,8 @@ func (s *stream) explainType(typeURL string, answered bool) {
 			message += "; over delta ADS (api_type: DELTA_GRPC) it does not wait"
 		}
 	}
-	s.server.logRefusal(message, "node", text.Shorten(s.id, ledger.MaxNode), "transport", s.client.Transport,
-		"type", text.Shorten(typeURL, ledger.MaxNode), "setting", cmp.Or(askedBy[typeURL], "unknown"))
+	s.server.logRefusal(message, "node", sanitize.Shorten(s.id, ledger.MaxNode), "transport", s.client.Transport,
+		"type", sanitize.Shorten(typeURL, ledger.MaxNode), "setting", cmp.Or(askedBy[typeURL], "unknown"))
 }
 
 // missing is the answer that resources do not exist.

@@ -5,18 +5,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
 // applies is how long an Envoy may take to use another cluster once it was sent: it waits for the
 // endpoints, which follow at once.
 const applies = 2 * time.Second
 
-// Idle reports whether no client reports a request in flight at an endpoint; see loads.Table.
-func (s *Server) Idle(e loads.Leaver, now time.Time) bool {
-	lacking := make(map[loads.Reporter]bool)
+// Idle reports whether no client reports a request in flight at an endpoint; see loadstats.Table.
+func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
+	lacking := make(map[loadstats.Reporter]bool)
 	for _, u := range s.ledger.Users(e.Service) {
-		who := loads.Reporter{Node: u.Node, From: u.From}
+		who := loadstats.Reporter{Node: u.Node, From: u.From}
 		others, known := lacking[who]
 		lacking[who] = u.Lacks(e.Addr) && (others || !known)
 	}
@@ -28,14 +28,14 @@ func (s *Server) Idle(e loads.Leaver, now time.Time) bool {
 // although none is reported. An Envoy's reports lack the requests of a cluster that another one has
 // replaced (seen with 1.40.0), and those to endpoints that it was not sent as unhealthy, as those are that have left
 // its part. Other clients count by locality, or report nothing.
-func (s *Server) Unsure(e loads.Leaver) []netip.Addr {
+func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 	cleared, shown := s.loads.Cleared(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
 		shown[noPanic] = s.publisher.Stays(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
 	for _, u := range s.ledger.Users(e.Service) {
-		if cleared[loads.Reporter{Node: u.Node, From: u.From}] && shown[u.NoPanic] && !u.Parted() && e.Served.After(u.Since.Add(applies)) {
+		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && shown[u.NoPanic] && !u.Parted() && e.Served.After(u.Since.Add(applies)) {
 			continue
 		}
 		if !slices.Contains(machines, u.From) {
@@ -48,4 +48,4 @@ func (s *Server) Unsure(e loads.Leaver) []netip.Addr {
 
 // LetGo takes an endpoint of a program that drains out of the assignments in which it stays as unhealthy.
 // Clients then close their connections to it once no request needs them.
-func (s *Server) LetGo(e loads.Leaver) { s.publisher.LetGo(e.Service, e.Addr) }
+func (s *Server) LetGo(e loadstats.Leaver) { s.publisher.LetGo(e.Service, e.Addr) }

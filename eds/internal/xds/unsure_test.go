@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -50,14 +50,14 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	for range 2 { // the first may have been made before
 		must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("shop", "shop")}}))
 	}
-	s.reports(t, "shop", func(l loads.Loads) bool { return l.Clients == 1 })
+	s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
 	unsure := func(served time.Time) bool {
-		return len(s.Unsure(loads.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB), Served: served, Quiet: after})) > 0
+		return len(s.Unsure(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB), Served: served, Quiet: after})) > 0
 	}
 	if !unsure(before) || unsure(after.Add(applies)) {
 		t.Errorf("a report without requests counts for an endpoint that came before the cluster: %v; after it: %v", !unsure(before), !unsure(after.Add(applies)))
 	}
-	s.LetGo(loads.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
+	s.LetGo(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
 	if !unsure(after.Add(applies)) {
 		t.Error("a report counts for an endpoint that the client no longer has")
 	}
@@ -80,18 +80,18 @@ func TestClusterFromElsewhereMayHaveChangedWhereAnotherIsNew(t *testing.T) {
 }
 
 func TestEnvoyThatReportsNewRequestsAloneIsKnownByItsVersion(t *testing.T) {
-	for want, minor := range map[loads.Counting]uint32{loads.NewRequests: 36, loads.ByEndpoint: 37} {
+	for want, minor := range map[loadstats.Counting]uint32{loadstats.NewRequests: 36, loadstats.ByEndpoint: 37} {
 		if got := countingIn(t, 1, minor); got != want {
 			t.Errorf("Envoy 1.%d counts as %v, want %v", minor, got, want)
 		}
 	}
-	if got := countingIn(t, 0, 0); got != loads.ByEndpoint {
+	if got := countingIn(t, 0, 0); got != loadstats.ByEndpoint {
 		t.Errorf("a client without a version counts as %v", got)
 	}
 }
 
 // countingIn is how a client of this version counts.
-func countingIn(t *testing.T, major, minor uint32) loads.Counting {
+func countingIn(t *testing.T, major, minor uint32) loadstats.Counting {
 	t.Helper()
 	n := &corev3.Node{Id: "envoy-1", UserAgentName: "envoy"}
 	if major > 0 {

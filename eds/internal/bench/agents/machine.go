@@ -18,7 +18,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // profile is patient: all processes share the processors of one machine.
@@ -31,7 +31,7 @@ type machine struct {
 	gossip       netip.AddrPort
 	list         *memberlist.Memberlist
 	endpoints    []fleet.Member
-	table        table.Writer
+	table        agentproto.Writer
 	lines        io.Reader // of table
 	crashed      atomic.Bool
 }
@@ -43,7 +43,7 @@ func join(ctx context.Context, i int, o options) (*machine, error) {
 	}
 	lines, to := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = to.Close() })
-	m := &machine{gossip: at(1, gossip.DefaultPort), lines: lines, table: table.Writer{To: to}}
+	m := &machine{gossip: at(1, gossip.DefaultPort), lines: lines, table: agentproto.Writer{To: to}}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
 			Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: nameOf((i*o.endpoints + j) % o.services),
@@ -51,7 +51,7 @@ func join(ctx context.Context, i int, o options) (*machine, error) {
 				Addr: at(byte(2+j%250), port+j/250), Weight: 1, Health: fleet.Healthy,
 				Tags: map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
 			},
-			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: table.Interval(o.endpoints)},
+			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.Interval(o.endpoints)},
 		})
 	}
 	m.self = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion, Revision: 1}
@@ -126,7 +126,7 @@ func (announces) MergeRemoteState([]byte, bool)   {}
 func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: m.dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
-	url := fmt.Sprintf("http://eds%s?%s=/run/docker.sock&%s=%d", table.Path, table.ParamEngine, table.ParamSession, time.Now().UnixNano())
+	url := fmt.Sprintf("http://eds%s?%s=/run/docker.sock&%s=%d", agentproto.Path, agentproto.ParamEngine, agentproto.ParamSession, time.Now().UnixNano())
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, m.lines)
 	if err != nil {
 		return err
@@ -137,12 +137,12 @@ func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 	}
 	defer answer.Body.Close()
 	for j := range m.endpoints {
-		err = cmp.Or(err, m.say(j, table.Runs))
+		err = cmp.Or(err, m.say(j, agentproto.Runs))
 	}
-	if err := cmp.Or(err, m.table.Write(table.Entry{State: table.All})); err != nil {
+	if err := cmp.Or(err, m.table.Write(agentproto.Entry{State: agentproto.All})); err != nil {
 		return err
 	}
-	return cmp.Or(table.Read(answer.Body, func(s table.Said) error {
+	return cmp.Or(agentproto.Read(answer.Body, func(s agentproto.Said) error {
 		if s.Served {
 			served.Add(1)
 		}
@@ -151,12 +151,12 @@ func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 }
 
 // say says how the j-th endpoint is. Its instance is as long as that of a container.
-func (m *machine) say(j int, state table.State) error {
+func (m *machine) say(j int, state agentproto.State) error {
 	meta, err := fleet.Encode(m.endpoints[j])
 	if err != nil {
 		return err
 	}
-	return m.table.Write(table.Entry{Addr: m.endpoints[j].Endpoint.Addr, State: state, Instance: fmt.Sprintf("%064x 2026-01-02T03:04:05.123456789Z", j), Meta: meta})
+	return m.table.Write(agentproto.Entry{Addr: m.endpoints[j].Endpoint.Addr, State: state, Instance: fmt.Sprintf("%064x 2026-01-02T03:04:05.123456789Z", j), Meta: meta})
 }
 
 // Write implements net.Conn.

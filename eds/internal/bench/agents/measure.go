@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/table"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // measureRest prints what the processes of the servers take while nothing changes.
@@ -54,8 +54,8 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		trials int
 		do     func(m *machine) error
 	}{
-		{"a program ends, and no EDS server serves it", 10, func(m *machine) error { return o.change(ctx, m, table.Ended, false) }},
-		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error { return o.change(ctx, m, table.Runs, true) }},
+		{"a program ends, and no EDS server serves it", 10, func(m *machine) error { return o.change(ctx, m, agentproto.Ended, false) }},
+		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error { return o.change(ctx, m, agentproto.Runs, true) }},
 		{"a machine crashes, and no EDS server serves any of its programs", 3, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
@@ -82,7 +82,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 }
 
 // change says how the first endpoint is, and waits for the outcome.
-func (o options) change(ctx context.Context, m *machine, state table.State, served bool) error {
+func (o options) change(ctx context.Context, m *machine, state agentproto.State, served bool) error {
 	if err := m.say(0, state); err != nil {
 		return err
 	}

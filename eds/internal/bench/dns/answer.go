@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/internal/heap"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 )
 
 // address is that of an endpoint of a service.
@@ -46,7 +46,7 @@ func writeFiles(dir string) error {
 
 // answer is the server to measure, with the same records.
 func answer(ctx context.Context, addr string) error {
-	heap.CollectEarly()
+	gctune.CollectEarly()
 	s, err := dns.New(dns.Options{Domain: dns.DefaultDomain, Rate: 1 << 30, Refused: func(string) {}, Logger: slog.Default()})
 	if err != nil {
 		return err

@@ -26,14 +26,14 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pace"
+	"github.com/rollcall-fleet/rollcall/internal/limit/debounce"
 )
 
 const memberID = "00000000-0000-4000-8000-000000000001"
@@ -61,7 +61,7 @@ type rollcall struct {
 func newRollcall() *rollcall { return newRoll(xds.Options{MaxHeld: 1_000}) }
 
 // newZoned has endpoints in the zones of zoneOf.
-func newZoned(scope near.Scope) *rollcall {
+func newZoned(scope zoneaware.Scope) *rollcall {
 	r := newRoll(xds.Options{Near: scope})
 	r.zoned = true
 	return r
@@ -159,7 +159,7 @@ func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
 // burst makes a number of changes, 100 µs apart, and passes them on as the registry's
 // goroutine does: the first one at once, those that follow it closely together.
 func (r *rollcall) burst(service, mark, times int) time.Time {
-	var changes pace.Pace
+	var changes debounce.Pace
 	var at time.Time
 	start := time.Now()
 	for i := range times {

@@ -19,7 +19,7 @@ import (
 	"runtime/pprof"
 	"syscall"
 
-	"github.com/rollcall-fleet/rollcall/internal/heap"
+	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 )
 
 func main() {
@@ -32,7 +32,7 @@ func main() {
 	defer stop()
 	err := func() error {
 		if *serve != "" {
-			heap.CollectEarly()
+			gctune.CollectEarly()
 			stop, err := profiled(*profile, *serve)
 			if err != nil {
 				return err

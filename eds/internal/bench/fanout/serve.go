@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
 // order is what the server's process shall do, as one line of JSON.
@@ -91,9 +91,9 @@ func newServer(kind string) (server, error) {
 		r.tenth = true
 		return r, nil
 	case "alike":
-		return newZoned(near.Off), nil
+		return newZoned(zoneaware.Off), nil
 	case "near":
-		return newZoned(near.Zone), nil
+		return newZoned(zoneaware.Zone), nil
 	case "linear":
 		return newLinear(), nil
 	case "mux":

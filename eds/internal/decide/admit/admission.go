@@ -10,14 +10,14 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/metric"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
 // refusalsLogged is how many refusals are warnings in a minute: a stranger may send thousands.
@@ -38,7 +38,7 @@ type AdmissionOptions struct {
 // Admission brings together who may have an endpoint: the gate, what is known of the
 // members' addresses, and the keys of services.
 type Admission struct {
-	voucher *vouch.Voucher
+	voucher *challenger.Voucher
 	removed <-chan struct{}
 	keys    *reload.Value[*keyfile.Services]
 	hosts   *reload.Value[*route.HostPolicy]
@@ -72,7 +72,7 @@ func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Admission{voucher: vouch.New(o.Ask, o.Known), removed: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newTotal()}
+	a := &Admission{voucher: challenger.New(o.Ask, o.Known), removed: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newTotal()}
 	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.voucher
 	a.gate = newGate(o.Options)
 	a.refused.Store(&map[Cause]int{})

@@ -16,11 +16,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // The defaults of Options.
@@ -67,7 +67,7 @@ type Options struct {
 
 // Proofs knows which members have shown that they are where they gossip.
 type Proofs interface {
-	State(*fleet.Member) vouch.State
+	State(*fleet.Member) challenger.State
 	// Revision changes before State answers differently.
 	Revision() uint64
 }
@@ -128,7 +128,7 @@ type Result struct {
 func (g *gate) Admit(members []*fleet.Member) Result {
 	owners, proofs := g.opts.Owners(), g.opts.Proofs.Revision()
 	afresh := g.result.Refused == nil || owners != g.owners || proofs != g.proofs
-	if !afresh && pairs.Same(g.members, members) {
+	if !afresh && slicediff.Same(g.members, members) {
 		g.result.News, g.result.Moved, g.result.Fresh = nil, false, false
 		return g.result
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -48,16 +48,16 @@ func at(gossip, endpoint string) func(*fleet.Member) {
 
 // proofs are what is known of every member.
 type proofs struct {
-	state    vouch.State
+	state    challenger.State
 	revision uint64
 }
 
-func (p *proofs) State(*fleet.Member) vouch.State { return p.state }
-func (p *proofs) Revision() uint64                { return p.revision }
+func (p *proofs) State(*fleet.Member) challenger.State { return p.state }
+func (p *proofs) Revision() uint64                     { return p.revision }
 
 func gateOf(opts Options) *gate {
 	if opts.Proofs == nil {
-		opts.Proofs = &proofs{state: vouch.Proven}
+		opts.Proofs = &proofs{state: challenger.Proven}
 	}
 	if opts.Owners == nil {
 		none := &holders{}
@@ -72,20 +72,20 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		gossip, endpoint string
-		state            vouch.State
+		state            challenger.State
 		allow            []netip.Prefix
 		want             string
 		cause            Cause
 	}{
-		{"its own", "10.0.0.7:7946", "10.0.0.7:8080", vouch.Proven, nil, "", ""},
-		{"a database's", "10.0.0.7:7946", "10.0.9.9:5432", vouch.Proven, nil, "--allow-address 10.0.9.9/32", Address},
-		{"another's that is allowed", "10.0.0.7:7946", "10.0.9.9:5432", vouch.Unasked, allow, "", ""},
-		{"another's beside what is allowed", "10.0.0.7:7946", "10.0.8.9:5432", vouch.Proven, allow, "--allow-address 10.0.8.9/32", Address},
-		{"said to be its own, and silent", "10.0.9.9:7946", "10.0.9.9:5432", vouch.Silent, nil, "has not answered this server at its gossip address 10.0.9.9:7946", Unproven},
-		{"not asked yet", "10.0.0.7:7946", "10.0.0.7:8080", vouch.Unasked, nil, "has not answered", Unproven},
-		{"on loopback", "127.0.0.1:7946", "127.0.0.5:8080", vouch.Proven, nil, "", ""},
-		{"loopback of the server that asks", "127.0.0.1:7946", "10.0.9.9:5432", vouch.Proven, allow, "an address of every machine", Address},
-		{"this machine's from elsewhere", "10.0.0.7:7946", "127.0.0.1:5432", vouch.Proven, nil, "--allow-address 127.0.0.1/32", Address},
+		{"its own", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Proven, nil, "", ""},
+		{"a database's", "10.0.0.7:7946", "10.0.9.9:5432", challenger.Proven, nil, "--allow-address 10.0.9.9/32", Address},
+		{"another's that is allowed", "10.0.0.7:7946", "10.0.9.9:5432", challenger.Unasked, allow, "", ""},
+		{"another's beside what is allowed", "10.0.0.7:7946", "10.0.8.9:5432", challenger.Proven, allow, "--allow-address 10.0.8.9/32", Address},
+		{"said to be its own, and silent", "10.0.9.9:7946", "10.0.9.9:5432", challenger.Silent, nil, "has not answered this server at its gossip address 10.0.9.9:7946", Unproven},
+		{"not asked yet", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Unasked, nil, "has not answered", Unproven},
+		{"on loopback", "127.0.0.1:7946", "127.0.0.5:8080", challenger.Proven, nil, "", ""},
+		{"loopback of the server that asks", "127.0.0.1:7946", "10.0.9.9:5432", challenger.Proven, allow, "an address of every machine", Address},
+		{"this machine's from elsewhere", "10.0.0.7:7946", "127.0.0.1:5432", challenger.Proven, nil, "--allow-address 127.0.0.1/32", Address},
 	} {
 		g := gateOf(Options{Allow: c.allow, Proofs: &proofs{state: c.state}})
 		r := g.Admit([]*fleet.Member{new(member(1, at(c.gossip, c.endpoint)))})
@@ -95,7 +95,7 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 		if c.cause != "" && r.Refused[c.cause] != 1 {
 			t.Errorf("%s: refused are %v", c.name, r.Refused)
 		}
-		if news := len(r.News) == 1; news != (c.cause != "" && c.state != vouch.Unasked) {
+		if news := len(r.News) == 1; news != (c.cause != "" && c.state != challenger.Unasked) {
 			t.Errorf("%s: news are %v", c.name, r.News)
 		}
 		if pending := r.Pending == 1; pending != (c.cause == Unproven) {
@@ -109,13 +109,13 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 func TestWhoHasNoKeyAnyMoreIsRefusedOnceGossipHasLostIt(t *testing.T) {
 	allow := []netip.Prefix{netip.MustParsePrefix("10.0.9.0/24")}
 	for _, c := range []struct {
-		state    vouch.State
+		state    challenger.State
 		liveness fleet.Liveness
 		refused  bool
 	}{
-		{vouch.Proven, fleet.Dead, false},
-		{vouch.Stale, fleet.Alive, false}, {vouch.Stale, fleet.Dead, false}, // it was not asked often enough
-		{vouch.Lapsed, fleet.Alive, false}, {vouch.Lapsed, fleet.Dead, true},
+		{challenger.Proven, fleet.Dead, false},
+		{challenger.Stale, fleet.Alive, false}, {challenger.Stale, fleet.Dead, false}, // it was not asked often enough
+		{challenger.Lapsed, fleet.Alive, false}, {challenger.Lapsed, fleet.Dead, true},
 	} {
 		for _, endpoint := range []string{"10.0.0.7:8080", "10.0.9.9:8080"} {
 			m := member(1, at("10.0.0.7:7946", endpoint))

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -85,12 +85,12 @@ func (g *gate) verdict(e *entry, m *fleet.Member) verdict {
 	}
 	e.proves = true
 	switch state := g.opts.Proofs.State(m); {
-	case state == vouch.Lapsed && m.Liveness != fleet.Alive:
+	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
 		return verdict{Unproven, "gossip has lost it, and it has not shown that it has a gossip key since one was removed"}
-	case allowed, state != vouch.Unasked && state != vouch.Silent:
+	case allowed, state != challenger.Unasked && state != challenger.Silent:
 		return verdict{}
 	default:
-		e.unasked = state == vouch.Unasked
+		e.unasked = state == challenger.Unasked
 	}
 	return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // maxPolicy is the size of a policy in bytes.

@@ -12,9 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/keyfile"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
 // mayClaim reports whether a may give shop the host example.org now.

@@ -9,25 +9,25 @@ import (
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/vouch"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/challenger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // byMember are proofs that differ.
 type byMember struct {
-	states   map[uuid.UUID]vouch.State
+	states   map[uuid.UUID]challenger.State
 	revision uint64
 }
 
-func (p *byMember) State(m *fleet.Member) vouch.State { return p.states[m.ID] }
-func (p *byMember) Revision() uint64                  { return p.revision }
+func (p *byMember) State(m *fleet.Member) challenger.State { return p.states[m.ID] }
+func (p *byMember) Revision() uint64                       { return p.revision }
 
 // Whatever comes, goes and changes: no list that was handed over is modified,
 // each member is judged as a Gate would that sees it for the first time, places are
 // neither exceeded nor lost, and no member is refused for lack of room where there is some.
 func TestGateThatRemembersDecidesLikeOneThatDoesNot(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		known := &byMember{states: map[uuid.UUID]vouch.State{}}
+		known := &byMember{states: map[uuid.UUID]challenger.State{}}
 		opts := Options{Proofs: known, MaxServices: 2, MaxEndpoints: 2}
 		g, pool := gateOf(opts), map[byte]*fleet.Member{}
 		had := map[uuid.UUID]string{}
@@ -69,7 +69,7 @@ func turn(t *rapid.T, pool map[byte]*fleet.Member, known *byMember) {
 		m = member(n, at(fmt.Sprintf("10.0.0.%d:7946", rapid.IntRange(7, 8).Draw(t, "gossip")), "10.0.0.7:8080"))
 	case "proof":
 		known.revision++
-		known.states[m.ID] = vouch.State(rapid.IntRange(0, 4).Draw(t, "state"))
+		known.states[m.ID] = challenger.State(rapid.IntRange(0, 4).Draw(t, "state"))
 	}
 	pool[n] = &m
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // Seen is what is known of the endpoints of members.
@@ -43,12 +43,12 @@ func (a *agreement) reach(r *Result, overrides []override.Override, seen Seen) {
 	switch r.Proposed = r.Members; {
 	case r.h2 == 0: // there is no need to look at thousands
 		a.of, a.mixed = nil, nil
-	case !pairs.Same(r.Proposed, a.of):
+	case !slicediff.Same(r.Proposed, a.of):
 		a.of, a.mixed = r.Proposed, mixed(r.Proposed)
 	}
 	r.Members = agree(r.Proposed, a.mixed, overrides, seen)
 	told := a.told
-	if a.told = nil; pairs.Same(r.Members, r.Proposed) {
+	if a.told = nil; slicediff.Same(r.Members, r.Proposed) {
 		return
 	}
 	a.told = make(map[uuid.UUID]bool)
@@ -67,7 +67,7 @@ func (a *agreement) reach(r *Result, overrides []override.Override, seen Seen) {
 // Heard returns members, but as they were where they are refused for their protocol alone: they are
 // probed, so that one that answers can take over at once.
 func (r *Result) Heard(members []*fleet.Member) []*fleet.Member {
-	if pairs.Same(r.Members, r.Proposed) {
+	if slicediff.Same(r.Members, r.Proposed) {
 		return members
 	}
 	proposed := make(map[*fleet.Member]*fleet.Member)

@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // speaker is the n-th member of payments to start. The letters of how say that it speaks h2, is
@@ -106,7 +106,7 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 			t.Errorf("%s after %q: refused are %v, want %v", tt.members, tt.spoke, got, tt.refused)
 		}
 		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.Settings}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
-		if got := Agree(members, set, seen); !pairs.Same(got, members) {
+		if got := Agree(members, set, seen); !slicediff.Same(got, members) {
 			t.Errorf("%s: refused are %v although an operator has set the protocol", tt.members, refusedOf(got))
 		}
 		set[0].Protocol, set[0].Policy = "", "random"

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // Action is what a Step does.
@@ -75,7 +76,7 @@ type Plan struct {
 func New(in Input) Plan {
 	var p Plan
 	byKey := func(a, b *override.Override) int { return a.Compare(b.Key) }
-	pairs.Sorted(in.InForce, in.Wanted, byKey, func(is, wanted *override.Override) {
+	slicediff.Sorted(in.InForce, in.Wanted, byKey, func(is, wanted *override.Override) {
 		mine := is != nil && Has(in.Owner, *is)
 		if mine {
 			p.Owned++
@@ -139,7 +140,7 @@ func ramps(o override.Override) bool { return o.Split != nil && o.Split.Ramp != 
 
 // alike reports whether a and b have the same effect until the same time, and with why for the same reason.
 func alike(a, b override.Override, why bool) bool {
-	if why && !ramps(a) && text.Line(a.Reason) != text.Line(b.Reason) || !a.Until.Equal(b.Until) {
+	if why && !ramps(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason) || !a.Until.Equal(b.Until) {
 		return false
 	}
 	return bytes.Equal(effect(a), effect(b))
@@ -147,7 +148,7 @@ func alike(a, b override.Override, why bool) bool {
 
 // effect encodes what o changes, and nothing else of it.
 func effect(o override.Override) []byte {
-	o.Stamp, o.Owner, o.Actor, o.Reason = override.Stamp{}, "", "", ""
+	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
 	o.Since, o.Until, o.For, o.Left, o.Age = time.Time{}, time.Time{}, 0, 0, 0
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
 	b, _ := json.Marshal(o) // the store has encoded it before

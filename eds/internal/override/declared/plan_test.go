@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 var (
@@ -17,7 +18,7 @@ var (
 
 // drain is an override of key by actor, declared by owner.
 func drain(owner, actor string) override.Override {
-	return override.Override{Key: key, State: override.Drain, Owner: owner, Actor: actor, Since: made, Stamp: override.Stamp{Wall: 1}}
+	return override.Override{Key: key, State: override.Drain, Owner: owner, Actor: actor, Since: made, Stamp: replica.Stamp{Wall: 1}}
 }
 
 func with(o override.Override, change func(o *override.Override)) override.Override {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/order"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // claim is a route that a service asks for.
@@ -30,12 +30,12 @@ type claim struct {
 // incumbents one of which has a part of the other's route, that one was first, since it would not have
 // it otherwise. The rest of the order only matters where no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
-	incumbents := order.First(c.incumbent(), o.incumbent())
+	incumbents := cmpx.First(c.incumbent(), o.incumbent())
 	if incumbents == 0 && c.incumbent() {
-		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), order.First(c.held, o.held))
+		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.First(c.held, o.held))
 	}
 	return cmp.Or(
-		order.First(c.signed, o.signed), order.First(c.Alive, o.Alive), incumbents,
+		cmpx.First(c.signed, o.signed), cmpx.First(c.Alive, o.Alive), incumbents,
 		-cmp.Compare(c.named, o.named), strings.Compare(c.Name, o.Name), strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
 // Rights says which routes services may claim. Nil allows all. It is immutable.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // Of returns what j says: a Split has that form in the API, in messages and on disk. It is to be checked.
@@ -46,7 +46,7 @@ func Of(j client.Split) (*Split, error) {
 		if step.For == "" {
 			continue
 		}
-		d, err := typed.Duration(step.For)
+		d, err := userinput.Duration(step.For)
 		if err != nil || d <= 0 {
 			return nil, fmt.Errorf("ramp[%d].for is %.60q: want a duration such as 10m", i, step.For)
 		}

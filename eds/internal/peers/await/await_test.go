@@ -14,22 +14,22 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 var (
 	drained = netip.MustParseAddrPort("10.0.0.7:8081")
 	other   = netip.MustParseAddrPort("10.0.0.8:8081")
-	stamp   = override.Stamp{Wall: 5, Server: uuid.UUID{1}}
+	stamp   = replica.Stamp{Wall: 5, Server: uuid.UUID{1}}
 )
 
 // question asks whether the drain of an endpoint has arrived.
 func question() Question {
-	return Question{Service: "web", Out: []netip.AddrPort{drained}, Overrides: map[string]override.Stamp{"drain": stamp}}
+	return Question{Service: "web", Out: []netip.AddrPort{drained}, Overrides: map[string]replica.Stamp{"drain": stamp}}
 }
 
 // server is an EDS server whose clients do what the test says.
@@ -40,7 +40,7 @@ type server struct {
 
 	mu       sync.Mutex
 	places   map[netip.AddrPort]ledger.Standing
-	stamp    override.Stamp  // of the drain
+	stamp    replica.Stamp   // of the drain
 	resource ledger.Standing // a cluster or a route
 	asked    int
 }
@@ -55,7 +55,7 @@ func newServer(t *testing.T, id byte) *server {
 		defer s.mu.Unlock()
 		return s.resource
 	}
-	s.Local = NewLocal(LocalOptions{Standings: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.Standing { return resource() }, Cluster: func(string) ledger.Standing { return resource() }, StampOf: func(string) (override.Stamp, uint64) {
+	s.Local = NewLocal(LocalOptions{Standings: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.Standing { return resource() }, Cluster: func(string) ledger.Standing { return resource() }, StampOf: func(string) (replica.Stamp, uint64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.stamp, 1
@@ -88,7 +88,7 @@ func (s *server) set(addr netip.AddrPort, st ledger.Standing) {
 	s.acked.Set()
 }
 
-func (s *server) receive(of override.Stamp) {
+func (s *server) receive(of replica.Stamp) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stamp = of
@@ -154,7 +154,7 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 		"a client without a name":       {set: func(b *server) { b.set(drained, ledger.Standing{Out: true, Of: 1, Behind: []string{""}}) }, want: "a client without a node id"},
 		"an endpoint still served":      {set: func(b *server) { b.set(drained, served) }, want: "EDS server 02000000-0000-0000-0000-000000000000 at 10.0.0.2:7946: 10.0.0.7:8081 is still served"},
 		"an endpoint about to leave":    {set: func(b *server) { b.set(drained, leaves) }, want: "is still served"},
-		"a server without the override": {set: func(b *server) { b.receive(override.Stamp{Wall: 4}) }, want: "it has not received the override"},
+		"a server without the override": {set: func(b *server) { b.receive(replica.Stamp{Wall: 4}) }, want: "it has not received the override"},
 		"a server that shows another":   {set: func(b *server) { b.Update(&registry.Snapshot{Settled: true}) }, want: "it has not received the override"},
 		"a server that has not settled": {set: func(b *server) { b.Update(&registry.Snapshot{Revision: 1}) }, want: "it has not settled"},
 		"a server of an earlier version, or one that is dead": {set: func(*server) {}, more: old,
@@ -225,7 +225,7 @@ func TestOtherChangesDoNotMatter(t *testing.T) {
 		a := newServer(t, 1)
 		a.set(drained, gone)
 		a.set(other, ledger.Standing{In: true, Of: 1, Behind: []string{"edge-7"}})
-		a.receive(override.Stamp{Wall: 6})
+		a.receive(replica.Stamp{Wall: 6})
 		if acked, _, names := pool(t, a).Wait(t.Context(), question(), time.Second); !acked {
 			t.Errorf("behind: %q", names)
 		}
@@ -234,7 +234,7 @@ func TestOtherChangesDoNotMatter(t *testing.T) {
 
 func TestWaitForTheClientsThatFollowAClusterOrARoute(t *testing.T) {
 	for _, q := range []Question{{Route: "shop.example.org/api"}, {Service: "web", Cluster: true}} {
-		q.Overrides = map[string]override.Stamp{"route": stamp}
+		q.Overrides = map[string]replica.Stamp{"route": stamp}
 		waitsFor(t, q)
 	}
 }

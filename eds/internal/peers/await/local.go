@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 const ackedTogether = 2 * time.Millisecond // acknowledgements are looked at this long after the first
@@ -28,7 +28,7 @@ type LocalOptions struct {
 	Standings func(service string) Standings
 	Cluster   func(service string) ledger.Standing // as the cluster is now
 	Route     func(r fleet.Route) ledger.Standing  // as the route is now
-	StampOf   func(id string) (override.Stamp, uint64)
+	StampOf   func(id string) (replica.Stamp, uint64)
 	Acked     <-chan struct{} // clients may have come further
 }
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -159,9 +159,9 @@ func (p *Pool) askOther(ctx context.Context, m *fleet.Member, question []byte) (
 		return Answer{Reason: "its answer cannot be read"}
 	}
 	for i, node := range a.Behind {
-		a.Behind[i] = text.Clean(node)
+		a.Behind[i] = sanitize.Clean(node)
 	}
-	a.Reason = text.Clean(a.Reason)
+	a.Reason = sanitize.Clean(a.Reason)
 	return a
 }
 

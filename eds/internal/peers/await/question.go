@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -40,7 +41,7 @@ type Question struct {
 
 	// Overrides are stamps by the override's id: a server that has not received these, or later
 	// ones, cannot say yes.
-	Overrides map[string]override.Stamp `json:"overrides,omitempty"`
+	Overrides map[string]replica.Stamp `json:"overrides,omitempty"`
 
 	Hold int64 `json:"hold_ms"` // how long the answer may wait for the clients, in milliseconds
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -57,7 +57,7 @@ func (t *readers) note(r *http.Request, service string, q query) *reader {
 	if addr, err := netip.ParseAddrPort(k.peer); err == nil && !q.ack {
 		k.peer = addr.Addr().String()
 	}
-	k.name = text.Clean(text.Clip(k.name, maxName))
+	k.name = sanitize.Clean(sanitize.Clip(k.name, maxName))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known := t.known[k]

@@ -14,9 +14,9 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/places"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // DefaultMaxBlocking is how many queries may be held unless Options say otherwise.
@@ -55,9 +55,9 @@ type Server struct {
 	http.Handler
 	opts    Options
 	lists   lists
-	places  *places.Places // of queries that are held
+	places  *connlimit.Places // of queries that are held
 	readers *readers
-	turns   *budget.Budget // of answers that are made for one reader
+	turns   *fairsem.Budget // of answers that are made for one reader
 	updated latest.Signal
 	closed  context.Context // done once no query is to be held
 	close   context.CancelFunc
@@ -66,8 +66,8 @@ type Server struct {
 // New returns a Server. Close ends its held queries.
 func New(opts Options) *Server {
 	most := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
-	s := &Server{opts: opts, lists: newLists(opts.Snapshot), places: places.New(most, most/2), readers: newReaders(), updated: latest.NewSignal()}
-	s.turns = budget.New(budget.Options{Total: madeAtOnce, Waiting: maxReaders, Most: writeTime})
+	s := &Server{opts: opts, lists: newLists(opts.Snapshot), places: connlimit.New(most, most/2), readers: newReaders(), updated: latest.NewSignal()}
+	s.turns = fairsem.New(fairsem.Options{Total: madeAtOnce, Waiting: maxReaders, Most: writeTime})
 	s.closed, s.close = context.WithCancel(context.Background())
 	s.Handler = s.routes()
 	return s

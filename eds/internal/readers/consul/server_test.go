@@ -13,7 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 const (

@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/quiet"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // Why a client got no answer, or a short one over UDP.
@@ -62,9 +62,9 @@ type Server struct {
 	domain domain
 	latest latest.Value[*registry.Snapshot]
 	zone   atomic.Pointer[zone]
-	rates  *rates.Table // over UDP, by network
+	rates  *ratelimit.Table // over UDP, by network
 
-	overTCP *rates.Table // by address
+	overTCP *ratelimit.Table // by address
 	retries retries
 }
 
@@ -84,8 +84,8 @@ func New(opts Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Options: opts, again: quiet.Logger(opts.Logger), domain: d, latest: latest.New[*registry.Snapshot](),
-		rates: rates.New(opts.Rate, opts.Rate), overTCP: rates.New(opts.Rate, opts.Rate), retries: retries{told: make(map[netip.Addr]time.Time)},
+		Options: opts, again: logthrottle.Logger(opts.Logger), domain: d, latest: latest.New[*registry.Snapshot](),
+		rates: ratelimit.New(opts.Rate, opts.Rate), overTCP: ratelimit.New(opts.Rate, opts.Rate), retries: retries{told: make(map[netip.Addr]time.Time)},
 	}
 	s.zone.Store(&zone{domain: d, owners: opts.Owners})
 	return s, nil

@@ -14,10 +14,10 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/internal/leaks"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 func newServer(t *testing.T, opts Options) (s *Server, refused map[string]int) {
 	t.Helper()

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // fact is an Event without its number.
@@ -22,7 +22,7 @@ type fact struct {
 // diffSnapshots lists what changed between two Snapshots.
 func diffSnapshots(was, now *registry.Snapshot) []fact {
 	var facts []fact
-	pairs.Shared(was.Members, now.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
+	slicediff.Shared(was.Members, now.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
 		if change := changeOf(a, b, func() bool { return sameMember(a, b) }); change != "" {
 			facts = append(facts, fact{KindMember, memberFact(change, present(a, b))})
 		}
@@ -39,7 +39,7 @@ func diffSnapshots(was, now *registry.Snapshot) []fact {
 
 func diffEndpoints(service string, was, now []*registry.Endpoint) []fact {
 	var facts []fact
-	pairs.Shared(first(was), first(now), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+	slicediff.Shared(first(was), first(now), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 		if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
 			facts = append(facts, fact{KindEndpoint, endpointFact(change, service, present(a, b))})
 		}
@@ -85,7 +85,7 @@ func diffGuards(was, now *registry.Service) []fact {
 // diffOverrides lists what changed between two lists of overrides in force.
 func diffOverrides(was, now []override.Override, at time.Time) []fact {
 	var facts []fact
-	pairs.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
+	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
 		change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
 		if change == Removed && !a.InForce(at) {
 			change = Expired
@@ -101,7 +101,7 @@ func diffOverrides(was, now []override.Override, at time.Time) []fact {
 // are sorted by compareClients.
 func diffClients(was, now []ledger.Client) []fact {
 	var facts []fact
-	pairs.Sorted(was, now, compareClients, func(a, b *ledger.Client) {
+	slicediff.Sorted(was, now, compareClients, func(a, b *ledger.Client) {
 		change := changeOf(a, b, func() bool { return b.NACK == nil || a.NACK != nil && *a.NACK == *b.NACK })
 		if change == "" {
 			return

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -104,7 +105,7 @@ func TestSnapshotsAreCompared(t *testing.T) {
 
 func TestOverridesAreCompared(t *testing.T) {
 	made := func(host string, wall int64, until time.Time) override.Override {
-		return override.Override{Key: override.Key{Service: "s", Endpoint: host}, Stamp: override.Stamp{Wall: wall}, State: override.Drain, Until: until}
+		return override.Override{Key: override.Key{Service: "s", Endpoint: host}, Stamp: replica.Stamp{Wall: wall}, State: override.Drain, Until: until}
 	}
 	was := []override.Override{made("10.0.0.1:80", 1, time.Time{}), made("10.0.0.2:80", 1, epoch), made("10.0.0.3:80", 1, epoch.Add(time.Hour)), made("10.0.0.4:80", 1, time.Time{})}
 	now := []override.Override{made("10.0.0.1:80", 2, time.Time{}), made("10.0.0.4:80", 1, time.Time{}), made("10.0.0.5:80", 1, time.Time{})}

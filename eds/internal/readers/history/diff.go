@@ -6,7 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // changes lists what changed of state between two Snapshots: endpoints first, then the
@@ -34,7 +34,7 @@ func changes(was, now *registry.Snapshot) []client.StateChange {
 func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []client.StateChange {
 	var list []client.StateChange
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
-	pairs.Shared(was.Endpoints, now.Endpoints, byAddr, func(a, b *registry.Endpoint) {
+	slicediff.Shared(was.Endpoints, now.Endpoints, byAddr, func(a, b *registry.Endpoint) {
 		if b != nil {
 			if before := same(was, b); before == nil || before.State != b.State || before.Served != b.Served {
 				list = append(list, client.StateChange{

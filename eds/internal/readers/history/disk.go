@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
 // Bucket is where the entries are, by number.
@@ -25,7 +25,7 @@ const Unreadable = "history"
 
 // load returns the ring that db has, and what it says last of each process. What cannot be
 // read is skipped, and deleted with the next write.
-func load(db override.DB, skip func(error)) (r *ring, p past, err error) {
+func load(db database.Transactor, skip func(error)) (r *ring, p past, err error) {
 	r, p, whole := newRing(), make(past), true
 	err = db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucket)
@@ -73,7 +73,7 @@ func read(k, v []byte) (*client.StateChange, error) {
 }
 
 // write makes the disk hold what b says.
-func (b batch) write(db override.DB) error {
+func (b batch) write(db database.Transactor) error {
 	return db.Update(func(tx *bbolt.Tx) error {
 		if b.afresh && tx.Bucket(bucket) != nil {
 			if err := tx.DeleteBucket(bucket); err != nil {

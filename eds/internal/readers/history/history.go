@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // Options are the parts that a History needs.
 type Options struct {
-	DB         override.DB
+	DB         database.Transactor
 	Removals   func(now time.Time) []ledger.Removal // that clients have acknowledged since the last call; nil: unknown
 	Unreadable func(kind string)                    // called for each entry that cannot be read
 	Logger     *slog.Logger
@@ -125,7 +125,7 @@ func (h *History) expose(now time.Time) {
 	for _, r := range h.Removals(now) {
 		e := &client.Exposure{Clients: r.Clients, MedianMS: r.Median.Milliseconds()}
 		for _, late := range r.Worst[:min(len(r.Worst), maxSlow)] {
-			e.Worst = append(e.Worst, client.SlowClient{Node: text.Name(late.Node), MS: late.Took.Milliseconds()})
+			e.Worst = append(e.Worst, client.SlowClient{Node: sanitize.Name(late.Node), MS: late.Took.Milliseconds()})
 		}
 		h.mu.Lock()
 		for _, removed := range r.Endpoints {

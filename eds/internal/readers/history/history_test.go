@@ -20,11 +20,11 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/golden"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -55,7 +55,7 @@ func openDB(t testing.TB, path string) *bbolt.DB {
 	return db
 }
 
-func open(t testing.TB, db override.DB) *History {
+func open(t testing.TB, db database.Transactor) *History {
 	t.Helper()
 	h, err := New(Options{DB: db, Unreadable: func(string) {}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // slackBody is what Slack, and much that followed it, takes.
@@ -78,15 +78,15 @@ func (s source) text(notes []Note) string {
 // line says what lasts, and what helps; or what has ended, by its names: its text is no longer true.
 func (n Note) line() string {
 	if n.Ended.IsZero() {
-		line := "FIRING " + n.Alert + ": " + text.Clean(n.Text)
+		line := "FIRING " + n.Alert + ": " + sanitize.Clean(n.Text)
 		if n.Command != "" {
-			line += " (" + text.Clean(n.Command) + ")"
+			line += " (" + sanitize.Clean(n.Command) + ")"
 		}
 		return line
 	}
 	line := fmt.Sprintf("RESOLVED %s after %s", n.Alert, n.Ended.Sub(n.Began).Round(time.Second))
 	if about := strings.TrimSpace(n.Service + " " + n.Subject); about != "" {
-		line += ": " + text.Clean(about)
+		line += ": " + sanitize.Clean(about)
 	}
 	return line
 }
@@ -108,19 +108,19 @@ func (s source) alerts(notes []Note, now time.Time) []alertJSON {
 		a := alertJSON{
 			Status: "firing", Fingerprint: n.fingerprint(), StartsAt: earlier(n.Began, now), EndsAt: now.Add(lastsFor),
 			Labels:      map[string]string{"alertname": n.Alert, "severity": n.Severity, "fleet": s.fleet},
-			Annotations: map[string]string{"summary": text.Clean(n.Text), "server": s.server, "runbook": "docs/alerts.md#" + strings.ToLower(n.Alert)},
+			Annotations: map[string]string{"summary": sanitize.Clean(n.Text), "server": s.server, "runbook": "docs/alerts.md#" + strings.ToLower(n.Alert)},
 		}
 		if !n.Ended.IsZero() {
 			a.Status, a.EndsAt = "resolved", n.Ended
 		}
 		for label, value := range map[string]string{"service": n.Service, "subject": n.Subject} {
 			if value != "" {
-				a.Labels[label] = text.Clean(value)
+				a.Labels[label] = sanitize.Clean(value)
 			}
 		}
 		for name, value := range map[string]string{"command": n.Command, "because": n.Because} {
 			if value != "" {
-				a.Annotations[name] = text.Clean(value)
+				a.Annotations[name] = sanitize.Clean(value)
 			}
 		}
 		alerts = append(alerts, a)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/rollcall-fleet/rollcall/internal/order"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 const (
@@ -125,7 +125,7 @@ func (b *book) due(now time.Time) (due []Note) {
 	for id, since := range b.quiet {
 		n, all := b.notes[id], func(other) bool { return true }
 		if n.firing() && b.isTurn(now, since, n.Alert, all) {
-			n.Ended = order.Later(since, n.Began.Add(time.Second)) // clocks differ
+			n.Ended = cmpx.Later(since, n.Began.Add(time.Second)) // clocks differ
 			due = append(due, n)
 		}
 	}

@@ -19,11 +19,11 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/spelling"
-	"github.com/rollcall-fleet/rollcall/internal/textfile"
-	"github.com/rollcall-fleet/rollcall/internal/typed"
-	"github.com/rollcall-fleet/rollcall/internal/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
+	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
 const maxFile = 1 << 20 // bytes
@@ -146,7 +146,7 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 		}
 	}
 	for _, file := range []*string{&c.WebhookFile, &c.AuthorizationFile, &c.CAFile} {
-		if *file = typed.AtHome(*file); *file != "" && !filepath.IsAbs(*file) {
+		if *file = userinput.AtHome(*file); *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(dir, *file)
 		}
 	}
@@ -189,7 +189,7 @@ func (c *config) check() (err error) {
 		return c.wrong("body", errors.New("it is that of a webhook: leave it out with alertmanagers"))
 	}
 	if c.For != "" {
-		if c.lasts, err = typed.Duration(c.For); err != nil || c.lasts < time.Second || c.lasts > time.Hour {
+		if c.lasts, err = userinput.Duration(c.For); err != nil || c.lasts < time.Second || c.lasts > time.Hour {
 			return c.wrong("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.For))
 		}
 	}

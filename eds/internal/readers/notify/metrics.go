@@ -1,6 +1,6 @@
 package notify
 
-import "github.com/rollcall-fleet/rollcall/internal/metric"
+import "github.com/rollcall-fleet/rollcall/internal/util/metric"
 
 // Messages returns the metric of messages, and what counts them: Options.Sent.
 func Messages() (messages metric.Counts, sent func(err error)) {

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 const (
@@ -41,7 +41,7 @@ type Options struct {
 	Members    func() []*fleet.Member
 	Ask        func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Sent       func(err error) // called after each message
-	DB         override.DB
+	DB         database.Transactor
 	Unreadable func(kind string) // called for each record that is skipped because it cannot be read
 	Logger     *slog.Logger
 }

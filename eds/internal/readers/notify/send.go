@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -72,7 +72,7 @@ func post(ctx context.Context, client *http.Client, to, authorization string, me
 		return nil
 	}
 	said := without(strings.TrimSpace(string(body)), req.URL.RequestURI(), authorization)
-	r := &refusal{said: fmt.Sprintf("it answers %s: %s", resp.Status, text.Clean(text.Shorten(said, 300)))}
+	r := &refusal{said: fmt.Sprintf("it answers %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(said, 300)))}
 	if resp.StatusCode/100 == 3 {
 		r.said = fmt.Sprintf("it answers %s, and redirects are not followed: give the URL that it names", resp.Status)
 	}

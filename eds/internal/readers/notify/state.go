@@ -7,7 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const maxText = 500 // bytes; an Envoy may refuse an update in thousands
@@ -105,7 +105,7 @@ func statesOf(s client.Status, server string) (states []State) {
 		case status.File, status.Expired, status.Expiring:
 			subject = server + " " + p.Name
 		}
-		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: text.Clip(p.Text, maxText), Command: p.Command, Because: p.Because})
+		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: sanitize.Clip(p.Text, maxText), Command: p.Command, Because: p.Because})
 	}
 	return states
 }

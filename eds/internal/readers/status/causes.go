@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/table"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // common is what endpoints may have in common: a zone, a machine, or with a service the version.
@@ -51,7 +51,7 @@ func causesOf(snap *registry.Snapshot) causes {
 	if c.n < 2 { // one endpoint has nothing in common with others
 		return c
 	}
-	look(&c, snap, ups, func(_ string, e *registry.Endpoint) fleet.Locality { return e.Locality }, func(at fleet.Locality) common { return common{Zone, "", near.NameOf(at)} })
+	look(&c, snap, ups, func(_ string, e *registry.Endpoint) fleet.Locality { return e.Locality }, func(at fleet.Locality) common { return common{Zone, "", zoneaware.NameOf(at)} })
 	look(&c, snap, ups, placeOf, func(at place) common { return common{Machine, "", at.String()} })
 	look(&c, snap, ups, func(service string, e *registry.Endpoint) [2]string {
 		if e.Tags["version"] == "" {
@@ -76,7 +76,7 @@ func (p place) String() string {
 }
 
 func placeOf(_ string, e *registry.Endpoint) place {
-	if name := e.Tags[table.TagMachine]; name != "" {
+	if name := e.Tags[agentproto.TagMachine]; name != "" {
 		return place{name: name}
 	}
 	return place{ip: e.Addr.Addr()}
@@ -195,16 +195,16 @@ func (s *finder) common(in Input) {
 			Since:   since,
 			Command: "rollcall hosts",
 		}
-		where := string(c.kind) + " " + text.Clean(c.name)
+		where := string(c.kind) + " " + sanitize.Clean(c.name)
 		if c.kind == Version {
 			where, f.Command = c.service+": "+where, f.Command+" "+quoted(c.service)
 		}
 		if machine := placeOf("", c.downs[0].Endpoint); c.kind == Zone && !slices.ContainsFunc(c.downs, func(d down) bool { return placeOf("", d.Endpoint) != machine }) {
-			where += ", which is machine " + text.Clean(machine.String())
+			where += ", which is machine " + sanitize.Clean(machine.String())
 		}
 		f.Text = fmt.Sprintf("%s: none of its %d endpoints is up, for %s", where, len(c.downs), round(in.Now.Sub(since)))
 		if len(c.services) > 1 {
-			f.Text += fmt.Sprintf("; services there: %s", strings.Join(text.Few(c.services), ", "))
+			f.Text += fmt.Sprintf("; services there: %s", strings.Join(sanitize.Few(c.services), ", "))
 		}
 		missing := func(name string) bool { return in.Losses.missing(name, since) }
 		if lasts[c.key()] || in.Now.Sub(since) < fresh && slices.ContainsFunc(c.services, missing) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // renewMost is how long before its end a certificate is a problem; a tenth of its life if that is less.
@@ -39,10 +39,10 @@ func (s *finder) certificates(in Input, kind Kind) {
 }
 
 // edges finds what is wrong with the certificates that Envoys show to their callers.
-func (s *finder) edges(problems []edges.Problem) {
+func (s *finder) edges(problems []certreports.Problem) {
 	for _, p := range problems {
-		name := fmt.Sprintf("Envoy %s at %s: %s", text.Name(p.Node), p.From, text.Clean(p.Name))
-		s.problem(HTTPS, client.Finding{Name: name, Text: name + ": " + text.Clean(p.Text), Since: p.Since})
+		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
+		s.problem(HTTPS, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
 	}
 }
 

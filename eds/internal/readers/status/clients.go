@@ -9,7 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // askers are how many clients ask for a service, and how many of them by its name: the others
@@ -40,7 +40,7 @@ func (s *finder) clients(in Input) {
 			s.Clients.Refusing++
 			s.problem(Refusing, client.Finding{
 				Name:    nameOf(e),
-				Text:    fmt.Sprintf("%s refuses an update and keeps what it had: %s", nameOf(e), text.Clean(e.NACK.Detail)),
+				Text:    fmt.Sprintf("%s refuses an update and keeps what it had: %s", nameOf(e), sanitize.Clean(e.NACK.Detail)),
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
 			})
@@ -72,7 +72,7 @@ func (s *finder) denied(envoys []ledger.Envoy) {
 		}
 		var said []string
 		for _, why := range slices.Sorted(maps.Keys(names)) {
-			said = append(said, fmt.Sprintf("no endpoints of %s: %s", text.Clean(strings.Join(text.Few(names[why]), ", ")), why))
+			said = append(said, fmt.Sprintf("no endpoints of %s: %s", sanitize.Clean(strings.Join(sanitize.Few(names[why]), ", ")), why))
 		}
 		if len(said) > 0 {
 			s.problem(Denied, client.Finding{
@@ -94,5 +94,5 @@ func nameOf(e ledger.Envoy) string {
 	if e.Node == "" {
 		return "the Envoy at " + e.Peer
 	}
-	return "Envoy " + text.Name(e.Node)
+	return "Envoy " + sanitize.Name(e.Node)
 }

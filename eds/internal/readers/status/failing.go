@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // failing finds endpoints that pass their health checks, and on which the requests of clients fail: of
@@ -32,24 +32,24 @@ func (s *finder) failing(in Input) {
 				continue
 			}
 			from[d.Zone]++
-			zone := text.Clean(cmp.Or(d.Zone.Zone, d.Zone.Region))
+			zone := sanitize.Clean(cmp.Or(d.Zone.Zone, d.Zone.Region))
 			s.problem(Partition, client.Finding{
 				Service: svc.Name,
 				Name:    d.Addr.String() + " from " + zone,
 				Command: command,
-				Because: key(string(Zone), "", near.NameOf(d.Zone)),
+				Because: key(string(Zone), "", zoneaware.NameOf(d.Zone)),
 				Text:    fmt.Sprintf("%s: all requests from zone %s to %s fail, those from elsewhere do not%s", svc.Name, zone, d.Addr, whenOut(d, "; clients there use it last")),
 			})
 		}
 	}
 	for _, zone := range slices.SortedFunc(maps.Keys(from), fleet.Locality.Compare) {
-		name, n := near.NameOf(zone), from[zone]
+		name, n := zoneaware.NameOf(zone), from[zone]
 		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool { return c.common == common{Zone, "", name} }); n > 1 && !known {
 			s.Problems = append(s.Problems, client.Finding{
 				Kind:    string(Zone),
 				Name:    name,
 				Command: "rollcall hosts",
-				Text:    fmt.Sprintf("zone %s: requests from there to %d endpoints fail, those from elsewhere do not: look at its network", text.Clean(name), n),
+				Text:    fmt.Sprintf("zone %s: requests from there to %d endpoints fail, those from elsewhere do not: look at its network", sanitize.Clean(name), n),
 			})
 		}
 	}

@@ -2,8 +2,8 @@ package status
 
 import (
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // files finds those that this server does not follow.
@@ -11,7 +11,7 @@ func (s *finder) files(changed []reload.Problem) {
 	for _, f := range changed {
 		s.problem(File, client.Finding{
 			Name: f.Files,
-			Text: "a changed file cannot be used, and this server keeps what it had: " + text.Clean(f.Text),
+			Text: "a changed file cannot be used, and this server keeps what it had: " + sanitize.Clean(f.Text),
 		})
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -88,7 +88,7 @@ func (s *finder) itself(in Input) {
 	s.files(in.Files)
 	s.certificates(in, Expired)
 	if in.Unsent != "" {
-		s.problem(Unsent, client.Finding{Text: "notifications cannot be sent: " + text.Clean(in.Unsent)})
+		s.problem(Unsent, client.Finding{Text: "notifications cannot be sent: " + sanitize.Clean(in.Unsent)})
 	}
 }
 
@@ -210,7 +210,7 @@ func (s *finder) refused(now time.Time, refusals map[string]registry.Refusal) {
 		}
 		s.problem(Refused, client.Finding{
 			Service: name,
-			Text:    fmt.Sprintf("%s: %s refused: %s", name, count(r.Members, "member"), text.Clean(r.Reason)),
+			Text:    fmt.Sprintf("%s: %s refused: %s", name, count(r.Members, "member"), sanitize.Clean(r.Reason)),
 			Command: "rollcall members",
 		})
 	}
@@ -225,7 +225,7 @@ func (s *finder) conflicts(snap *registry.Snapshot) {
 		s.problem(Conflict, client.Finding{
 			Service: c.Service,
 			Name:    c.Route.String(),
-			Text:    fmt.Sprintf("%s does not get the route %s: %s", c.Service, c.Route, text.Clean(c.Reason)),
+			Text:    fmt.Sprintf("%s does not get the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason)),
 			Command: "rollcall routes",
 		})
 	}
@@ -234,7 +234,7 @@ func (s *finder) conflicts(snap *registry.Snapshot) {
 // askedOnly lists services that have no member, not even a refused one.
 func (s *finder) askedOnly(snap *registry.Snapshot, asked map[string]askers, refusals map[string]registry.Refusal) {
 	for name := range asked {
-		name = text.Shorten(name, ledger.MaxNode)
+		name = sanitize.Shorten(name, ledger.MaxNode)
 		_, known := snap.Find(name)
 		if _, refused := refusals[name]; !known && !refused && name != "*" {
 			s.AskedOnly = append(s.AskedOnly, name)

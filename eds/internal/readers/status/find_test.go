@@ -12,11 +12,11 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -128,7 +128,7 @@ func TestFindings(t *testing.T) {
 		{"and a moment less", Input{Snapshot: settled(), Shown: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14).Add(-time.Second)}}}, "expiring: the certificate of --http-cert ends in 13 days", ""},
 		{"a revoked machine with the key", Input{Snapshot: settled(), Revoking: true}, "", "revoking: a revoked machine still has the gossip key, so its endpoints can be in service: revoke it again"},
 		{"a CA that has a successor", Input{Snapshot: settled(), CA: Succession{now.AddDate(1, 0, 0), now.AddDate(0, 3, 0)}}, "", "ca_ends: ends on 2027-01-02, and a new one signs from 2026-04-02 on"},
-		{"a certificate of an Envoy", Input{Snapshot: settled(), Edges: []edges.Problem{{Envoy: edges.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
+		{"a certificate of an Envoy", Input{Snapshot: settled(), Edges: []certreports.Problem{{Envoy: certreports.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
 		{"a full disk", Input{Snapshot: settled(), Unwritten: true}, "disk: the last write to this server's disk failed", ""},
 		{"notifications that do not arrive", Input{Snapshot: settled(), Unsent: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: 3 of 2 endpoints kept in service although they do not answer, for 1m0s", "lost: web: 10.0.0.2:80 down for 12s: its ports refuse connections"},
@@ -149,12 +149,12 @@ func TestFindings(t *testing.T) {
 		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Earlier: true}}}, "disagrees: upgrade it", ""},
 		{"a clock that is off", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: 1h0m0s off", ""},
 		{"a claim that is not followed", Input{Snapshot: contested}, "conflict: cart does not get the route shop.example.org: shop has it", ""},
-		{"a zone with too few endpoints", Input{Near: near.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"), in("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{runs("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
+		{"a zone with too few endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"), in("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{runs("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
 		{"a service without a name in DNS", Input{Snapshot: settled(service("a.b", in("", "10.0.0.1:80"))), DNS: dns.Gaps{Unnamed: []string{"a.b"}}}, "", "no_name: a.b: not in DNS, for want of a name of up to 62 letters, digits, hyphens and underscores"},
 		{"a service whose name in DNS another one has", Input{Snapshot: settled(service("Web", good), service("web", good)), DNS: dns.Gaps{Taken: []dns.Taken{{Service: "Web", By: "web"}}}}, "name_taken: Web: not in DNS, where web has the name", ""},
 		{"a service that is too large for DNS", Input{Snapshot: settled(service("web", good)), DNS: dns.Gaps{Cut: []dns.Cut{{Service: "web", Type: "SRV", Fit: 923, All: 2000}}}}, "", "dns_cut: web: a DNS answer has room for 923 of 2000 SRV records"},
-		{"a zone without endpoints", Input{Near: near.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", "no_zone: no endpoint is in zone aa, where 1 Envoy runs"},
-		{"zones that make no difference", Input{Near: near.Off, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", ""},
+		{"a zone without endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", "no_zone: no endpoint is in zone aa, where 1 Envoy runs"},
+		{"zones that make no difference", Input{Near: zoneaware.Off, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", ""},
 		{"an override that ends soon", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: override.Drain, Actor: "ann", Until: now.Add(5 * time.Minute)}}}, "", "ends_soon: drain of web 10.0.0.1:80 ends in 5m0s, by ann"},
 		{"an override without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Since: now}}}, "", "without_end: pin of web has no end, since 2026-01-02"},
 		{"an override in a file", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Owner: "ci", Actor: "ci", Since: now}}}, "", ""},

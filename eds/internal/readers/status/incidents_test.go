@@ -11,12 +11,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -30,7 +31,7 @@ type pool struct {
 	evidence  map[probe.Key]probe.Evidence
 	in        Input
 	overrides []override.Override
-	reports   map[string][]loads.Verdict
+	reports   map[string][]loadstats.Verdict
 }
 
 // newPool has web and cart, each with three endpoints in zones a, b and c, each of which is a machine.
@@ -182,7 +183,7 @@ func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
 
 func TestWhatWasAskedForIsNoProblem(t *testing.T) {
 	p := newPool(t)
-	drain := override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:81"}, State: override.Drain, Stamp: override.Stamp{Wall: 1}}
+	drain := override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:81"}, State: override.Drain, Stamp: replica.Stamp{Wall: 1}}
 	p.overrides = []override.Override{drain}
 	p.becomes(4, func(m *fleet.Member) { m.Endpoint.Health = fleet.Draining })
 	p.says(time.Second, "")
@@ -233,10 +234,10 @@ func TestZoneIsCutOff(t *testing.T) {
 func TestZoneOfManyServicesIsOneCause(t *testing.T) {
 	for _, n := range []int{12, 2 * maxCaused} {
 		var services []string
-		traffic := make(map[string]loads.Traffic)
+		traffic := make(map[string]loadstats.Traffic)
 		for i := range n {
 			services = append(services, fmt.Sprintf("s%02d", i))
-			traffic[services[i]] = loads.Traffic{Requests: loads.Requests{Done: 300, Failed: 100}}
+			traffic[services[i]] = loadstats.Traffic{Requests: loadstats.Requests{Done: 300, Failed: 100}}
 		}
 		p := poolOf(t, services...)
 		p.in.Traffic = traffic
@@ -265,12 +266,12 @@ func TestZoneOfManyServicesIsOneCause(t *testing.T) {
 func TestClientsOfAZoneReachNoOtherOne(t *testing.T) {
 	p := newPool(t)
 	p.says(time.Minute, "")
-	cut := func(i int) loads.Verdict {
-		return loads.Verdict{Addr: p.members[i].Endpoint.Addr, Zone: fleet.Locality{Zone: "b"}, Fails: true, Firm: true}
+	cut := func(i int) loadstats.Verdict {
+		return loadstats.Verdict{Addr: p.members[i].Endpoint.Addr, Zone: fleet.Locality{Zone: "b"}, Fails: true, Firm: true}
 	}
-	p.reports = map[string][]loads.Verdict{"web": {cut(3)}}
+	p.reports = map[string][]loadstats.Verdict{"web": {cut(3)}}
 	p.says(time.Second, "partition")
-	p.reports = map[string][]loads.Verdict{"web": {cut(3), cut(5)}}
+	p.reports = map[string][]loadstats.Verdict{"web": {cut(3), cut(5)}}
 	p.because(p.says(time.Second, "zone", "zone b: requests from there to 2 endpoints fail"), "partition", "partition")
 }
 
@@ -283,7 +284,7 @@ func TestVersionFails(t *testing.T) {
 func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 	p := newPool(t)
 	p.overrides = []override.Override{{
-		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Reason: "bad deploy", Since: now, Stamp: override.Stamp{Wall: 1},
+		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Reason: "bad deploy", Since: now, Stamp: replica.Stamp{Wall: 1},
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}},
 	}}
 	p.says(time.Minute, "")
@@ -297,7 +298,7 @@ func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 func TestPinnedEndpointsLeave(t *testing.T) {
 	p := newPool(t)
 	p.overrides = []override.Override{{
-		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Since: now, Stamp: override.Stamp{Wall: 1},
+		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Since: now, Stamp: replica.Stamp{Wall: 1},
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}, {Endpoint: p.members[4].Endpoint}},
 	}}
 	leave := func(m *fleet.Member) { m.Liveness, m.Endpoint.Health, m.Since = fleet.Left, fleet.Draining, p.in.Now }
@@ -309,7 +310,7 @@ func TestPinnedEndpointsLeave(t *testing.T) {
 	p.says(time.Second, "pin", "web: no endpoint of the list that ann pinned", "1 other endpoint is healthy", "then rollcall unpin web")
 
 	p.members = slices.Delete(slices.Clone(p.members), 3, 5) // gossip forgets them
-	p.in.Traffic = map[string]loads.Traffic{"web": {Requests: loads.Requests{Done: 60, Failed: 60}}}
+	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 60, Failed: 60}}}
 	p.because(p.says(time.Hour, "pin", "web: requests to the endpoints of the list that ann pinned", "then rollcall unpin web"), "failing")
 	p.in.Traffic = nil
 	p.overrides = nil
@@ -319,8 +320,8 @@ func TestPinnedEndpointsLeave(t *testing.T) {
 func TestEndpointFailsEachRequest(t *testing.T) {
 	p := newPool(t)
 	p.says(time.Minute, "")
-	p.reports = map[string][]loads.Verdict{"web": {{Addr: p.members[3].Endpoint.Addr, Fails: true, Firm: true}}}
-	p.in.Traffic = map[string]loads.Traffic{"web": {Requests: loads.Requests{Done: 300, Failed: 100}}}
+	p.reports = map[string][]loadstats.Verdict{"web": {{Addr: p.members[3].Endpoint.Addr, Fails: true, Firm: true}}}
+	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 300, Failed: 100}}}
 	p.because(p.says(time.Second, "lying", "web: all requests to 10.0.0.1:81 fail", "rollcall why web 10.0.0.1:81"), "failing")
 }
 
@@ -330,11 +331,11 @@ func TestManyRequestsFail(t *testing.T) {
 		done, failed uint64
 		want         string
 	}{{49, 49, ""}, {50, 4, ""}, {50, 5, "failing"}, {1000, 99, ""}} {
-		p.in.Traffic = map[string]loads.Traffic{"web": {Requests: loads.Requests{Done: tt.done, Failed: tt.failed}}}
+		p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: tt.done, Failed: tt.failed}}}
 		p.says(time.Second, tt.want)
 	}
 	p.in.MaxFailed = -1
-	p.in.Traffic = map[string]loads.Traffic{"web": {Requests: loads.Requests{Done: 100, Failed: 100}}}
+	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 100, Failed: 100}}}
 	p.says(time.Second, "")
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 const (
@@ -97,7 +97,7 @@ func (l Loss) next(now time.Time, known bool, were []*registry.Endpoint, is *reg
 	out := slices.DeleteFunc(slices.Clone(l.Out), serves)
 	l.Before += len(l.Out) - len(out)
 	first := true
-	pairs.Shared(were, serve, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(e, still *registry.Endpoint) {
+	slicediff.Shared(were, serve, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(e, still *registry.Endpoint) {
 		switch {
 		case still != nil:
 		case askedOut(is, e):

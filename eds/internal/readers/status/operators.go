@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // pins finds services of which an operator's list has no endpoint that answers, or keeps some in service that do not. Nothing
@@ -22,7 +22,7 @@ func (s *finder) pins(in Input) {
 		if svc.Mode != override.Pin || svc.List == nil {
 			continue
 		}
-		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(text.Clean(svc.List.Actor), "an operator"), round(in.Now.Sub(svc.List.Since)), reasonOf(svc.List))
+		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"), round(in.Now.Sub(svc.List.Since)), reasonOf(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + quoted(svc.Name)}
 		gone, up := downs(svc)
 		kept := slices.DeleteFunc(slices.Clone(gone), func(d down) bool { return !d.Served || !d.Down() })
@@ -67,7 +67,7 @@ func reasonOf(o *override.Override) string {
 	if o.Reason == "" {
 		return ""
 	}
-	return " (" + text.Clean(o.Reason) + ")"
+	return " (" + sanitize.Clean(o.Reason) + ")"
 }
 
 // drains finds drains of endpoints with something in common that leave several services without any.
@@ -92,7 +92,7 @@ func (s *finder) drains(in Input, asked map[string]askers) {
 			Then:    "rollcall undo " + o.Key.ID(),
 		}
 		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s leaves %d services without any, for %s: %s",
-			text.Clean(f.Name), by(*o), reasonOf(o), len(left[o]), round(in.Now.Sub(o.Since)), strings.Join(text.Few(left[o]), ", "))
+			sanitize.Clean(f.Name), by(*o), reasonOf(o), len(left[o]), round(in.Now.Sub(o.Since)), strings.Join(sanitize.Few(left[o]), ", "))
 		s.problem(Drained, f)
 		for i := range s.Problems {
 			if p := &s.Problems[i]; p.Kind == string(Empty) {
@@ -109,7 +109,7 @@ func (s *finder) drains(in Input, asked map[string]askers) {
 func (s *finder) ramps(in Input) {
 	over := 0
 	for _, r := range in.Ramps {
-		group := r.Service + ": " + text.Clean(r.Split.Name(0))
+		group := r.Service + ": " + sanitize.Clean(r.Split.Name(0))
 		switch {
 		case r.Back != nil && r.Back.Actor == override.Itself:
 			f := client.Finding{
@@ -118,7 +118,7 @@ func (s *finder) ramps(in Input) {
 				Since:   r.Back.Since,
 				Command: "rollcall hosts " + quoted(r.Service),
 			}
-			f.Text = fmt.Sprintf("%s gets no requests any more: its ramp was taken back %s ago, since %s", group, round(in.Now.Sub(r.Back.Since)), text.Clean(r.Back.Reason))
+			f.Text = fmt.Sprintf("%s gets no requests any more: its ramp was taken back %s ago, since %s", group, round(in.Now.Sub(r.Back.Since)), sanitize.Clean(r.Back.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
 			first := func(e *registry.Endpoint) bool { return r.Split.Of(r.Split.Value(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, first) {
@@ -138,7 +138,7 @@ func (s *finder) ramps(in Input) {
 				Service: r.Service,
 				Name:    r.Split.Name(0),
 				Since:   r.Changed.Since,
-				Text:    fmt.Sprintf("%s stays at its share for %s: %s", group, round(in.Now.Sub(r.Changed.Since)), text.Clean(r.Changed.Reason)),
+				Text:    fmt.Sprintf("%s stays at its share for %s: %s", group, round(in.Now.Sub(r.Changed.Since)), sanitize.Clean(r.Changed.Reason)),
 				Command: "rollcall clients",
 				Then:    "rollcall ramp go " + quoted(r.Service),
 			})
@@ -182,7 +182,7 @@ func (s *finder) requests(in Input) {
 const DefaultMaxFailed = 0.1
 
 // failing returns the services of which this share of the requests fails or more, the worst first.
-func failing(traffic map[string]loads.Requests, share float64, causes causes) (found []client.Finding) {
+func failing(traffic map[string]loadstats.Requests, share float64, causes causes) (found []client.Finding) {
 	names := slices.Collect(maps.Keys(traffic))
 	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].Fail(share) })
 	slices.SortFunc(names, func(a, b string) int {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/order"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // ranks has the kinds of problems as they are listed: what several services have in common first, then what operators have
@@ -68,7 +68,7 @@ func (p problems[T]) arrange() []T {
 		if first != second {
 			return cmp.Or(rank(first)-rank(second), first-second)
 		}
-		return cmp.Or(order.First(a == first, b == first), rank(a)-rank(b))
+		return cmp.Or(cmpx.First(a == first, b == first), rank(a)-rank(b))
 	})
 	arranged := make([]T, len(p.list))
 	for i, place := range places {

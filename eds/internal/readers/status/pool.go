@@ -11,19 +11,19 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
 // Report is what one EDS server sees, as the others need it for the verdict on the pool.
 type Report struct {
 	client.Status
-	Gossips  string                    `json:"gossips,omitempty"`  // where it does
-	Requests float64                   `json:"requests,omitempty"` // of its clients that ended each second
-	Traffic  map[string]loads.Requests `json:"traffic,omitempty"`  // of its clients within the last 5 to 10 seconds, by service
-	Envoys   []uint32                  `json:"envoys,omitempty"`   // its clients, by what tells them apart from those of other servers
-	Asked    []string                  `json:"asked,omitempty"`    // services that its clients ask for, sorted
-	AskedAll bool                      `json:"asked_all,omitempty"`
+	Gossips  string                        `json:"gossips,omitempty"`  // where it does
+	Requests float64                       `json:"requests,omitempty"` // of its clients that ended each second
+	Traffic  map[string]loadstats.Requests `json:"traffic,omitempty"`  // of its clients within the last 5 to 10 seconds, by service
+	Envoys   []uint32                      `json:"envoys,omitempty"`   // its clients, by what tells them apart from those of other servers
+	Asked    []string                      `json:"asked,omitempty"`    // services that its clients ask for, sorted
+	AskedAll bool                          `json:"asked_all,omitempty"`
 
 	// Of the server that answers alone.
 	now       time.Time
@@ -53,8 +53,8 @@ func ReportOf(in Input) Report {
 	return r
 }
 
-func traffic(in Input) map[string]loads.Requests {
-	all := make(map[string]loads.Requests, len(in.Traffic))
+func traffic(in Input) map[string]loadstats.Requests {
+	all := make(map[string]loadstats.Requests, len(in.Traffic))
 	for name, t := range in.Traffic {
 		all[name] = t.Requests
 	}
@@ -105,7 +105,7 @@ func Together(reports []Report, unheard []client.Server) client.Verdict {
 // their requests.
 func ofClients(v *client.Verdict, reports []Report, own Report) (fail []client.Seen) {
 	v.Clients, v.AskedOnly = client.Followers{}, nil
-	sum, by := make(map[string]loads.Requests), make(map[string][]string) // by service: requests, and who reports some that failed
+	sum, by := make(map[string]loadstats.Requests), make(map[string][]string) // by service: requests, and who reports some that failed
 	for _, r := range reports {
 		v.Clients.Behind += r.Clients.Behind
 		v.Clients.Refusing += r.Clients.Refusing
@@ -198,8 +198,8 @@ func connected(reports []Report) (n int) {
 func findingOf(s *client.Seen) *client.Finding { return &s.Finding }
 
 // shareOf returns the share of all requests that failed; nil without any.
-func shareOf(traffic map[string]loads.Requests) *float64 {
-	var all loads.Requests
+func shareOf(traffic map[string]loadstats.Requests) *float64 {
+	var all loadstats.Requests
 	for _, n := range traffic {
 		all = all.Plus(n)
 	}

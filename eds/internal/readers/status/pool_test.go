@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -110,8 +110,8 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 	a, b := at("1", finding(Failing, "web", "", "web: 50 % of the requests fail")), at("2")
 	a.maxFailed, b.maxFailed = DefaultMaxFailed, DefaultMaxFailed
-	a.Traffic = map[string]loads.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
-	b.Traffic = map[string]loads.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
+	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
+	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
 	v := Together([]Report{a, b}, nil)
 	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17 % of the requests fail" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
 		t.Errorf("%+v, %v fail", v.Problems, *v.Requests.Failed)

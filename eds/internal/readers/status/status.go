@@ -10,14 +10,14 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/loads"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/edges"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // Input is what a Status is made of.
@@ -31,17 +31,17 @@ type Input struct {
 	Overrides []override.Override // in force
 	Envoys    []ledger.Envoy
 	Servers   []Server
-	Near      near.Scope                                        // which endpoints clients prefer
+	Near      zoneaware.Scope                                   // which endpoints clients prefer
 	Unwritten bool                                              // the last write to this server's disk failed
 	Files     []reload.Problem                                  // that have changed and cannot be used
 	DNS       dns.Gaps                                          // what it leaves out
 	Shown     []Certificate                                     // by this server's ports
 	CA        Succession                                        // of the fleet's own one
 	Revoking  bool                                              // members still send with a gossip key that a revoked machine has
-	Edges     []edges.Problem                                   // of the certificates that Envoys show
+	Edges     []certreports.Problem                             // of the certificates that Envoys show
 	Unsent    string                                            // why the last notification could not be sent; "": it was
 	Failing   func(service string, endpoint netip.AddrPort) int // how many clients fail with all requests to it; nil: unknown
-	Traffic   map[string]loads.Traffic                          // what clients report, by service
+	Traffic   map[string]loadstats.Traffic                      // what clients report, by service
 	MaxFailed float64                                           // the share of a service's requests that may fail; 0: any
 	Losses    Losses                                            // as a Memory has them
 	Ramps     []override.Ramp                                   // in force

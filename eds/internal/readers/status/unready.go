@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // UnreadyProgram asks to be registered, and fails its health check.
@@ -20,7 +20,7 @@ type UnreadyProgram struct {
 // Words says why it is not registered.
 func (p UnreadyProgram) Words(now time.Time) string {
 	return fmt.Sprintf("%s %s is not registered until a PUT finds its health check passing; at the last one, %s ago: %s",
-		p.Service, p.Addr, round(now.Sub(p.Last)), text.Clean(p.Failure))
+		p.Service, p.Addr, round(now.Sub(p.Last)), sanitize.Clean(p.Failure))
 }
 
 // unready notes programs that no list has, since they have never passed their health check.

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // zones finds the requests that leave the zone of their client, and clients whose zone no endpoint
@@ -41,12 +41,12 @@ func (s *finder) zones(in Input) {
 		scope := cmp.Or(svc.Near, in.Near)
 		ranked = ranked || scope.Ranks()
 		for _, at := range slices.SortedFunc(maps.Keys(asked[svc.Name]), fleet.Locality.Compare) {
-			if said := (near.Client{Scope: scope, Locality: at}).Spread(groups); said != "" {
+			if said := (zoneaware.Client{Scope: scope, Locality: at}).Spread(groups); said != "" {
 				leaving++
 				s.note(leaving, LeavesZone, client.Finding{
 					Service: svc.Name,
-					Name:    text.Clean(near.NameOf(at)),
-					Text:    svc.Name + ": " + text.Clean(said),
+					Name:    sanitize.Clean(zoneaware.NameOf(at)),
+					Text:    svc.Name + ": " + sanitize.Clean(said),
 					Command: "rollcall hosts " + quoted(svc.Name),
 				})
 			}
@@ -60,9 +60,9 @@ func (s *finder) zones(in Input) {
 		if !served[at] {
 			unmatched++
 			s.note(unmatched, NoZone, client.Finding{
-				Name:    text.Clean(near.NameOf(at)),
+				Name:    sanitize.Clean(zoneaware.NameOf(at)),
 				Command: "rollcall clients",
-				Text:    fmt.Sprintf("no endpoint is in zone %s, where %s: compare --region and --zone of clients with --region and --az of upstreams", text.Clean(near.NameOf(at)), verb(clients[at], "Envoy runs", "Envoys run")),
+				Text:    fmt.Sprintf("no endpoint is in zone %s, where %s: compare --region and --zone of clients with --region and --az of upstreams", sanitize.Clean(zoneaware.NameOf(at)), verb(clients[at], "Envoy runs", "Envoys run")),
 			})
 		}
 	}

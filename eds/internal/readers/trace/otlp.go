@@ -16,7 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // The JSON of OTLP over HTTP, as far as it is needed: opentelemetry-proto/docs/specification.md. Its

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 const (
@@ -90,7 +90,7 @@ func (t *Tracer) report(err error) {
 
 // follow notes when members have changed.
 func (t *Tracer) follow(snap *registry.Snapshot) {
-	pairs.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
+	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
 		if now != nil && (was == nil || !was.Since.Equal(now.Since)) {
 			t.heard[now.ID] = append(t.heard[now.ID], now.Since)
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
 // Answers about a large fleet take time and memory to make: 0.1 s and 4 MB for 10,000 endpoints. So
@@ -31,8 +31,8 @@ const (
 	longClients = 10_000    // who ask at the same moment: none waits
 )
 
-func newTurns() *budget.Budget {
-	return budget.New(budget.Options{Total: answersAtOnce, Waiting: answersWaiting, Each: answersWaiting / 4, Most: answersMost})
+func newTurns() *fairsem.Budget {
+	return fairsem.New(fairsem.Options{Total: answersAtOnce, Waiting: answersWaiting, Each: answersWaiting / 4, Most: answersMost})
 }
 
 // answer lets the handlers answer. Those that read the fleet wait for their turn, which ends when the

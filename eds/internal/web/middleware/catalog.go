@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/programs"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 )
 
 func kindOfCatalog(method, path string) kind {
@@ -20,7 +20,7 @@ func kindOfCatalog(method, path string) kind {
 
 // isConsul reports whether a request is one of Consul's API. Its readers know Consul's way to send a
 // token, and show errors as they are.
-func isConsul(r *http.Request) bool { return programs.IsConsul(r.URL.EscapedPath()) }
+func isConsul(r *http.Request) bool { return regapi.IsConsul(r.URL.EscapedPath()) }
 
 // emptyBasic is what Prometheus sends beside the token when it has no user and no password.
 const emptyBasic = "Basic Og=="

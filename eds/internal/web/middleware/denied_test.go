@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/reload"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // viewer returns the token of vera, who may only read, and what knows it.

@@ -25,12 +25,12 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/budget"
-	"github.com/rollcall-fleet/rollcall/internal/joined"
-	"github.com/rollcall-fleet/rollcall/internal/panics"
-	"github.com/rollcall-fleet/rollcall/internal/programs"
-	"github.com/rollcall-fleet/rollcall/internal/rates"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // Reasons for refusing a request: label values of a metric.
@@ -71,7 +71,7 @@ type Options struct {
 	MaxBody       int64 // bytes; 0: no limit beyond the handlers' own
 
 	// Room is what the bodies being read may take together; nil: no limit. It needs MaxBody.
-	Room *budget.Budget
+	Room *fairsem.Budget
 
 	Refused func(reason string) // called for each refusal; may be nil
 	Panics  panics.Catcher
@@ -81,11 +81,11 @@ type Options struct {
 // guarded is the handler that New returns.
 type guarded struct {
 	Options
-	pages            *programs.Pages
-	rates, discovery *rates.Table
-	denials          *rates.Table // lines of the log about them
-	turns            *budget.Budget
-	long             *budget.Budget // of answers
+	pages            *regapi.Pages
+	rates, discovery *ratelimit.Table
+	denials          *ratelimit.Table // lines of the log about them
+	turns            *fairsem.Budget
+	long             *fairsem.Budget // of answers
 	next             http.Handler
 }
 
@@ -95,9 +95,9 @@ func New(next http.Handler, o Options) http.Handler {
 		o.Refused = func(string) {}
 	}
 	return caught(&guarded{
-		Options: o, next: next, pages: programs.NewPages(o.Listen, o.Hosts),
-		rates: rates.New(o.Rate, 2*o.Rate), discovery: rates.New(o.DiscoveryRate, 2*o.DiscoveryRate), // twice a second's worth at a time
-		denials: rates.New(1, denialBurst), turns: newTurns(), long: budget.New(budget.Options{Total: longAnswers, Waiting: longClients}),
+		Options: o, next: next, pages: regapi.NewPages(o.Listen, o.Hosts),
+		rates: ratelimit.New(o.Rate, 2*o.Rate), discovery: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate), // twice a second's worth at a time
+		denials: ratelimit.New(1, denialBurst), turns: newTurns(), long: fairsem.New(fairsem.Options{Total: longAnswers, Waiting: longClients}),
 	}, o.Panics)
 }
 
@@ -185,7 +185,7 @@ func (g *guarded) check(r *http.Request, kind kind) (auth.Identity, *refusal) {
 		return auth.Identity{}, &refusal{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxFields)}
 	}
 	if !anyHost(r, kind) && !g.pages.Knows(r.Host) {
-		return auth.Identity{}, &refusal{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", programs.HostOf(r.Host))}
+		return auth.Identity{}, &refusal{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host))}
 	}
 	if err := g.pages.Foreign(r); err != nil {
 		return auth.Identity{}, &refusal{http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error()}
@@ -351,11 +351,11 @@ func kindOf(r *http.Request) kind {
 	switch path := r.URL.EscapedPath(); {
 	case path == "/v2/discovery:endpoints", path == "/v3/discovery:endpoints", strings.HasPrefix(path, "/v1/registration/"):
 		return discovery
-	case programs.IsConsul(path):
+	case regapi.IsConsul(path):
 		return kindOfCatalog(r.Method, path)
-	case strings.HasPrefix(path, programs.RegisterPath):
+	case strings.HasPrefix(path, regapi.RegisterPath):
 		return registering
-	case path == joined.JoinPath, path == joined.RenewPath:
+	case path == joinclient.JoinPath, path == joinclient.RenewPath:
 		return joining
 	case r.Method == http.MethodPost && strings.HasPrefix(path, ComparePath), path == CertificatesPath:
 		return reading

@@ -3,7 +3,7 @@ package middleware
 import (
 	"net/http"
 
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // caught returns next, whose panics end its request only: with status 500 if nothing

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/internal/panics"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 // panicking serves a handler that panics at two paths, and counts what was caught.

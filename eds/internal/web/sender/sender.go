@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
-	"github.com/rollcall-fleet/rollcall/internal/machine"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // Name returns who asks: the name that was proven or is claimed, or else the IP address.
@@ -46,7 +46,7 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
 	}
-	own := addr.Addr() == from || from.IsLoopback() && machine.Has(addr.Addr())
+	own := addr.Addr() == from || from.IsLoopback() && localaddr.Has(addr.Addr())
 	if !own && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
 		return problem.Errorf(http.StatusForbidden, "the request comes from %s, and a program speaks for its own address only: if this is meant, pass --allow-address %s to the EDS servers", from, addr.Addr())
 	}

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -54,9 +54,9 @@ type Assignment struct {
 
 // Settings are what an assignment has beside its endpoints.
 type Settings struct {
-	Near      near.Scope  // which endpoints clients prefer; "": what the server prefers
-	Keys      Keys        // by which requests choose endpoints; the same for each Assignment of a server
-	Dropped   split.Share // of the requests, which clients answer with an error
+	Near      zoneaware.Scope // which endpoints clients prefer; "": what the server prefers
+	Keys      Keys            // by which requests choose endpoints; the same for each Assignment of a server
+	Dropped   split.Share     // of the requests, which clients answer with an error
 	Unreached []Unreached
 	Aperture  *Aperture // nil: each client has all endpoints
 }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -143,7 +143,7 @@ func TestClientsDropTheShareOfAGroupWithoutEndpoints(t *testing.T) {
 	if whole.Version() == dropping.Version() || whole.Same(dropping) {
 		t.Error("the same with and without")
 	}
-	client := near.Client{Scope: near.Zone, Locality: fleet.Locality{Region: "us", Zone: "us-a"}}
+	client := zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: "us", Zone: "us-a"}}
 	for _, sent := range []mem.BufferSlice{dropping.GRPC(), dropping.Sotw(), dropping.For(client).Sotw()} {
 		drops := forGRPC(t, dropping, sent).GetPolicy().GetDropOverloads()
 		if len(drops) != 1 || drops[0].GetDropPercentage().GetNumerator() != 950_000 {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -32,7 +32,7 @@ type place struct {
 
 func (h Endpoint) place() place { return place{h.Locality, h.Unreached} }
 
-func placeOf(g near.Group) place { return place{g.Locality, g.Unreached} }
+func placeOf(g zoneaware.Group) place { return place{g.Locality, g.Unreached} }
 
 func (p place) compare(o place) int {
 	if c := p.Locality.Compare(o.Locality); c != 0 || p.unreached == o.unreached {
@@ -46,11 +46,11 @@ func (p place) compare(o place) int {
 
 // piece is what a chunk has of one place.
 type piece struct {
-	near.Group // what stays
-	leaving    int
-	weight     uint32
-	bytes      []byte // the fields that carry the LbEndpoints
-	digest     [16]byte
+	zoneaware.Group // what stays
+	leaving         int
+	weight          uint32
+	bytes           []byte // the fields that carry the LbEndpoints
+	digest          [16]byte
 }
 
 // chunkSize is how many endpoints a chunk has on average: encoding a chunk again
@@ -99,7 +99,7 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 func (c *chunk) piece(at place) *piece {
 	i := slices.IndexFunc(c.pieces, func(p piece) bool { return placeOf(p.Group) == at })
 	if i < 0 {
-		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: near.Group{Locality: at.Locality, Unreached: at.unreached}})
+		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: at.Locality, Unreached: at.unreached}})
 	}
 	return &c.pieces[i]
 }

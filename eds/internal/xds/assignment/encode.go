@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -82,13 +82,13 @@ func (a *Assignment) encodeOf(chunks []*chunk, endpoints int) (*encoding, error)
 
 // locality is what an assignment has of one locality.
 type locality struct {
-	near.Group // what stays
-	leaving    int
-	weight     uint32
-	head, tail []byte   // what stands before and after the endpoints
-	pieces     []*piece // until the endpoints are written
-	endpoints  []byte   // written; views share them
-	size       int      // of the endpoints
+	zoneaware.Group // what stays
+	leaving         int
+	weight          uint32
+	head, tail      []byte   // what stands before and after the endpoints
+	pieces          []*piece // until the endpoints are written
+	endpoints       []byte   // written; views share them
+	size            int      // of the endpoints
 }
 
 // group sorts what chunks have into localities; within each it stays in order.
@@ -101,7 +101,7 @@ func group(chunks []*chunk) ([]*locality, error) {
 			p := &c.pieces[i]
 			if at := placeOf(p.Group); l == nil || placeOf(l.Group) != at {
 				if l = found[at]; l == nil {
-					l = &locality{Group: near.Group{Locality: p.Locality, Unreached: p.Unreached}}
+					l = &locality{Group: zoneaware.Group{Locality: p.Locality, Unreached: p.Unreached}}
 					found[at] = l
 					groups = append(groups, l)
 				}
@@ -116,7 +116,7 @@ func group(chunks []*chunk) ([]*locality, error) {
 	}
 	slices.SortFunc(groups, func(a, b *locality) int { return placeOf(a.Group).compare(placeOf(b.Group)) })
 	for _, g := range groups {
-		if err := g.frame(near.Place{Weight: g.weight}); err != nil {
+		if err := g.frame(zoneaware.Place{Weight: g.weight}); err != nil {
 			return nil, err
 		}
 	}
@@ -184,7 +184,7 @@ func within(buffers mem.BufferSlice, before, after int) mem.BufferSlice {
 // of its own it is weighed by the sum of its endpoints: Envoy's locality-weighted load balancing
 // and gRPC's own xDS client send nothing to a locality without a weight; other
 // clients ignore it.
-func (l *locality) frame(at near.Place) (err error) {
+func (l *locality) frame(at zoneaware.Place) (err error) {
 	var before endpointv3.LocalityLbEndpoints
 	if l.Locality != (fleet.Locality{}) {
 		before.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}

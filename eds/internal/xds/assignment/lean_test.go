@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -71,7 +71,7 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 		var before *Assignment
 		for range rapid.IntRange(1, 4).Draw(t, "updates") {
 			a := New("web", anyHosts(t), before)
-			c := near.Client{Scope: rapid.SampledFrom([]near.Scope{near.Off, near.Zone}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
+			c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Off, zoneaware.Zone}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
 			if len(a.Endpoints) > 0 && rapid.Bool().Draw(t, "unreached") {
 				a.Unreached = []Unreached{{a.Endpoints[0].Addr, c.Locality}}
 			}

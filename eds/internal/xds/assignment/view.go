@@ -8,7 +8,7 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -16,17 +16,17 @@ import (
 // weights of localities, around the same bytes of endpoints.
 type views struct {
 	mu     sync.Mutex
-	made   map[near.Client]*Assignment
+	made   map[zoneaware.Client]*Assignment
 	marked map[fleet.Locality]*Assignment // for clients that do not reach some endpoints
 	lean   map[Uses]*Assignment           // for clients that use less of the metadata
-	places map[place]near.Place           // of a view itself; nil in an assignment without priorities
+	places map[place]zoneaware.Place      // of a view itself; nil in an assignment without priorities
 	of     *Assignment                    // whose endpoints a view has; nil in all others
 }
 
 // For returns what a client receives: a itself where it prefers no endpoint to others. Its
 // version is derived from content, too. Do not call it with a lock that the registry's goroutine
 // waits for, unless a is encoded.
-func (a *Assignment) For(c near.Client) *Assignment {
+func (a *Assignment) For(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
 	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.Prefers() {
 		return a.mark(c.Locality).For(c)
@@ -34,7 +34,7 @@ func (a *Assignment) For(c near.Client) *Assignment {
 	if !c.Prefers() || a.Encode() != nil {
 		return a
 	}
-	groups := make([]near.Group, len(a.encoding.localities))
+	groups := make([]zoneaware.Group, len(a.encoding.localities))
 	for i, l := range a.encoding.localities {
 		groups[i] = l.Group
 	}
@@ -51,7 +51,7 @@ func (a *Assignment) For(c near.Client) *Assignment {
 		v = a.view(places)
 	}
 	if a.views.made == nil {
-		a.views.made = make(map[near.Client]*Assignment)
+		a.views.made = make(map[zoneaware.Client]*Assignment)
 	}
 	a.views.made[c] = v
 	return v
@@ -78,10 +78,10 @@ func (a *Assignment) mark(zone fleet.Locality) *Assignment {
 }
 
 // view returns a with its localities at these places.
-func (a *Assignment) view(places []near.Place) *Assignment {
+func (a *Assignment) view(places []zoneaware.Place) *Assignment {
 	v := New(a.Name, a.Endpoints, nil)
 	v.Dropped, v.views.of = a.Dropped, a
-	v.views.places = make(map[place]near.Place, len(places))
+	v.views.places = make(map[place]zoneaware.Place, len(places))
 	v.once.Do(func() {
 		v.encoding = &encoding{localities: make([]*locality, len(places)), policy: a.encoding.policy}
 		endpoints, digest, _ := ParseVersion(a.encoding.version)

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -26,8 +26,8 @@ func zoned(n int, zones ...string) []Endpoint {
 	return Staying(s.Endpoints)
 }
 
-func inZone(region, zone string) near.Client {
-	return near.Client{Scope: near.Zone, Locality: fleet.Locality{Region: region, Zone: zone}}
+func inZone(region, zone string) zoneaware.Client {
+	return zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: region, Zone: zone}}
 }
 
 // ranks returns the localities of an assignment as "region/zone priority:percent".
@@ -86,7 +86,7 @@ func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
 	if a.Same(plain) {
 		t.Error("it is the same as one that all clients reach")
 	}
-	for name, c := range map[string]near.Client{"in another zone": inZone("eu", "b"), "without a zone": inZone("", ""), "that prefers none": {Scope: near.Off, Locality: here.Locality}} {
+	for name, c := range map[string]zoneaware.Client{"in another zone": inZone("eu", "b"), "without a zone": inZone("", ""), "that prefers none": {Scope: zoneaware.Off, Locality: here.Locality}} {
 		if a.For(c).Version() != plain.For(c).Version() {
 			t.Errorf("clients %s receive something else", name)
 		}
@@ -118,8 +118,8 @@ func TestEndpointsThatLeaveCountAsAbsent(t *testing.T) {
 func TestClientWithoutPreferenceReceivesTheAssignmentItself(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b"), nil)
 	off := inZone("eu", "a")
-	off.Scope = near.Off
-	for _, c := range []near.Client{{}, off, {Scope: near.Zone}, inZone("asia", "a"), inZone("eu", "c")} {
+	off.Scope = zoneaware.Off
+	for _, c := range []zoneaware.Client{{}, off, {Scope: zoneaware.Zone}, inZone("asia", "a"), inZone("eu", "c")} {
 		if a.For(c) != a {
 			t.Errorf("%v receives another one", c)
 		}
@@ -149,7 +149,7 @@ func TestZonesShareTheBytesOfEndpoints(t *testing.T) {
 func TestViewsDifferInPrioritiesAndWeightsAlone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := New("web", anyHosts(t), nil)
-		c := near.Client{Scope: rapid.SampledFrom([]near.Scope{near.Zone, near.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
+		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
 		v := a.For(c)
 		var plain, seen endpointv3.ClusterLoadAssignment
 		var delta discoveryv3.DeltaDiscoveryResponse

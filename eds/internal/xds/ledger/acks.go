@@ -9,7 +9,7 @@ import (
 	"time"
 	"unique"
 
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The bounds of what is kept of a client's requests.
@@ -181,7 +181,7 @@ func (a *Acks) Reject(nonce, detail string, at time.Time) (Response, bool) {
 	defer a.mu.Unlock()
 	s, ok := a.take(nonce)
 	if ok {
-		a.nack = &NACK{Version: s.Version, Detail: text.Clean(text.Clip(detail, MaxDetail)), At: at}
+		a.nack = &NACK{Version: s.Version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
 	}
 	return s, ok
 }
@@ -192,7 +192,7 @@ func (a *Acks) Refuse(version, detail string, at time.Time) (news bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := a.nack
-	a.nack = &NACK{Version: version, Detail: text.Clean(text.Clip(detail, MaxDetail)), At: at}
+	a.nack = &NACK{Version: version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
 	return before == nil || before.Version != a.nack.Version || before.Detail != a.nack.Detail
 }
 

@@ -15,8 +15,8 @@ import (
 	"unique"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/latest"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The bounds of the table of clients.
@@ -142,7 +142,7 @@ func (l *Ledger) Heard(c *Account, node string, rejects bool, now time.Time) (wh
 	c.seen = now
 	if !c.heard || c.node == "" && node != "" {
 		l.silent(c) // under no name
-		c.heard, c.node = true, text.Shorten(node, MaxNode)
+		c.heard, c.node = true, sanitize.Shorten(node, MaxNode)
 		l.processes[c.process()]++
 		first = l.processes[c.process()] == 1
 	}

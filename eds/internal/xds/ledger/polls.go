@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The bounds of the table of REST clients.
@@ -42,7 +42,7 @@ func PollerOf(transport, node, address string, names []string) Poller {
 		host = address
 	}
 	joined := strings.Join(names, "\xff") // in no UTF-8 string
-	return Poller{transport: transport, node: text.Clip(node, MaxNode), host: strings.Clone(host), names: sha256.Sum256([]byte(joined)), size: len(joined)}
+	return Poller{transport: transport, node: sanitize.Clip(node, MaxNode), host: strings.Clone(host), names: sha256.Sum256([]byte(joined)), size: len(joined)}
 }
 
 // from is the address that a poller's connections count for.

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
 // entry is a name that is served or watched.
 type entry struct {
-	current  *resource                   // never nil
-	known    bool                        // in the snapshot, if only with no endpoint
-	watchers []*Watcher                  // sorted by id: there are many names of many, and a map takes three times the memory
-	crowds   map[near.Client]*sizedCrowd // of the watchers, by crowdOf; nil unless the service has parts
+	current  *resource                        // never nil
+	known    bool                             // in the snapshot, if only with no endpoint
+	watchers []*Watcher                       // sorted by id: there are many names of many, and a map takes three times the memory
+	crowds   map[zoneaware.Client]*sizedCrowd // of the watchers, by crowdOf; nil unless the service has parts
 }
 
 func (e *entry) search(w *Watcher) (int, bool) {

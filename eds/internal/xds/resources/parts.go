@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -53,12 +53,12 @@ type queue struct {
 }
 
 // crowdOf returns the key of the crowd of w: clients that prefer their zone are the only ones of its endpoints.
-func crowdOf(w *Watcher, a *assignment.Assignment) near.Client {
-	at := near.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
+func crowdOf(w *Watcher, a *assignment.Assignment) zoneaware.Client {
+	at := zoneaware.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
 	switch {
 	case !at.Prefers():
-		return near.Client{}
-	case at.Scope == near.Region:
+		return zoneaware.Client{}
+	case at.Scope == zoneaware.Region:
 		at.Zone = ""
 	}
 	return at
@@ -88,7 +88,7 @@ func (e *entry) sit(w *Watcher) {
 	}
 	key := crowdOf(w, e.current.Assignment)
 	if e.crowds == nil {
-		e.crowds = make(map[near.Client]*sizedCrowd, 1)
+		e.crowds = make(map[zoneaware.Client]*sizedCrowd, 1)
 	}
 	if e.crowds[key] == nil {
 		e.crowds[key] = new(sizedCrowd)

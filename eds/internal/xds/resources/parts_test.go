@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
@@ -54,7 +54,7 @@ func (s *sharing) join(n int, zone string, alter ...func(*taker)) {
 		s.Ledger.Heard(account, node, false, time.Now())
 		account.Acks.Subscribe([]string{"crowd"})
 		c := &taker{Watcher: NewWatcher(&account.Acks), account: account}
-		c.Names, c.Who, c.At = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), near.Client{Scope: near.Zone, Locality: fleet.Locality{Zone: zone}}
+		c.Names, c.Who, c.At = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
 		for _, f := range alter {
 			f(c)
 		}

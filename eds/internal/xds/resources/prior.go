@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
-	"github.com/rollcall-fleet/rollcall/internal/text"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // The version that a client sends when it reconnects tells how many endpoints it knew. A
@@ -245,7 +245,7 @@ func (c *Cache) reviewOne(w *Watcher, short map[prior]shortfall) {
 
 func priorOf(names []string, version string) prior {
 	held, _, _ := assignment.ParseVersion(version)
-	return prior{strings.Join(text.Few(names), ", "), held}
+	return prior{strings.Join(sanitize.Few(names), ", "), held}
 }
 
 // maxLogged is how many priors are logged at a time.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -37,7 +37,7 @@ type Holder interface {
 
 // Form is what an assignment depends on that a client receives.
 type Form struct {
-	At   near.Client
+	At   zoneaware.Client
 	Uses assignment.Uses
 }
 

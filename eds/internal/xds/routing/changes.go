@@ -3,7 +3,7 @@ package routing
 import (
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // Find returns the resource with a name; nil if there is none.
@@ -28,7 +28,7 @@ func (s Set) Except(before Set, left func(*Resource) bool) Set {
 	}
 	var old map[string]*Resource // by name; nil for what before does not have
 	changed := before.Version == ""
-	pairs.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
+	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
 		switch {
 		case was != nil && is != nil && was.Version == is.Version:
 		case is == nil || !left(is):

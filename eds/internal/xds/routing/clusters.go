@@ -11,7 +11,7 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
@@ -42,7 +42,7 @@ const (
 // member's.
 type settings struct {
 	name, protocol, policy string
-	near                   near.Scope
+	near                   zoneaware.Scope
 }
 
 func settingsOf(s *registry.Service) settings {

@@ -9,7 +9,7 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -55,9 +55,9 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 
 func TestEnvoysFollowTheWeightsOfLocalitiesWhereZonesComeFirst(t *testing.T) {
 	for _, tt := range []struct {
-		fleet, service near.Scope
+		fleet, service zoneaware.Scope
 		follow         bool
-	}{{near.Off, "", false}, {near.Zone, "", true}, {near.Off, near.Region, true}, {near.Zone, near.Off, false}} {
+	}{{zoneaware.Off, "", false}, {zoneaware.Zone, "", true}, {zoneaware.Off, zoneaware.Region, true}, {zoneaware.Zone, zoneaware.Off, false}} {
 		snap := snapshot("web")
 		snap.Services[0].Near = tt.service
 		table, err := New(Options{Near: tt.fleet}).Next(snap)
@@ -103,7 +103,7 @@ func TestCanaryHasAKeyForItsHeader(t *testing.T) {
 }
 
 func TestSubsetsFollowTheWeightsOfLocalities(t *testing.T) {
-	for scope, follow := range map[near.Scope]bool{near.Zone: true, near.Off: false} {
+	for scope, follow := range map[zoneaware.Scope]bool{zoneaware.Zone: true, zoneaware.Off: false} {
 		config, _ := subsetsOf(t, Options{Near: scope, Subsets: [][]string{{"version"}}})
 		if config.GetLocalityWeightAware() != follow || config.GetScaleLocalityWeight() != follow {
 			t.Errorf("near %s: %v", scope, config)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/rollcall-fleet/rollcall/internal/pairs"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // The type URLs of what this package makes.
@@ -159,7 +159,7 @@ func (s Set) Stale(names []string) Set {
 // Since returns what a client that has before must receive to have s: resources that are new
 // or changed, and the names of those that it must remove.
 func (s Set) Since(before Set) (changed []*Resource, removed []string) {
-	pairs.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
+	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
 		switch {
 		case b == nil:
 			removed = append(removed, a.Name)

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/near"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/reserved"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
 // Options are an operator's settings of all clusters.
@@ -25,7 +25,7 @@ type Options struct {
 	// Near is which endpoints clients prefer, unless an operator set it for a service. Envoys then
 	// follow the weights of localities: assignments say by them how much of a client's requests
 	// leaves its zone.
-	Near near.Scope
+	Near zoneaware.Scope
 
 	Reserved reserved.Names // services with these names have no cluster and no route
 }

@@ -4,7 +4,7 @@ import { apply, empty, linked, load, rank, tally } from '../site/lib/state.js'
 import { consequence } from '../site/lib/change.js'
 import { aboutOf, conditionOf, failing, ofProcess, overrideOf, placeOf } from '../site/lib/words.js'
 
-const words = await (await fetch(new URL('words.json', import.meta.url))).json() // also a test of internal/show
+const words = await (await fetch(new URL('words.json', import.meta.url))).json() // also a test of cmd/internal/show
 const host = (port, more) => ({ ip_address: '10.0.0.1', port, id: 'id' + port, state: 'healthy', served: true, tags: { az: 'a' }, acked: { have: 1, of: 1 }, ...more })
 const web = load(load(empty, 'services', { web: { mode: 'auto', hosts: [host(1), host(2)] }, api: { mode: 'auto', hosts: [host(3)] } }), 'gone', new Set())
 const endpoint = (data) => ({ id: '1-1', kind: 'endpoint', data: { service: 'web', ip_address: '10.0.0.1', state: 'healthy', served: true, load_balancing_weight: 1, ...data } })

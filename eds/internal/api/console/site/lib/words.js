@@ -75,7 +75,7 @@ export function causeOf(host) {
 }
 
 // How an endpoint is, in one of four words: each has a mark, so that colours are not the only sign. The commands
-// have the same table in internal/show/words.go.
+// have the same table in cmd/internal/show/words.go.
 const marks = { up: '●', failing: '◐', down: '✕', out: '⊘' }
 const answering = ['healthy', 'unprobed']
 const leaving = ['draining', 'left', 'unknown'] // unknown: in the history, of one that no longer exists

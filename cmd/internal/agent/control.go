@@ -1,0 +1,181 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
+)
+
+// The bounds of requests.
+const (
+	maxConnections = 256
+	quietFor       = time.Second // before a drain says what it waits for: most end sooner
+	writeWait      = 5 * time.Second
+)
+
+// MaxTime bounds both parameters of POST /drain/CONTAINER.
+const MaxTime = 24 * time.Hour
+
+// The parameters of POST /drain/CONTAINER.
+const (
+	ParamWait = "wait" // longest time to wait for clients
+	ParamEnds = "ends" // that the container then has to end by itself
+)
+
+// Progress is a line of the answer to POST /drain/CONTAINER, where CONTAINER is a whole id. If the request ends before the last
+// line, the endpoints are served again.
+type Progress struct {
+	Behind []string `json:"behind,omitempty"` // who may have requests, in words
+	Done   bool     `json:"done,omitempty"`   // the last line: the container may be stopped, or its time is over if there is Behind
+	Undone bool     `json:"undone,omitempty"` // the last line: another request has ended the drain
+}
+
+// control answers the requests of rollcall stop. Nothing that is asked here leads to the container engine.
+type control struct{ table *table }
+
+// serveControl answers until ctx ends.
+func (t *table) serveControl(ctx context.Context, listener net.Listener) {
+	c := control{t}
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /drain/{container}", c.drain)
+	mux.HandleFunc("DELETE /drain/{container}", c.undrain)
+	server := &http.Server{
+		Handler: mux, ReadHeaderTimeout: writeWait, IdleTimeout: writeWait, MaxHeaderBytes: 4 << 10,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+	}
+	var closing sync.WaitGroup
+	defer closing.Wait()
+	closing.Go(func() {
+		<-ctx.Done()
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
+		defer cancel()
+		_ = server.Shutdown(ending) // requests end with ctx
+	})
+	if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
+		t.opts.Logger.Warn("rollcall stop does not reach this agent any more", "err", err)
+	}
+}
+
+// drain takes the endpoints of a container from clients, and answers once none has a request there.
+func (c control) drain(w http.ResponseWriter, r *http.Request) {
+	wait, err := duration(r, ParamWait)
+	ends, wrong := duration(r, ParamEnds)
+	if err := errors.Join(err, wrong); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	id, end := r.PathValue("container"), time.Now().Add(wait)
+	if err := c.await(r.Context(), id, end); err != nil {
+		http.Error(w, err.Error(), http.StatusConflict)
+		return
+	}
+	d := c.table.drain(id)
+	if d == nil {
+		http.Error(w, "it has no endpoint", http.StatusNotFound)
+		return
+	}
+	if c.follow(r.Context(), d, end, progress{w, http.NewResponseController(w)}) {
+		c.table.keep(d, ends)
+	} else {
+		c.table.undrain(d)
+	}
+}
+
+// await returns once a drain may begin, or why it may not by the end.
+func (c control) await(ctx context.Context, id string, end time.Time) error {
+	if err := c.table.look(ctx); err != nil {
+		return err
+	}
+	look := time.NewTicker(openconns.Every)
+	defer look.Stop()
+	for {
+		err := c.table.before(id)
+		if err == nil || time.Now().After(end) {
+			return err
+		}
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// follow writes how far d is, until no client has a request or end. It reports false if that is not known to have arrived.
+func (c control) follow(ctx context.Context, d *drain, end time.Time, out progress) bool {
+	if out.write(nil) != nil {
+		return false
+	}
+	look := time.NewTicker(openconns.Every)
+	defer look.Stop()
+	began, told := time.Now(), []string(nil)
+	for ctx.Err() == nil {
+		list, drains := c.table.leaving(d)
+		behind, now := d.waits(list), time.Now()
+		switch {
+		case !drains:
+			_ = out.write(Progress{Undone: true})
+			return false
+		case len(behind) == 0, now.After(end):
+			return out.write(Progress{Behind: behind, Done: true}) == nil
+		case now.Sub(began) > quietFor && !slices.Equal(behind, told):
+			if told = behind; out.write(Progress{Behind: behind}) != nil {
+				return false
+			}
+		}
+		select {
+		case <-look.C:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+// undrain has the endpoints of a container served again, which is not to be stopped after all.
+func (c control) undrain(w http.ResponseWriter, r *http.Request) {
+	d := c.table.draining(r.PathValue("container"))
+	if d == nil {
+		http.Error(w, "it is not drained", http.StatusNotFound)
+		return
+	}
+	c.table.undrain(d)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+func duration(r *http.Request, name string) (time.Duration, error) {
+	text := r.URL.Query().Get(name)
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 || d > MaxTime {
+		return 0, fmt.Errorf("%s is %.40q: want a duration of at most %s", name, text, MaxTime)
+	}
+	return d, nil
+}
+
+// progress writes lines of JSON, each at once.
+type progress struct {
+	http.ResponseWriter
+	control *http.ResponseController
+}
+
+// write writes v; nil: the header alone.
+func (p progress) write(v any) error {
+	if err := p.control.SetWriteDeadline(time.Now().Add(writeWait)); err != nil {
+		return err
+	}
+	if v != nil {
+		if err := json.NewEncoder(p).Encode(v); err != nil {
+			return err
+		}
+	}
+	return p.control.Flush()
+}

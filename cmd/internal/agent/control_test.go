@@ -1,0 +1,301 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+)
+
+func TestMain(m *testing.M) { leakcheck.Main(m) }
+
+const box = "feb06a10c71b"
+
+var at = netip.MustParseAddrPort("192.0.2.7:32768")
+
+// running is a table with a container that serves shop, which nobody checks.
+func running(t *testing.T, ctx context.Context, log io.Writer) *table {
+	t.Helper()
+	tab := newTable(Options{Name: "web-1", Socket: "of the engine", Logger: slog.New(slog.NewTextHandler(log, nil))})
+	go tab.follow(ctx)
+	go func() { // the engine has nothing new
+		for {
+			select {
+			case told := <-tab.again:
+				close(told)
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	tab.containers([]containers.Endpoint{endpoint("1")}, nil)
+	return tab
+}
+
+func endpoint(start string) containers.Endpoint {
+	return containers.Endpoint{
+		Member:    fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: at, Weight: 1, Health: fleet.Healthy}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
+		Container: "shop-1", Instance: box + " " + start, Health: containers.HealthNone, Ready: true,
+	}
+}
+
+// entry is what an EDS server gets of the container.
+func (t *table) entry() string {
+	now, _ := t.entries()
+	return fmt.Sprintf("%s%s", now[at].State, strings.TrimPrefix(now[at].Instance, box))
+}
+
+// asker asks the agent over a socket of its own.
+type asker struct {
+	*testing.T
+	http *http.Client
+}
+
+func ask(t *testing.T, tab *table) asker {
+	t.Helper()
+	socket := "@rollcall-test-" + uuid.NewString()
+	ctx, cancel := context.WithCancel(t.Context())
+	var serving sync.WaitGroup
+	listener, err := listenControl(socket, "", slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	serving.Go(func() { tab.serveControl(ctx, listener) })
+	t.Cleanup(func() { cancel(); serving.Wait() })
+	return asker{t, &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		var d net.Dialer
+		return d.DialContext(ctx, "unix", socket)
+	}}}}
+}
+
+// drain begins a drain, and returns its lines.
+func (c asker) drain(ctx context.Context, query string) (*http.Response, *json.Decoder) {
+	c.Helper()
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/drain/"+box+query, nil)
+	if err != nil {
+		c.Fatal(err)
+	}
+	resp, err := c.http.Do(r)
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { _ = resp.Body.Close() })
+	return resp, json.NewDecoder(resp.Body)
+}
+
+func (c asker) next(lines *json.Decoder) (p Progress) {
+	c.Helper()
+	if err := lines.Decode(&p); err != nil {
+		c.Error(err)
+	}
+	return p
+}
+
+func (c asker) becomes(tab *table, want string) {
+	c.Helper()
+	for end := time.Now().Add(10 * time.Second); tab.entry() != want; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			c.Fatalf("EDS servers get %q, want %q", tab.entry(), want)
+		}
+	}
+}
+
+const usual = "?wait=30s&ends=10s"
+
+func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	c := ask(t, tab)
+	_, lines := c.drain(t.Context(), usual)
+	if got := tab.entry(); got != "leaves 1" {
+		t.Errorf("EDS servers get %q", got)
+	}
+	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
+	if p := c.next(lines); p.Done || len(p.Behind) != 1 || p.Behind[0] != "shop: envoy-1" {
+		t.Errorf("while a client has a request: %+v", p)
+	}
+	tab.heard(agentproto.Said{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
+	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true})
+	if p := c.next(lines); !p.Done || len(p.Behind) > 0 {
+		t.Errorf("after its end: %+v", p)
+	}
+	if got := tab.entry(); got != "leaves 1" {
+		t.Errorf("before it is stopped, EDS servers get %q", got)
+	}
+	tab.containers(nil, nil)
+	tab.containers([]containers.Endpoint{endpoint("2")}, nil)
+	if got := tab.entry(); got != " 2" {
+		t.Errorf("after it was started again, EDS servers get %q", got)
+	}
+}
+
+func TestDrainHasABound(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	c := ask(t, tab)
+	_, lines := c.drain(t.Context(), "?wait=10ms&ends=10s")
+	if p := c.next(lines); !p.Done || len(p.Behind) != 1 {
+		t.Errorf("without an answer: %+v", p)
+	}
+	for query, want := range map[string]int{"": 400, "?wait=1s&ends=-1s": 400, "?wait=48h&ends=1s": 400, usual: 200} {
+		if resp, _ := c.drain(t.Context(), query); resp.StatusCode != want {
+			t.Errorf("%s: %s", query, resp.Status)
+		}
+	}
+}
+
+func TestContainerIsServedAgainAfterADrainThatWasInterrupted(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	c := ask(t, tab)
+	ctx, interrupt := context.WithCancel(t.Context())
+	c.drain(ctx, usual)
+	interrupt()
+	c.becomes(tab, " 1+1") // for EDS servers another one: the one before has left
+
+	_, lines := c.drain(t.Context(), usual)
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodDelete, "http://agent/drain/"+box, nil)
+	resp, err := c.http.Do(r)
+	if err != nil || resp.StatusCode != http.StatusNoContent {
+		t.Errorf("DELETE: %v, %v", resp, err)
+	}
+	if p := c.next(lines); !p.Undone {
+		t.Errorf("who waits gets %+v", p)
+	}
+	c.becomes(tab, " 1+2")
+	if resp, err := c.http.Do(r); err != nil || resp.StatusCode != http.StatusNotFound {
+		t.Errorf("another DELETE: %v, %v", resp, err)
+	}
+}
+
+func TestLaterDrainTakesOver(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	first, second := tab.drain(box), tab.drain(box)
+	if tab.undrain(first) || tab.entry() != "leaves 1" {
+		t.Error("the end of the first one gives back what the second one has taken")
+	}
+	if !tab.undrain(second) || tab.entry() != " 1+1" {
+		t.Error("the end of the second one gives nothing back")
+	}
+	if tab.drain("another") != nil {
+		t.Error("a container without endpoints is drained")
+	}
+}
+
+func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		log := new(strings.Builder)
+		tab := running(t, ctx, log)
+		tab.keep(tab.drain(box), 30*time.Second)
+		time.Sleep(89 * time.Second)
+		if got := tab.entry(); got != "leaves 1" {
+			t.Errorf("while it may end by itself, EDS servers get %q", got)
+		}
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		if got := tab.entry(); got != " 1+1" || !strings.Contains(log.String(), "container runs on") {
+			t.Errorf("a minute later EDS servers get %q\n%s", got, log)
+		}
+	})
+}
+
+func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	d := tab.drain(box)
+	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
+	list, _ := tab.leaving(d)
+	if behind := d.waits(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
+		t.Errorf("without its process it waits for %q", behind)
+	}
+	d.open[at] = openconns.New(at) // which has none
+	if behind := d.waits(list); len(behind) > 0 {
+		t.Errorf("without a connection it waits for %q", behind)
+	}
+}
+
+func TestContainerIsServedAgainAfterAnAgentThatEndedInADrain(t *testing.T) {
+	tab := running(t, t.Context(), io.Discard)
+	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
+	if got := tab.entry(); got != " 1+1" {
+		t.Errorf("EDS servers get %q", got)
+	}
+}
+
+func TestMachineHasOneAgentForEachEngine(t *testing.T) {
+	dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
+	docker, podman, link := dir+"/docker.sock", dir+"/podman.sock", dir+"/link.sock"
+	for _, file := range []string{docker, podman} {
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink(docker, link); err != nil {
+		t.Fatal(err)
+	}
+	var sockets []string
+	for _, engine := range []string{docker, podman} {
+		listener, err := listenControl(ControlSocket(engine), engine, logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer listener.Close()
+		sockets = append(sockets, ControlSocket(engine))
+	}
+	if err := Run(t.Context(), Options{Control: ControlSocket(link), Socket: link, Logger: logger}); err == nil || !strings.Contains(err.Error(), "follows the container engine at "+docker) {
+		t.Errorf("a second one of the same engine: %v", err)
+	}
+	found, err := ControlSockets()
+	for _, socket := range sockets {
+		if !slices.Contains(found, socket) {
+			t.Errorf("rollcall stop finds %q, %v, want %q", found, err, sockets)
+		}
+	}
+}
+
+func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		tab := running(t, ctx, io.Discard)
+		next := endpoint("1")
+		next.Member.Endpoint.Addr, next.Instance, next.Container = netip.AddrPortFrom(at.Addr(), 32769), "77ab 1", "shop-2"
+		tab.containers([]containers.Endpoint{endpoint("1"), next}, nil)
+		if err := tab.before(box); err != nil {
+			t.Errorf("neither serves: %v", err)
+		}
+		tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Served: true})
+		if err := tab.before(box); err == nil || !strings.Contains(err.Error(), "container shop-2 has just started") {
+			t.Errorf("it may be the last one: %v", err)
+		}
+		if err := tab.before("77ab"); err != nil {
+			t.Errorf("one that does not serve waits: %v", err)
+		}
+		time.Sleep(newFor)
+		if err := tab.before(box); err != nil {
+			t.Errorf("it waits for one that never serves: %v", err)
+		}
+		tab.rows[next.Member.Endpoint.Addr].since = time.Now()
+		tab.heard(agentproto.Said{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
+		if err := tab.before(box); err != nil {
+			t.Errorf("both serve: %v", err)
+		}
+	})
+}

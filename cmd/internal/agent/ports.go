@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+)
+
+// connectionsMost is how many connections a port has at a time.
+const connectionsMost = 2000
+
+// Ports are where programs of the machine register, as at an EDS server. They are on loopback: what comes from there needs no token.
+type Ports struct {
+	HTTP       netip.AddrPort // zero: none
+	Consul     bool           // answer Consul's API at HTTP, too
+	ConsulHTTP netip.AddrPort // for Consul's API alone; turns Consul on; zero: none
+}
+
+// port is one that is open, and what it answers.
+type port struct {
+	net.Listener
+	paths []string
+}
+
+// Check returns an error if other machines could reach a port.
+func (p Ports) Check() error {
+	check := func(name opterr.Name, at netip.AddrPort) error {
+		if !at.IsValid() || at.Addr().Unmap().IsLoopback() {
+			return nil
+		}
+		return opterr.Errorf("%s %s can be reached from other machines, and who asks there registers endpoints of this one: give a loopback address, such as 127.0.0.1:%d", name, at, at.Port())
+	}
+	return errors.Join(check("HTTP", p.HTTP), check("ConsulHTTP", p.ConsulHTTP))
+}
+
+// open opens the ports. Serve closes them.
+func (p Ports) open() (open []port, err error) {
+	if err := p.Check(); err != nil {
+		return nil, err
+	}
+	paths := []string{regapi.RegisterPath}
+	if p.Consul || p.ConsulHTTP.IsValid() {
+		paths = slices.Concat(paths, regapi.ConsulPaths)
+	}
+	for _, want := range []struct {
+		name  opterr.Name
+		at    netip.AddrPort
+		paths []string
+	}{{"HTTP", p.HTTP, paths}, {"ConsulHTTP", p.ConsulHTTP, regapi.ConsulPaths}} {
+		if !want.at.IsValid() {
+			continue
+		}
+		lis, err := net.Listen("tcp", want.at.String())
+		if err != nil {
+			for _, p := range open {
+				_ = p.Close()
+			}
+			return nil, opterr.Listen(want.name, want.at, err)
+		}
+		open = append(open, port{netutil.LimitListener(lis, connectionsMost), want.paths})
+	}
+	return open, nil
+}
+
+// serve has r answer until ctx ends: what the port is for, and nothing else. Requests that are under way then have a moment to end.
+func (p port) serve(ctx context.Context, r *relay) {
+	mux := http.NewServeMux()
+	for _, path := range p.paths {
+		mux.Handle(path, r)
+	}
+	mux.HandleFunc("/", func(w http.ResponseWriter, asked *http.Request) {
+		refuse(w, asked, http.StatusNotFound, "no such path %s: an agent takes %sSERVICE/IP:PORT, and Consul's API with --consul; all else is at an EDS server", asked.URL.Path, regapi.RegisterPath)
+	})
+	web := &http.Server{
+		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: answerWait, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
+	}
+	r.logger.Info("programs of this machine register here", "address", p.Addr())
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	serving.Go(func() {
+		if err := web.Serve(p); !errors.Is(err, http.ErrServerClosed) {
+			r.logger.Error("the port at which programs register has ended: start the agent again", "address", p.Addr(), "err", err)
+		}
+	})
+	<-ctx.Done()
+	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
+	defer cancel()
+	if web.Shutdown(short) != nil {
+		_ = web.Close()
+	}
+}

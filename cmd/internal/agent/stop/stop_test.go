@@ -1,0 +1,179 @@
+package stop_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+)
+
+func TestMain(m *testing.M) { leakcheck.Main(m) }
+
+const id = "feb06a10c71b"
+
+// machine has an engine with a container, and an agent, which answer as a test says.
+type machine struct {
+	*testing.T
+	stop.Options
+
+	mu    sync.Mutex
+	asked []string
+}
+
+// answers are by the beginning of a request. One without a status is an answer that begins, and goes on.
+type answers map[string]string
+
+const runs = `200 {"Id":"` + id + `","Name":"/shop-1","State":{"Pid":7},"Config":{"StopTimeout":20}}`
+
+func newMachine(t *testing.T, says answers) *machine {
+	t.Helper()
+	m := &machine{T: t}
+	m.Options = stop.Options{Engine: m.listen("engine", says), Agents: []string{m.listen("agent", says)}, Drain: time.Second, Tell: func(said string) { m.note("tells " + said) }}
+	return m
+}
+
+func (m *machine) note(what string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.asked = append(m.asked, what)
+}
+
+func (m *machine) listen(name string, says answers) string {
+	socket := filepath.Join(m.TempDir(), name)
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		m.Fatal(err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		request := r.Method + " " + r.URL.RequestURI()
+		m.note(request)
+		for prefix, said := range says {
+			if !strings.HasPrefix(request, prefix) {
+				continue
+			}
+			var status int
+			if _, err := fmt.Sscan(said, &status); err != nil {
+				_, _ = w.Write([]byte(said))
+				_ = http.NewResponseController(w).Flush()
+				<-r.Context().Done()
+				m.note("end of " + prefix)
+				return
+			}
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte(strings.TrimSpace(said[3:])))
+		}
+	})}
+	go func() { _ = server.Serve(listener) }()
+	m.Cleanup(func() { _ = server.Close() })
+	return socket
+}
+
+const (
+	inspect = "GET /containers/shop-1/json"
+	drain   = "POST /drain/" + id
+	undrain = "DELETE /drain/" + id
+	end     = "POST /containers/" + id + "/stop"
+)
+
+func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
+	five := 5
+	for _, tt := range []struct {
+		what  string
+		ends  *int
+		says  answers
+		asked []string
+		want  stop.Stopped
+		err   string
+	}{
+		{"served", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Stopped{Ran: true, Served: true}, ""},
+		{"with a time to end", &five, answers{inspect: runs, drain: `200 {"done":true}`, end: "304"},
+			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Stopped{Ran: true, Served: true}, ""},
+		{"not served", nil, answers{inspect: runs, drain: "404", end: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Stopped{Ran: true}, ""},
+		{"with a request that does not end", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Stopped{Ran: true, Served: true, Behind: []string{"shop: envoy-1"}}, ""},
+		{"that the engine does not stop", nil, answers{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Stopped{Ran: true, Served: true}, "the container engine does not stop it: it hangs"},
+		{"whose agent ends", nil, answers{inspect: runs, drain: "200"},
+			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Stopped{Ran: true, Served: true}, "it runs on"},
+		{"that is drained by another command", nil, answers{inspect: runs, drain: `200 {"undone":true}`},
+			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Stopped{Ran: true, Served: true}, "it runs on"},
+		{"that does not run", nil, answers{inspect: `200 {"Id":"a"}`}, []string{inspect}, stop.Stopped{}, ""},
+		{"that does not exist", nil, answers{inspect: "404"}, []string{inspect}, stop.Stopped{}, stop.ErrUnknown.Error()},
+	} {
+		m := newMachine(t, tt.says)
+		m.Ends = tt.ends
+		got, err := stop.Container(t.Context(), m.Options, "shop-1")
+		got.Drain, got.Took = 0, 0
+		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !slices.Equal(m.asked, tt.asked) || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+			t.Errorf("a container %s: %+v, %v\nafter %q", tt.what, got, err, m.asked)
+		}
+	}
+}
+
+func TestContainerIsNotStoppedWithoutItsAgent(t *testing.T) {
+	m := newMachine(t, answers{inspect: runs})
+	m.Agents[0] += "-of-another"
+	if _, err := stop.Container(t.Context(), m.Options, "shop-1"); err == nil || !strings.Contains(err.Error(), "start rollcall agent") || len(m.asked) != 1 {
+		t.Errorf("%v, after %q", err, m.asked)
+	}
+}
+
+// Each of two users has an engine, and an agent for it.
+func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
+	const knows, refuses = `200 {"done":true}`, "409 it does not know what runs"
+	for _, tt := range []struct {
+		first, second string
+		want          stop.Stopped
+		err           error
+	}{
+		{"404", knows, stop.Stopped{Ran: true, Served: true}, nil},
+		{refuses, knows, stop.Stopped{Ran: true, Served: true}, nil},
+		{"404", "404", stop.Stopped{Ran: true}, nil},
+		{refuses, "404", stop.Stopped{Ran: true}, stop.ErrNotNow},
+		{"404", refuses, stop.Stopped{Ran: true}, stop.ErrNotNow},
+	} {
+		m := newMachine(t, answers{inspect: runs, drain: tt.first, end: "204"})
+		ended := m.TempDir() + "/ended"
+		m.Agents = []string{ended, m.Agents[0], m.listen("second", answers{drain: tt.second}), ended}
+		got, err := stop.Container(t.Context(), m.Options, "shop-1")
+		got.Drain, got.Took = 0, 0
+		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !errors.Is(err, tt.err) {
+			t.Errorf("where the agents say %q and %q: %+v, %v", tt.first, tt.second, got, err)
+		}
+	}
+}
+
+func TestInterruptedStopLeavesTheContainerRunning(t *testing.T) {
+	m := newMachine(t, answers{inspect: runs, drain: `{"behind":["shop: envoy-1"]}` + "\n"})
+	ctx, cancel := context.WithCancel(t.Context())
+	m.Tell = func(string) { cancel() }
+	if _, err := stop.Container(ctx, m.Options, "shop-1"); !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+	for until := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+		m.mu.Lock()
+		asked := slices.Clone(m.asked)
+		m.mu.Unlock()
+		if slices.Contains(asked, "end of "+drain) { // by which the agent knows
+			if len(asked) != 3 {
+				t.Errorf("it asked %q", asked)
+			}
+			return
+		}
+		if time.Now().After(until) {
+			t.Fatalf("the request for its drain goes on, after %q", asked)
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/upstream"
+)
+
+// Health is how an endpoint is checked: Check by this process, Probe by EDS servers.
+type Health struct {
+	// Check returns nil if the endpoint is healthy. Where the program may still be writing its answer,
+	// rest is not nil, and reads on until ctx ends.
+	Check func(ctx context.Context) (rest func(), err error)
+	Probe fleet.Probe
+
+	command string // that Check runs; Endpoint gives it the environment of a program
+}
+
+// ParseHealth reads how the endpoint at addr is checked:
+//
+//	/path          GET /path at addr answers 2xx
+//	http(s)://...  GET of the URL answers 2xx
+//	tcp            addr accepts a connection
+//	grpc           grpc.health.v1 at addr reports that the server is SERVING
+//	exec:COMMAND   the shell command ends with code 0
+//
+// EDS servers check a path or tcp themselves too if Register registered the endpoint, but not
+// a program of Run. Redirects are not followed.
+func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
+	noProbe := fleet.Probe{Kind: fleet.ProbeNone}
+	command, isExec := strings.CutPrefix(s, "exec:")
+	switch {
+	case s == "tcp":
+		return Health{Check: whole(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
+	case s == "grpc":
+		return Health{Check: whole(checkGRPC(addr)), Probe: noProbe}, nil
+	case isExec && strings.TrimSpace(command) == "":
+		return Health{}, errors.New(`health check "exec:" names no command: want exec:COMMAND`)
+	case isExec:
+		return Health{Check: whole(checkExec(command, withoutOwn(os.Environ()))), Probe: noProbe, command: command}, nil
+	case strings.HasPrefix(s, "/"):
+		return Health{Check: checkHTTP("http://" + addr.String() + s), Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s}}, nil
+	}
+	if u, err := url.Parse(s); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return Health{}, fmt.Errorf("health check %q: want /path, a URL, tcp, grpc or exec:COMMAND", s)
+	}
+	return Health{Check: checkHTTP(s), Probe: noProbe}, nil
+}
+
+func (h Health) probe() upstream.Option {
+	if h.Probe.Kind == fleet.ProbeHTTP {
+		return upstream.WithHealthPath(h.Probe.Path)
+	}
+	return upstream.WithProbe(h.Probe.Kind)
+}
+
+// whole is for a check that leaves nothing unread.
+func whole(check func(context.Context) error) func(context.Context) (func(), error) {
+	return func(ctx context.Context) (func(), error) { return nil, check(ctx) }
+}
+
+// checkHTTP uses a new connection for each request, since an open connection does not prove
+// that the program accepts another.
+func checkHTTP(url string) func(context.Context) (func(), error) {
+	client := &http.Client{
+		Transport:     &http.Transport{DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return func(ctx context.Context) (func(), error) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return nil, err
+		}
+		if !healthcheck.Healthy(resp) {
+			err = fmt.Errorf("%s answers %s", url, resp.Status)
+		}
+		return func() { healthcheck.Finish(resp) }, err
+	}
+}
+
+func checkTCP(addr netip.AddrPort) func(context.Context) error {
+	return func(ctx context.Context) error {
+		var d net.Dialer
+		conn, err := d.DialContext(ctx, "tcp", addr.String())
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+}
+
+const (
+	// Until a check has passed, the pause between two grows from firstCheck to soonEvery.
+	firstCheck = 10 * time.Millisecond
+	soonEvery  = 100 * time.Millisecond
+
+	// remindEvery is the interval at which it is logged that no check has passed yet.
+	remindEvery = 10 * time.Second
+
+	// unhealthyAfter is the number of consecutive failures that make a program unhealthy.
+	unhealthyAfter = 2
+)
+
+// watch runs checks until ctx ends and sends each result. servers returns the number of EDS
+// servers that check the endpoint too.
+func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func() int) {
+	var reminded time.Time
+	start := time.Now()
+	for passed := false; ctx.Err() == nil; {
+		took, err := e.check(ctx, func(err error) {
+			passed = passed || err == nil
+			if !passed && ctx.Err() == nil && time.Since(reminded) >= remindEvery {
+				e.remind(err, reminded.IsZero())
+				reminded = time.Now()
+			}
+			select {
+			case results <- err:
+			case <-ctx.Done():
+			}
+		})
+		// In proportion to the time that the program takes: it is seen soon after it serves.
+		pause := min(max(firstCheck, time.Since(start)/4, took), soonEvery, e.HealthInterval)
+		if passed {
+			pause = e.pause(time.Now(), err, took, servers())
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// remind logs why the endpoint is not in service yet. The first time is no warning: most
+// programs take a moment to start.
+func (e *Endpoint) remind(err error, first bool) {
+	level := slog.LevelWarn
+	if first {
+		level = slog.LevelInfo
+	}
+	e.Logger.Log(context.Background(), level, "waiting for the health check to pass", "service", e.Service.Name, "address", e.Address, "err", err)
+}
+
+// pause is the time from the end of a check, with err, to the next one. This process and the
+// EDS servers take turns; after a failure each of them checks, as in eds/internal/probe.
+func (e *Endpoint) pause(now time.Time, err error, took time.Duration, servers int) time.Duration {
+	switch {
+	case servers == 0:
+		return e.HealthInterval
+	case err != nil:
+		return max(e.HealthInterval, took*time.Duration(servers+1))
+	default:
+		t := healthcheck.Turn{Share: servers, Shares: servers + 1}
+		return t.Next(now, e.Address, e.HealthInterval, took).Sub(now)
+	}
+}
+
+// check passes on the result of a health check as soon as it is known. It returns it too, with how
+// long the program was busy with the check.
+func (e *Endpoint) check(ctx context.Context, tell func(error)) (took time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, e.HealthTimeout)
+	defer cancel()
+	began := time.Now()
+	rest, err := e.Health.Check(ctx)
+	switch end, _ := ctx.Deadline(); {
+	case err == nil:
+	case e.here && !localaddr.Has(e.Address.Addr()): // whose checks are refused at times, and late at others
+		err = fmt.Errorf("this machine no longer has the address %s: start rollcall again with the present one: %w", e.Address.Addr(), err)
+	case !time.Now().Before(end): // a connection can be late before ctx knows
+		err = fmt.Errorf("%w within %s: %w", errLate, e.HealthTimeout, err)
+	}
+	took = time.Since(began)
+	tell(err)
+	if rest != nil {
+		began = time.Now()
+		rest()
+		took += time.Since(began)
+	}
+	return took, err
+}
+
+// errLate is in the result of a check that took longer than it may.
+var errLate = errors.New("no result")
+
+// tally derives health from the results of checks. The zero tally is unhealthy.
+type tally struct {
+	health   fleet.Health
+	failures int // in a row
+}
+
+// observe adds a result and reports whether it changes the health.
+func (t *tally) observe(err error) bool {
+	was := t.health
+	t.failures++
+	switch {
+	case err == nil:
+		t.health, t.failures = fleet.Healthy, 0
+	case t.failures < unhealthyAfter || t.health == "":
+	case errors.Is(err, errLate):
+		t.health = fleet.Hanging
+	default:
+		t.health = fleet.Unhealthy
+	}
+	return t.health != was
+}

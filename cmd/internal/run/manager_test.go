@@ -1,0 +1,141 @@
+package run
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
+	"github.com/rollcall-fleet/rollcall/upstream"
+)
+
+// told is a registration in a state, and what a service manager hears of it.
+type told struct {
+	fakeRegistration
+	joined, ready chan struct{}
+	status        upstream.Status
+}
+
+func (r told) Joined() <-chan struct{} { return r.joined }
+func (r told) Ready() <-chan struct{}  { return r.ready }
+func (r told) Status() upstream.Status { return r.status }
+
+func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
+	done, never := make(chan struct{}), make(chan struct{})
+	close(done)
+	waits := upstream.Status{Health: fleet.Healthy, Joined: true, EDSServers: 1}
+	serves, drains := waits, waits
+	serves.Ready, drains.Draining = true, []string{"envoy-7 still has it"}
+	for name, tt := range map[string]struct {
+		member  told
+		serving bool
+		timeout time.Duration
+		want    []string
+	}{
+		"in the pool":              {told{joined: done, ready: never, status: waits}, false, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=0"}},
+		"in service":               {told{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
+		"in service, but too slow": {told{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
+		"not in service yet":       {told{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint"}},
+		"drains":                   {told{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "notify")
+			conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			t.Setenv("NOTIFY_SOCKET", path)
+			m := Manager{Manager: systemd.Open(), Serving: tt.serving, Timeout: tt.timeout}
+			defer m.Close()
+			ctx, cancel := context.WithCancel(t.Context())
+			over := make(chan struct{})
+			go func() { defer close(over); m.follow(ctx, tt.member) }()
+			var got []string
+			for len(got) < len(tt.want) {
+				b := make([]byte, 1000)
+				_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+				n, err := conn.Read(b)
+				if err != nil {
+					t.Fatalf("after %q: %v", got, err)
+				}
+				got = append(got, strings.Split(string(b[:n]), "\n")...)
+			}
+			cancel()
+			<-over
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("%q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestTheServiceManagerHearsOfAStopOfThisProcessAlone(t *testing.T) {
+	for name, tt := range map[string]struct {
+		story
+		want int // how often
+	}{
+		"a program that hangs is started again": {story{lives: []script{{lasts: time.Second, code: 1}, {sick: []span{{0, ever}}}, {lasts: time.Second}}, restart: true}, 0},
+		"SIGTERM":                               {story{lives: []script{{}}, signals: map[time.Duration]syscall.Signal{time.Second: syscall.SIGTERM}}, 2},
+		"a program that never gets healthy":     {story{lives: []script{{sick: []span{{0, ever}}}}}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			heard := listen(t)
+			tell(t, tt.story)
+			if got := strings.Count(heard(), systemd.Stopping); got != tt.want {
+				t.Errorf("it hears %d times that this process stops, want %d", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestTheServiceManagerIsAskedForTheTimeThatAStartMayTake(t *testing.T) {
+	heard := listen(t)
+	logs := logsOf(t, script{})
+	asks := systemd.Extend(DefaultStartTimeout + DefaultReadyTimeout + morePatience)
+	if got := strings.Count(heard(), asks); got != len(logs) {
+		t.Errorf("%d of %d commands ask for it", got, len(logs))
+	}
+}
+
+// listen is the service manager of what starts after it, and returns what ends that and says all that it heard.
+func listen(t *testing.T) (heard func() string) {
+	t.Helper()
+	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
+	conn, err := net.ListenUnixgram("unixgram", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("NOTIFY_SOCKET", address.Name)
+	const over = "over"
+	all := make(chan string)
+	go func() {
+		defer conn.Close()
+		text, b := "", make([]byte, 1000)
+		for !strings.HasSuffix(text, over) {
+			n, err := conn.Read(b)
+			if err != nil {
+				break
+			}
+			text += "\n" + string(b[:n])
+		}
+		all <- text
+	}()
+	return func() string {
+		last, err := net.DialUnix("unixgram", nil, address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer last.Close()
+		if _, err := last.Write([]byte(over)); err != nil {
+			t.Fatal(err)
+		}
+		return <-all
+	}
+}

@@ -1,0 +1,343 @@
+package show
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// Services writes a line for each service, with its number of overrides, and what is
+// remarkable about it below.
+func Services(w io.Writer, now time.Time, services map[string]client.Service, overrides []client.Override) error {
+	counts := make(map[string]int)
+	for _, o := range overrides {
+		counts[o.Service]++
+	}
+	t := newTable("SERVICE", "MODE", "SERVED", "OVERRIDES")
+	for _, name := range slices.Sorted(maps.Keys(services)) {
+		s := services[name]
+		t.row(name, s.Mode, fmt.Sprintf("%d of %d", s.Served, s.Of), fmt.Sprint(counts[name]))
+		t.note(remarks(now, s))
+		t.paint(serviceColour(s))
+	}
+	_, err := t.WriteTo(w)
+	return err
+}
+
+func serviceColour(s client.Service) colour {
+	switch {
+	case s.Served == 0:
+		return red
+	case s.Guard != nil:
+		return yellow
+	default:
+		return ""
+	}
+}
+
+// remarks says which endpoint left a service last, why members are refused, what its guard
+// does, and which manual list and settings it has.
+func remarks(now time.Time, s client.Service) string {
+	var said []string
+	if l := s.Last; l != nil {
+		word, what := Condition(client.Host{State: l.State, Cause: l.Cause})
+		switch {
+		case l.State == "left":
+			what = fmt.Sprintf("left %s ago", age(now, l.Since))
+		case word == wordDown:
+			what = fmt.Sprintf("%s for %s: %s", word, age(now, l.Since), what)
+		default:
+			what = word + ": " + what
+		}
+		said = append(said, fmt.Sprintf("last endpoint %s %s", l.Host, what))
+	}
+	if r := s.Refused; r != nil {
+		said = append(said, fmt.Sprintf("%d refused: %s", r.Members, r.Reason))
+	}
+	if s.Served == 0 && s.Clients > 0 {
+		said = append(said, asks(s.Clients))
+	}
+	if s.Guard != nil {
+		said = append(said, "guard "+guard(now, s.Guard))
+	}
+	for _, o := range []*client.Override{s.Override, s.Settings} {
+		if o != nil {
+			said = append(said, Override(now, o))
+		}
+	}
+	if s.Split != nil {
+		said = append(said, Override(now, s.Split.Override), reached(*s.Split))
+		if s.Split.Ramp != nil {
+			said = append(said, Ramp(now, *s.Split.Ramp))
+		}
+	}
+	return strings.Join(filled(said), ", ")
+}
+
+func asks(envoys int) string {
+	if envoys == 1 {
+		return "1 Envoy asks"
+	}
+	return fmt.Sprintf("%d Envoys ask", envoys)
+}
+
+// Guards writes a line for each active guard.
+func Guards(w io.Writer, now time.Time, g client.Guards) error {
+	t := newTable("SERVICE", "KEPT", "SINCE", "ENDS")
+	for _, name := range slices.Sorted(maps.Keys(g.Guards)) {
+		guard := g.Guards[name]
+		ends := "in " + age(now, guard.Until)
+		switch {
+		case guard.Held == guard.Contradicted:
+			ends = "when connections succeed, or the processes no longer answer"
+		case guard.Until.IsZero():
+			ends = "when any endpoint answers this server"
+		}
+		t.row(name, fmt.Sprint(guard.Held), age(now, guard.Since), ends)
+	}
+	_, err := t.WriteTo(w)
+	return err
+}
+
+func guard(now time.Time, g *client.Guard) string {
+	switch {
+	case g == nil:
+		return ""
+	case g.Until.IsZero():
+		return fmt.Sprintf("keeps %d for %s", g.Held, age(now, g.Since))
+	default:
+		return fmt.Sprintf("keeps %d for %s, ends in %s", g.Held, age(now, g.Since), age(now, g.Until))
+	}
+}
+
+// Hosts writes a line for each endpoint, the worst first, and below it why it is not up, or
+// what an operator set. named adds the column of services. A service that has remarks, or
+// no endpoint, has a line of its own in front.
+func Hosts(w io.Writer, now time.Time, services map[string]client.Service, named bool) error {
+	head, t := hosts(now, withLost(services), named)
+	for _, l := range head {
+		for _, part := range wrap(l, lineWidth) {
+			if _, err := fmt.Fprintln(w, part); err != nil {
+				return err
+			}
+		}
+	}
+	_, err := t.WriteTo(w)
+	return err
+}
+
+// withLost returns services with the endpoints that they have lost beside the others.
+func withLost(services map[string]client.Service) map[string]client.Service {
+	all := maps.Clone(services)
+	for name, s := range all {
+		s.Hosts = slices.Concat(s.Hosts, s.Lost)
+		all[name] = s
+	}
+	return all
+}
+
+// placed is an endpoint with its service.
+type placed struct {
+	service string
+	client.Host
+	word  string
+	since time.Time // of the word
+	rank  int
+}
+
+func hosts(now time.Time, services map[string]client.Service, named bool) (head []string, t *table) {
+	var all []placed
+	for _, name := range slices.Sorted(maps.Keys(services)) {
+		s := services[name]
+		for i, h := range s.Hosts {
+			listed := i > 0 && s.Hosts[i-1].Addr() == h.Addr() || i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
+			word, _ := Condition(h)
+			all = append(all, placed{name, h, word, begun(s, h, word), rank(word, listed)})
+		}
+		if remarks := remarks(now, s); remarks != "" || len(s.Hosts) == 0 {
+			said := fmt.Sprintf("%s %d of %d, %s", name, s.Served, s.Of, remarks)
+			head = append(head, client.Printable(strings.TrimSuffix(said, ", ")))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b placed) int { return cmp.Compare(a.rank, b.rank) })
+	loaded := slices.ContainsFunc(all, func(h placed) bool { return h.Load != nil })
+	headers := []string{"ENDPOINT", "STATE", "SINCE", "SERVED", "ACKED"}
+	located := slices.ContainsFunc(all, func(h placed) bool {
+		return h.Tags.Further[agentproto.TagMachine] != "" || h.Tags.Further[agentproto.TagContainer] != ""
+	})
+	if located {
+		headers = append(headers, "MACHINE", "CONTAINER")
+	}
+	t = newTable(columns(named, loaded, "SERVICE", headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
+	t.spare = 4
+	for _, h := range all {
+		cells := []string{h.Addr().String(), h.word, age(now, h.since), served(h.Host), fmt.Sprintf("%d/%d", h.Acked.Have, h.Acked.Of)}
+		if located {
+			cells = append(cells, h.Tags.Further[agentproto.TagMachine], h.Tags.Further[agentproto.TagContainer])
+		}
+		t.row(columns(named, loaded, h.service, cells,
+			load(h.Load), fmt.Sprint(h.Tags.Weight), short(h.ID), h.Tags.AZ, age(now, h.Started))...)
+		if h.Registered != nil {
+			t.extra(registeredHeader, registered(now, *h.Registered))
+		}
+		t.note(why(now, h.Host))
+		t.paint(map[int]colour{0: red, 1: yellow, 2: grey}[h.rank])
+	}
+	return head, t
+}
+
+// begun is when an endpoint came to be what its word says; zero where the API does not have that.
+func begun(s client.Service, h client.Host, word string) time.Time {
+	o := h.Override
+	switch {
+	case word == wordOut && o != nil && o.State != "":
+		return o.Since
+	case word == wordOut && strings.HasPrefix(h.Cause, notListed) && s.Override != nil:
+		return s.Override.Since
+	case word == wordFailing && (h.State == "healthy" || h.State == "unprobed"): // its requests fail
+		return time.Time{}
+	default:
+		return h.Since
+	}
+}
+
+// rank orders endpoints by how much they need an operator. Of several that share an address, those that are not served
+// need none.
+func rank(word string, shared bool) int {
+	switch {
+	case word == wordFailing:
+		return 1
+	case shared || word == wordUp:
+		return 3
+	case word == wordOut:
+		return 2
+	default:
+		return 0
+	}
+}
+
+// why explains an endpoint that is not simply up.
+func why(now time.Time, h client.Host) string {
+	o := h.Override
+	word, reason := Condition(h)
+	switch {
+	case o != nil && o.State == "" && word == wordUp:
+		return Override(now, o)
+	case o != nil && o.State == "":
+		return reason + "; " + Override(now, o)
+	case word == wordUp && h.State == "healthy" && o == nil && h.Source == "gossip":
+		return ""
+	default:
+		return reason
+	}
+}
+
+// columns are the cells of a row: that of the service and those of the load may be left out.
+func columns(named, loaded bool, service string, cells, load []string, rest ...string) []string {
+	if named {
+		cells = append([]string{service}, cells...)
+	}
+	if loaded {
+		cells = append(cells, load...)
+	}
+	return append(cells, rest...)
+}
+
+func served(h client.Host) string {
+	switch {
+	case h.Held:
+		return "kept"
+	case h.Served:
+		return "yes"
+	default:
+		return "no"
+	}
+}
+
+// Override describes an override with its operator, end and reason; nil gives "".
+func Override(now time.Time, o *client.Override) string {
+	if o == nil {
+		return ""
+	}
+	said := what(*o)
+	if o.Actor != "" {
+		said += " by " + o.Actor
+	}
+	if said += ", " + ends(now, *o); o.Reason != "" {
+		said += ": " + o.Reason
+	}
+	return client.Printable(said)
+}
+
+// ofProcess reports whether an override is for a process, by its id, and not for an address.
+func ofProcess(o client.Override) bool { return uuid.Validate(o.Host) == nil }
+
+func ends(now time.Time, o client.Override) string {
+	switch {
+	case o.Until.IsZero() && ofProcess(o):
+		return "until its process ends"
+	case o.Until.IsZero():
+		return "until revoked"
+	case o.Until.Before(now):
+		return "expired"
+	default:
+		return age(now, o.Until) + " left"
+	}
+}
+
+// what summarizes an override.
+func what(o client.Override) string {
+	var parts []string
+	if o.Mode != "" {
+		parts = append(parts, o.Mode)
+	}
+	if o.State != "" {
+		parts = append(parts, string(o.State))
+	}
+	parts = append(parts, settings(o)...)
+	if o.Weight != 0 {
+		parts = append(parts, fmt.Sprintf("weight %d", o.Weight))
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Tags)) {
+		parts = append(parts, fmt.Sprintf("%s=%v", name, o.Tags[name]))
+	}
+	if len(o.Services) > 0 {
+		parts = append(parts, "to "+shares(o.Services))
+	}
+	if o.Split != nil {
+		parts = append(parts, groups(*o.Split))
+	}
+	return strings.Join(parts, " ")
+}
+
+// HostOverride describes the override of an endpoint, and whether the endpoint is served.
+func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
+	said, served, hint := "no override", "no endpoint has this address yet", ""
+	if d.Override != nil {
+		said = Override(now, d.Override)
+	}
+	if e := d.Endpoint; e != nil {
+		word, _ := Condition(*e)
+		served = word + ", not served"
+		if e.Served {
+			served = fmt.Sprintf("%s, served with weight %d", word, e.Tags.Weight)
+		}
+		if o := e.Override; o != nil && (d.Override == nil || o.ID != d.Override.ID) {
+			served += fmt.Sprintf(" (as %s: %s)", host(*o), Override(now, o))
+		}
+		if d.Override != nil && ofProcess(*d.Override) {
+			hint = fmt.Sprintf("the override ends with this process: name %s in its place for whatever runs there\n", e.Addr())
+		}
+	}
+	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service), client.Printable(d.Host), said, client.Printable(served), hint)
+	return err
+}

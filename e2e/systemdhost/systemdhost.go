@@ -1,0 +1,157 @@
+// Package systemdhost boots systemd with the files of this machine, in namespaces: units and packages
+// are installed as on any host, and nothing of that remains. It needs root and systemd.
+package systemdhost
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+//go:embed boot.sh
+var boot string
+
+// Machine is a running systemd. It shares the clock, the kernel and, unless Options say otherwise,
+// the network of this machine.
+type Machine struct {
+	init   *exec.Cmd
+	ended  chan struct{}
+	log    bytes.Buffer // of systemd; read once it has ended
+	cgroup string
+}
+
+// Options of Boot.
+type Options struct {
+	Dir     string // an empty folder, over which it mounts what it writes, in memory
+	Network bool   // of its own, with a loopback device alone
+}
+
+// Boot returns once services can be started. The caller ends the machine with Kill.
+func Boot(ctx context.Context, o Options) (*Machine, error) {
+	if os.Geteuid() != 0 {
+		return nil, errors.New("a machine with systemd wants root: run the tests as root")
+	}
+	if _, err := os.Stat("/lib/systemd/systemd"); err != nil {
+		return nil, fmt.Errorf("a machine with systemd wants its program here (Debian: systemd): %w", err)
+	}
+	m := &Machine{}
+	if err := m.start(o); err != nil {
+		return nil, errors.Join(fmt.Errorf("namespaces for systemd: %w", err), m.removeCgroup())
+	}
+	for {
+		out, err := m.Run(ctx, "systemctl", "is-system-running")
+		if state := strings.TrimSpace(out); state == "running" || state == "degraded" {
+			return m, nil
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("boot systemd: %w: %w\n%s", ctx.Err(), err, m.Kill())
+		}
+	}
+}
+
+func (m *Machine) start(o Options) error {
+	hierarchy := "/sys/fs/cgroup"
+	if _, err := os.Stat(hierarchy + "/unified"); err == nil { // beside cgroup 1
+		hierarchy += "/unified"
+	}
+	var err error
+	if m.cgroup, err = os.MkdirTemp(hierarchy, "rollcall-test-"); err != nil {
+		return err
+	}
+	m.init = exec.Command("/bin/sh", "-c", boot, boot, o.Dir, m.cgroup)
+	m.init.Stdout, m.init.Stderr = &m.log, &m.log
+	m.init.SysProcAttr = &syscall.SysProcAttr{
+		Setsid: true, Pdeathsig: syscall.SIGKILL,
+		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS,
+	}
+	if o.Network {
+		m.init.SysProcAttr.Cloneflags |= syscall.CLONE_NEWNET
+	}
+	m.ended = make(chan struct{})
+	started := make(chan error, 1)
+	// The kernel kills the machine when the thread that has started it ends, not the process.
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		defer close(m.ended)
+		err := m.init.Start()
+		started <- err
+		if err == nil {
+			_ = m.init.Wait()
+		}
+	}()
+	return <-started
+}
+
+// Run runs a command on the machine, and returns what it has printed.
+func (m *Machine) Run(ctx context.Context, command ...string) (string, error) {
+	return m.RunWith(ctx, nil, command...)
+}
+
+// RunWith is Run with an input.
+func (m *Machine) RunWith(ctx context.Context, input []byte, command ...string) (string, error) {
+	args := append([]string{"--target", strconv.Itoa(m.init.Process.Pid), "--all", "--root", "--wd", "env", "-i",
+		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}, command...)
+	cmd := exec.CommandContext(ctx, "nsenter", args...)
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.WaitDelay = time.Second
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s: %w: %s", strings.Join(command, " "), err, bytes.TrimSpace(out))
+	}
+	return string(out), err
+}
+
+// Write writes a file of the machine.
+func (m *Machine) Write(ctx context.Context, path string, mode fs.FileMode, content []byte) error {
+	_, err := m.RunWith(ctx, content, "install", "-D", "-m", fmt.Sprintf("%o", mode), "/dev/stdin", path)
+	return err
+}
+
+// Pause stops all processes of the machine, systemd too, and lets them continue after d.
+func (m *Machine) Pause(d time.Duration) error {
+	freeze := filepath.Join(m.cgroup, "cgroup.freeze")
+	if err := os.WriteFile(freeze, []byte("1"), 0o600); err != nil {
+		return err
+	}
+	time.Sleep(d)
+	return os.WriteFile(freeze, []byte("0"), 0o600)
+}
+
+// Kill ends all processes of the machine, and returns what systemd has logged.
+func (m *Machine) Kill() string {
+	_ = m.init.Process.Kill() // it may have ended already
+	<-m.ended
+	if err := m.removeCgroup(); err != nil {
+		return m.log.String() + "\n" + err.Error()
+	}
+	return m.log.String()
+}
+
+func (m *Machine) removeCgroup() error {
+	var dirs []string
+	err := filepath.WalkDir(m.cgroup, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() {
+			dirs = append(dirs, path)
+		}
+		return err
+	})
+	for _, dir := range slices.Backward(dirs) {
+		err = errors.Join(err, syscall.Rmdir(dir))
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package membersync
+
+import (
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	loadstatsv3 "github.com/envoyproxy/go-control-plane/envoy/service/load_stats/v3"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// asking keeps since when an endpoint is in service, by what was asked last.
+type asking struct {
+	inFlight
+	served atomic.Pointer[time.Time]
+}
+
+func (a *asking) Unsure(e loadstats.Leaver) []netip.Addr {
+	a.served.Store(&e.Served)
+	return nil
+}
+
+// An Envoy that gets an endpoint back counts its requests from zero, and those of before are in no report.
+func TestDrainKnowsSinceWhenClientsCountRequests(t *testing.T) {
+	for name, health := range map[string]fleet.Health{"its weight changed": fleet.Healthy, "it was out": fleet.Unhealthy} {
+		t.Run(name, func(t *testing.T) {
+			o := newOffice(t)
+			var requests asking
+			o.receipts.requests = &requests
+			a := backend(1)
+			a.Probe.OnBehalf = true
+			o.update(a)
+			o.envoy("envoy").takeAll()
+			o.want(a, fleet.ReceiptServing, 1)
+			came := time.Now()
+			a.Endpoint.Weight, a.Endpoint.Health, a.Revision = 5, health, a.Revision+1
+			o.update(a)
+			if health == fleet.Unhealthy {
+				o.want(a, fleet.ReceiptGone, 1)
+				a.Endpoint.Health, a.Revision = fleet.Healthy, a.Revision+1
+				o.update(a)
+			}
+			o.want(a, fleet.ReceiptServing, 1)
+			a = drained(a)
+			o.update(a)
+			o.want(a, fleet.ReceiptGone, 1)
+			if served := *requests.served.Load(); served.After(came) || served.IsZero() != (health == fleet.Unhealthy) {
+				t.Errorf("it is taken to be in service since %v, and came before %v", served, came)
+			}
+		})
+	}
+}
+
+// Nobody sees the connections of a program on another machine that has registered by a request: only short requests are waited for.
+func TestOnlyTheLastRequestsCountOfAProgramWhoseConnectionsNobodySees(t *testing.T) {
+	o := newOffice(t)
+	var requests asking
+	o.receipts.requests = &requests
+	a := backend(1)
+	a.Probe.OnBehalf, a.Registered.By = true, "alice"
+	o.update(a)
+	o.envoy("envoy").takeAll()
+	o.want(a, fleet.ReceiptServing, 1)
+	a.Endpoint.Health, a.Revision = fleet.Unhealthy, a.Revision+1
+	o.update(a)
+	o.want(a, fleet.ReceiptGone, 1)
+	left := time.Now()
+	o.update(drained(a))
+	o.want(drained(a), fleet.ReceiptGone, 1)
+	if served := *requests.served.Load(); served.Before(left.Add(-lifecycle.Unseen)) || served.After(time.Now()) {
+		t.Errorf("it is taken to be in service since %v, and left at %v", served, left)
+	}
+}
+
+// Members of earlier versions know nothing of connections. The reports of an Envoy that came after an endpoint do not have
+// all of its requests, but what they have is waited for.
+func TestDrainWaitsForReportedRequestsOfAnEnvoyWhoseReportsMayLackSome(t *testing.T) {
+	o := newOffice(t)
+	o.receipts.requests = o.server
+	a := backend(1)
+	a.Probe.OnBehalf = true
+	o.update(a)
+	o.envoy("envoy").takeAll()
+	o.want(a, fleet.ReceiptServing, 1)
+	reports, err := loadstatsv3.NewLoadReportingServiceClient(o.conn).StreamLoadStats(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	report := func(active uint64) {
+		t.Helper()
+		at := &endpointv3.UpstreamEndpointStats{TotalRequestsInProgress: active, Address: &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
+			Address: a.Endpoint.Addr.Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(a.Endpoint.Addr.Port())},
+		}}}}
+		if err := reports.Send(&loadstatsv3.LoadStatsRequest{Node: &corev3.Node{Id: "envoy"}, ClusterStats: []*endpointv3.ClusterStats{{
+			ClusterName: "myservice", UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{{UpstreamEndpointStats: []*endpointv3.UpstreamEndpointStats{at}}},
+		}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	report(0) // says who it is
+	report(1)
+	for o.reports.Of("myservice").Total.Active == 0 {
+		time.Sleep(time.Millisecond)
+	}
+	a = drained(a)
+	o.update(a)
+	if r := o.want(a, fleet.ReceiptPending, 1); r.Behind != "requests in flight" {
+		t.Errorf("it waits for %q", r.Behind)
+	}
+	for range 2 { // the first may be of before
+		report(0)
+	}
+	if r := o.want(a, fleet.ReceiptGone, 1); r.Behind == "" {
+		t.Error("it is not told of the Envoy whose reports may lack requests")
+	}
+}

@@ -1,0 +1,60 @@
+package reconcile
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// A store forgets what ended a month ago, and another server may not have known of a member.
+func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
+	db := databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		store, err := override.NewStore(db, override.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := NewClaims(store, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { c.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		has := func(want string) {
+			t.Helper()
+			var got strings.Builder
+			for _, o := range store.Claims() {
+				got.WriteString(o.Route + "=" + o.To[0].Service)
+			}
+			if got.String() != want {
+				t.Errorf("after %s it has %q, want %q", time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)), got.String(), want)
+			}
+		}
+		c.Update(&registry.Snapshot{Settled: true, Routes: &route.Table{Holders: []route.Holder{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "web"}}}})
+		time.Sleep(claimsAfter - time.Second)
+		has("")
+		for range 40 {
+			time.Sleep(24 * time.Hour)
+			if err := store.Expire(); err != nil {
+				t.Fatal(err)
+			}
+			has("h=web")
+		}
+		if err := store.Settle(map[string]string{"h": "api"}); err != nil {
+			t.Fatal(err)
+		}
+		has("h=api")
+		time.Sleep(claimsEvery + time.Second)
+		has("h=web")
+	})
+}

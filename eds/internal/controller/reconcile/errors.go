@@ -1,0 +1,48 @@
+package reconcile
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// counted is what had ended of a service when its ramp took a step.
+type counted struct {
+	step   int
+	before map[netip.AddrPort]loadstats.Ended
+}
+
+// errors says how many requests to the new group fail, where that is too many: lately, or where there
+// are few, since the last step.
+func (r *Ramps) errors(s registry.Service, ramp override.Ramp) string {
+	ended := r.Ended(s.Name, time.Now())
+	since, known := r.counted[ramp.Stamp]
+	if !known || since.step != ramp.Position.Step {
+		since = counted{ramp.Position.Step, ended}
+		r.counted[ramp.Stamp] = since
+	}
+	var lately, all [2]split.Requests // of the new group, and of the others
+	for h := range s.EachServed() {
+		of, n, was := 1, ended[h.Addr], since.before[h.Addr]
+		if ramp.Split.Of(ramp.Split.Value(&h.Endpoint)) == 0 {
+			of = 0
+		}
+		if n.AllDone < was.AllDone { // all clients had left
+			was = loadstats.Ended{}
+		}
+		done, failed := n.AllDone-was.AllDone, n.AllFailed-min(was.AllFailed, n.AllFailed)
+		all[of] = all[of].Plus(done, failed)
+		lately[of] = lately[of].Plus(min(n.Done, done), min(n.Failed, failed))
+	}
+	for _, of := range [][2]split.Requests{lately, all} {
+		if ramp.Split.Ramp.Fails(of[0], of[1]) {
+			return fmt.Sprintf("%d of its last %d requests failed", of[0].Failed, of[0].Done)
+		}
+	}
+	return ""
+}

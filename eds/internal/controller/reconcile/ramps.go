@@ -1,0 +1,208 @@
+// Package reconcile keeps operators' overrides up to date: the steps of ramps, those that end with
+// their process, and who has a route that several services claim.
+//
+// A ramp has no leader. Its times are in the override, and each EDS server keeps for itself which
+// step it has taken. What stops a ramp is shared beside the override (ramp.go of package override).
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+)
+
+// rampsEvery is how often ramps are looked at while nothing changes, and how late a step is at most.
+const rampsEvery = 200 * time.Millisecond
+
+// RampsOptions are what Ramps learn from.
+type RampsOptions struct {
+	Overrides *override.Store
+	Rollout   func(service string) ledger.Rollout                        // of this server's clients
+	Clients   func(known uint64) (list []ledger.Client, revision uint64) // nil if no client has refused anything since
+	Met       func() bool                                                // whether all other EDS servers answer
+	Ended     func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
+	Logger    *slog.Logger
+}
+
+// Ramps takes the steps of all ramps at this server. Each EDS server does so for itself, by the time
+// that is in the override.
+type Ramps struct {
+	RampsOptions
+	again  *slog.Logger // for what each turn may say
+	latest latest.Value[*registry.Snapshot]
+
+	// Owned by Run.
+	clients   []ledger.Client
+	revision  uint64
+	positions map[replica.Stamp]split.Position // with what is not kept over restarts
+	counted   map[replica.Stamp]counted
+}
+
+// NewRamps returns Ramps that have seen none.
+func NewRamps(opts RampsOptions) *Ramps {
+	return &Ramps{
+		RampsOptions: opts, again: logthrottle.Logger(opts.Logger), latest: latest.New[*registry.Snapshot](),
+		positions: make(map[replica.Stamp]split.Position), counted: make(map[replica.Stamp]counted),
+	}
+}
+
+// Update hands over a Snapshot. It never blocks; only the loop may call it.
+func (r *Ramps) Update(snap *registry.Snapshot) { r.latest.Put(snap) }
+
+// Run looks until ctx ends: at once after a change, since an endpoint may have died that has requests. A server that
+// may be partitioned, or does not know the pool yet, takes no step.
+func (r *Ramps) Run(ctx context.Context) {
+	snap := &registry.Snapshot{}
+	tick := time.NewTicker(rampsEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case snap = <-r.latest:
+		case <-tick.C:
+		}
+		if snap.Settled {
+			r.look(snap)
+		}
+	}
+}
+
+func (r *Ramps) look(snap *registry.Snapshot) {
+	before := r.positions
+	maps.DeleteFunc(r.counted, func(ramp replica.Stamp, _ counted) bool { _, known := before[ramp]; return !known })
+	r.positions = make(map[replica.Stamp]split.Position)
+	for _, ramp := range r.Overrides.Ramps() {
+		at, known := before[ramp.Stamp]
+		if !known {
+			at = ramp.Position
+		}
+		r.positions[ramp.Stamp] = r.next(snap, ramp, at)
+		if !ramp.Aged(time.Now()) {
+			continue
+		}
+		if err := r.Overrides.Record(ramp); err != nil {
+			r.again.Warn("the course of a ramp could not be recorded again; trying again", "service", ramp.Service, "err", err)
+		}
+	}
+}
+
+// next takes a step of a ramp, if it is due and nothing is in its way.
+func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Position) split.Position {
+	now := split.Now{
+		Elapsed: ramp.Elapsed, Course: ramp.Course, Back: ramp.Back != nil,
+		Acked: func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
+		Met:   func() bool { return !snap.Isolated && r.Met() },
+	}
+	if at.Step != split.Back && !now.Back {
+		now.Trouble = r.trouble(snap, ramp)
+	}
+	next, order, why := at.Next(ramp.Split.Ramp, now)
+	if next.Step != at.Step || next.Course != at.Course {
+		if err := r.unwritten(ramp, r.Overrides.Reached(ramp, next)); err != nil {
+			r.again.Warn("a step of a ramp could not be stored; trying again", "service", ramp.Service, "err", err)
+			return at
+		}
+		r.told(ramp, next)
+	}
+	var err error
+	switch order {
+	case split.Pause:
+		err = r.Overrides.Steer(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.Itself, why)
+	case split.TakeBack:
+		err = r.Overrides.Steer(ramp, true, split.Course{}, override.Itself, why)
+	case split.None:
+		return next
+	}
+	if err = r.unwritten(ramp, err); err != nil {
+		r.again.Warn("a ramp could not be stopped at the other EDS servers; trying again", "service", ramp.Service, "err", err)
+		return at
+	}
+	if order == split.TakeBack {
+		r.Logger.Warn("ramp taken back", "service", ramp.Service, "reason", why)
+	} else {
+		r.Logger.Warn("ramp paused", "service", ramp.Service, "reason", why, "continue", "rollcall ramp go "+ramp.Service)
+	}
+	return next
+}
+
+// unwritten logs an error that comes of the disk alone, after which the ramp is where it should be. It
+// returns any other.
+func (r *Ramps) unwritten(ramp override.Ramp, err error) error {
+	if !errors.Is(err, replica.ErrUnwritten) {
+		return err
+	}
+	r.again.Warn("how far a ramp is cannot be written: look at the disk of --data-dir", "service", ramp.Service, "err", err)
+	return nil
+}
+
+func (r *Ramps) told(ramp override.Ramp, next split.Position) {
+	if next.Step == split.Back {
+		r.again.Info("the new group of a ramp has no requests any more", "service", ramp.Service)
+		return
+	}
+	s := ramp.Split.At(next.Step)
+	r.Logger.Info("ramp has another step", "service", ramp.Service, "group", s.Name(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
+}
+
+// trouble says for what a ramp is to be taken back; "" for nothing.
+func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
+	s, _ := snap.Find(ramp.Service)
+	made := time.Now().Add(-ramp.Elapsed)
+	for _, on := range ramp.Split.Ramp.AbortOn {
+		said := ""
+		switch on {
+		case split.AbortGuard:
+			if s.Guard != nil {
+				said = "the guard keeps endpoints in service"
+			}
+		case split.AbortEndpoint:
+			said = failing(s, ramp.Split, made)
+		case split.AbortNACK:
+			said = r.refused(ramp.Service, made)
+		case split.AbortErrors:
+			said = r.errors(s, ramp)
+		}
+		if said != "" {
+			return said
+		}
+	}
+	return ""
+}
+
+// failing names an endpoint of the new group that went down since the ramp was made.
+func failing(s registry.Service, by *split.Split, made time.Time) string {
+	for h := range s.Each() {
+		if h.Down() && h.State != registry.StateDamped && h.Since.After(made) && by.Of(by.Value(&h.Endpoint)) == 0 {
+			return fmt.Sprintf("endpoint %s is %s", h.Addr, h.State)
+		}
+	}
+	return ""
+}
+
+// refused names a client that refuses an update of the service since the ramp was made.
+func (r *Ramps) refused(service string, made time.Time) string {
+	if list, revision := r.Clients(r.revision); revision != r.revision {
+		r.clients, r.revision = list, revision
+	}
+	for _, c := range r.clients {
+		if c.NACK != nil && c.NACK.At.After(made) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool { return p.Name == service && p.Sent != p.Acked }) {
+			return fmt.Sprintf("client %q refuses an update", c.Node)
+		}
+	}
+	return ""
+}

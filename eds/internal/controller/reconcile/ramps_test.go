@@ -1,0 +1,251 @@
+package reconcile
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// ramping is an EDS server with a ramp of "web": version 2 gets 5 %, 25 % and all, a minute each.
+type ramping struct {
+	*testing.T
+	db     *bbolt.DB
+	ramps  *Ramps
+	store  *override.Store
+	snap   *registry.Snapshot
+	behind bool // one of two clients
+	alone  bool // no other EDS server answers
+	nack   *ledger.NACK
+	client string // that refuses an update
+	failed uint64 // of the last 100 requests to version 2
+	ended  loadstats.Ended
+	log    strings.Builder
+}
+
+func startRamp(t *testing.T) *ramping {
+	db := databasetest.New(t)
+	store, err := override.NewStore(db, override.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
+	web.Endpoints[1].Tags = map[string]string{"version": "2"}
+	r := &ramping{T: t, client: "edge-1", db: db, store: store, snap: registrytest.Settled(web)}
+	_, _, err = store.Edit(override.Edit{Key: override.Key{Service: "web", Endpoint: override.Split}, Change: func(o override.Override, _ bool) (override.Override, error) {
+		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{
+			Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}, AbortOn: split.Aborts(), MaxErrors: split.DefaultMaxErrors,
+		}}
+		return o, nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	r.ramps = NewRamps(RampsOptions{
+		Overrides: store,
+		Rollout: func(string) ledger.Rollout {
+			if r.behind {
+				return ledger.Rollout{Have: 1, Of: 2}
+			}
+			return ledger.Rollout{Have: 2, Of: 2}
+		},
+		Clients: func(known uint64) ([]ledger.Client, uint64) {
+			if r.nack == nil {
+				return nil, known
+			}
+			return []ledger.Client{{Node: r.client, Services: []ledger.Progress{{Name: "web", Sent: "2", Acked: "1"}}, NACK: r.nack}}, 1
+		},
+		Ended: func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
+			r.ended = loadstats.Ended{Done: 100, Failed: r.failed, AllDone: r.ended.AllDone + 100, AllFailed: r.ended.AllFailed + r.failed}
+			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.1:80"): {Done: 100, AllDone: r.ended.AllDone}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
+		},
+		Met: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
+	})
+	return r
+}
+
+// withDead is "web" after the endpoint of version 2 has died.
+func (r *ramping) withDead() registry.Service {
+	web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
+	web.Endpoints[1].Tags, web.Endpoints[1].State, web.Endpoints[1].Since, web.Endpoints[1].Served = map[string]string{"version": "2"}, registry.StateDead, time.Now(), false
+	return web
+}
+
+// after lets time pass, and fails the test unless the ramp is at this step then.
+func (r *ramping) after(d time.Duration, step int) override.Ramp {
+	r.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); r.ramps.look(r.snap) {
+		time.Sleep(rampsEvery)
+	}
+	ramp, _ := r.store.Ramp("web")
+	if ramp.Position.Step != step {
+		r.Fatalf("after %s it is at step %d, want %d: %+v", ramp.Elapsed, ramp.Position.Step, step, ramp.Course)
+	}
+	return ramp
+}
+
+func TestRampTakesItsStepsOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		r.after(59*time.Second, 0)
+		r.after(2*time.Second, 1)
+		r.after(58*time.Second, 1)
+		r.after(2*time.Second, 2)
+	})
+}
+
+func TestRampPausesForAllWhereClientsOrServersAreMissing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		missing  func(*ramping)
+		patience time.Duration
+	}{
+		"clients": {func(r *ramping) { r.behind = true }, split.PatienceWithClients},
+		"servers": {func(r *ramping) { r.alone = true }, split.PatienceWithServers},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRamp(t)
+				tt.missing(r)
+				if ramp := r.after(time.Minute+tt.patience-time.Second, 0); ramp.Course.Paused {
+					t.Error("it is paused too early")
+				}
+				if ramp := r.after(2*time.Second, 0); !ramp.Course.Paused || ramp.Changed.Reason == "" {
+					t.Errorf("it is not paused: %+v", ramp.Changed)
+				}
+				r.behind, r.alone = false, false
+				r.after(10*time.Minute, 0)
+			})
+		})
+	}
+}
+
+// What stopped a ramp is forgotten after a month, and an EDS server may join after that.
+func TestARampThatWasStoppedStaysSo(t *testing.T) {
+	for name, tt := range map[string]struct {
+		back bool
+		want split.Share
+	}{"paused": {false, 25_000}, "taken back": {true, 0}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRamp(t)
+				ramp := r.after(61*time.Second, 1)
+				if err := r.store.Steer(ramp, tt.back, split.Course{Step: 1, At: ramp.Elapsed, Paused: true}, "ann", "errors"); err != nil {
+					t.Fatal(err)
+				}
+				for range 40 {
+					time.Sleep(24 * time.Hour)
+					r.ramps.look(r.snap)
+					if err := r.store.Expire(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				list, _ := r.store.InForce()
+				if s := list[0].Split; s.Ramp != nil || s.Groups[0].Share != tt.want || list[0].Reason != "errors" {
+					t.Errorf("after 40 days it is %s, %+v, for %q", s, s.Ramp, list[0].Reason)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, done := startRamp(t), uint64(1000) // before the ramp
+		r.ramps.Ended = func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
+			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.2:80"): {Done: 900, Failed: 900, AllDone: done, AllFailed: done}}
+		}
+		r.after(time.Second, 0)
+		done += 4
+		r.after(time.Second, 0)
+		done++
+		r.after(time.Second, split.Back)
+	})
+}
+
+func TestRampIsTakenBackForWhatItNames(t *testing.T) {
+	for name, trouble := range map[string]func(*ramping){
+		"endpoint 10.0.0.2:80 is dead": func(r *ramping) {
+			r.snap = registrytest.Settled(r.withDead())
+		},
+		"the guard keeps endpoints in service": func(r *ramping) {
+			web := registrytest.Service("web", "10.0.0.1:80")
+			web.Guard = &registry.Guard{Held: 1}
+			r.snap = registrytest.Settled(web)
+		},
+		"20 of its last 100 requests failed": func(r *ramping) { r.failed = 20 },
+		`client "edge-1" refuses an update`:  func(r *ramping) { r.nack = &ledger.NACK{At: time.Now()} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRamp(t)
+				r.after(61*time.Second, 1)
+				trouble(r)
+				if ramp := r.after(time.Second, split.Back); ramp.Back == nil || ramp.Back.Reason != name {
+					t.Errorf("it was taken back for %+v", ramp.Back)
+				}
+				r.snap, r.nack, r.failed = registrytest.Settled(registrytest.Service("web", "10.0.0.1:80")), nil, 0
+				r.after(time.Hour, split.Back)
+			})
+		})
+	}
+}
+
+func TestRampIsTakenBackAsSoonAsAnEndpointDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() { r.ramps.Run(ctx) })
+		r.ramps.Update(r.snap)
+		time.Sleep(time.Second + rampsEvery/2)
+		r.ramps.Update(registrytest.Settled(r.withDead()))
+		synctest.Wait()
+		if ramp, _ := r.store.Ramp("web"); ramp.Position.Step != split.Back {
+			t.Errorf("it waits at step %d", ramp.Position.Step)
+		}
+	})
+}
+
+func TestRampIsTakenBackEvenIfTheDiskFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		r.after(61*time.Second, 1)
+		_ = r.db.Close()
+		r.nack = &ledger.NACK{At: time.Now()}
+		if ramp := r.after(time.Second, split.Back); ramp.Back == nil || len(r.store.TakeMade()) == 0 {
+			t.Errorf("the other EDS servers receive nothing of it: %+v", ramp.Back)
+		}
+		if list, _ := r.store.InForce(); list[0].Step != split.Back {
+			t.Errorf("%+v is in force", list)
+		}
+	})
+}
+
+func TestRampThatCannotBeStoppedIsLoggedOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		r.client = strings.Repeat("\x01", 256) // the reason is longer than an override may have
+		r.nack = &ledger.NACK{At: time.Now().Add(time.Second)}
+		r.after(30*time.Second, split.Back)
+		if lines := strings.Count(r.log.String(), "\n"); lines != 2 { // that the group has no requests, and that others do not know
+			t.Errorf("%d lines are logged:\n%.2000s", lines, r.log.String())
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package outlier
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
+	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
+	a, b := loadstats.Witness{Zone: "a"}, loadstats.Witness{Zone: "b"}
+	alone := func(zone fleet.Locality, machine netip.Addr) bool { return zone.Zone == "b" && machine == two }
+	against := func(w loadstats.Witness, machine netip.Addr) loadstats.Testimony {
+		w.Machine = machine
+		return loadstats.Testimony{Endpoint: netip.MustParseAddrPort("10.0.1.1:80"), Against: []loadstats.Witness{w}}
+	}
+	cut := func(zone loadstats.Witness, machine netip.Addr) loadstats.Testimony {
+		t := against(zone, machine)
+		t.For = []loadstats.Witness{{Zone: "c"}}
+		return t
+	}
+	for _, tt := range []struct {
+		name      string
+		said      loadstats.Testimony
+		machines  []netip.Addr // of this server's clients
+		elsewhere []netip.Addr // of another one's
+		silent    bool         // that one does not answer
+		after     time.Duration
+		firm      bool
+	}{
+		{"the only one", against(a, one), []netip.Addr{one}, nil, false, onlyFor, true},
+		{"the only one at two servers", against(a, one), []netip.Addr{one}, []netip.Addr{one}, false, onlyFor, true},
+		{"the only one so far", against(a, one), []netip.Addr{one}, nil, false, onlyFor - time.Second, false},
+		{"another one has clients", against(a, one), []netip.Addr{one, two}, nil, false, onlyFor, false},
+		{"another one has clients elsewhere", against(a, one), []netip.Addr{one}, []netip.Addr{two}, false, onlyFor, false},
+		{"another server is silent", against(a, one), []netip.Addr{one}, nil, true, onlyFor, false},
+		{"one without clients", against(a, other), []netip.Addr{one}, nil, false, onlyFor, false},
+		{"the only one of the zone", cut(b, two), []netip.Addr{one, two}, nil, true, 0, true},
+		{"not the one of the zone", cut(b, one), []netip.Addr{one, two}, nil, true, 0, false},
+	} {
+		w := New(Options{
+			Testimonies: func(loadstats.About) map[string][]loadstats.Testimony {
+				return map[string][]loadstats.Testimony{"web": {tt.said}}
+			},
+			Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
+			Machines: func() []netip.Addr { return tt.machines }, Alone: alone,
+			Others: func(context.Context, loadstats.About) ([]loadstats.Heard, bool) {
+				return []loadstats.Heard{{Machines: tt.elsewhere}}, !tt.silent
+			},
+		})
+		start := time.Unix(0, 0)
+		w.look(t.Context(), start)
+		w.look(t.Context(), start.Add(tt.after))
+		for _, v := range w.Said()["web"] {
+			if v.Fails && v.Firm != tt.firm {
+				t.Errorf("%s: it is firm: %v", tt.name, v.Firm)
+			}
+		}
+	}
+}
+
+func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
+	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
+	asked, said, snap := 0, map[string][]loadstats.Testimony(nil), &registry.Snapshot{}
+	w := New(Options{
+		Testimonies: func(loadstats.About) map[string][]loadstats.Testimony { return said },
+		Snapshot:    func() *registry.Snapshot { return snap },
+		Machines:    func() []netip.Addr { return nil },
+		Others: func(_ context.Context, about loadstats.About) ([]loadstats.Heard, bool) {
+			asked++
+			if asked > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
+				t.Errorf("asked about %v", about)
+			}
+			return nil, true
+		},
+	})
+	looks := func(n int) {
+		for range n {
+			w.look(t.Context(), time.Unix(0, 0).Add(time.Duration(asked)*time.Millisecond))
+		}
+	}
+	if looks(4); asked != 1 {
+		t.Errorf("they were asked %d times without a reason", asked)
+	}
+	said = map[string][]loadstats.Testimony{"web": {{Endpoint: endpoint, Against: []loadstats.Witness{{Machine: netip.MustParseAddr("10.0.0.1")}}}}}
+	if looks(4); asked != 5 {
+		t.Errorf("they were asked %d times about what clients here say", asked)
+	}
+	said, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Doubts: []registry.Doubt{{Addr: endpoint}}}}}
+	if looks(4); asked != 9 {
+		t.Errorf("they were asked %d times about what is in doubt here", asked)
+	}
+}

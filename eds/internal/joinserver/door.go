@@ -1,0 +1,301 @@
+package joinserver
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+)
+
+// Options are the parts of a Door; all are required.
+type Options struct {
+	*Gate
+	Fleet     string
+	Servers   func() []joinclient.Server // that are known, this one first
+	Keys      Keys
+	EDSPublic []string // lines for --eds-pub
+	Known     []string // APIs of EDS servers that were there when this machine ran last
+	Logger    *slog.Logger
+}
+
+// Keys are the pool's.
+type Keys interface {
+	List() ([]Key, error) // the one to encrypt with first
+	Replace(keys ...string) error
+	New() (Key, error) // not added
+}
+
+// Key is a gossip key.
+type Key struct{ Fingerprint, Text string }
+
+// Door is where machines come in, and come back for new certificates and keys.
+type Door struct {
+	Options
+	refusals *ratelimit.Table // lines of the log about them
+	changing sync.Mutex       // Keys
+}
+
+// NewDoor returns a Door.
+func NewDoor(o Options) *Door { return &Door{Options: o, refusals: ratelimit.New(1, 5)} }
+
+const (
+	maxBody   = 64 << 10
+	maxName   = 63
+	reachWait = time.Second
+)
+
+// Invite makes an invitation that lasts from now on, and returns its token.
+func (d *Door) Invite(i Invitation, lasts time.Duration) (token string, made Invitation, err error) {
+	if here := d.Servers()[0]; here.HTTP == "" || here.XDS == "" {
+		return "", made, problem.Errorf(http.StatusConflict, "no other machine reaches this server: start it with --http and --xds at the address of --ip, or without them")
+	}
+	secret, made, err := d.Store.Invite(i, lasts)
+	if err != nil {
+		return "", made, fullOr(err)
+	}
+	return joinclient.Invitation{CA: sha256.Sum256(d.Authority.root().Raw), Secret: secret}.String(), made, nil
+}
+
+// Asker returns the key of the machine from which a request comes; "" if it comes without a certificate.
+func Asker(r *http.Request) string {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
+		return ""
+	}
+	key, _ := keyOf(r.TLS.PeerCertificates[0].PublicKey) // the Gate has refused other kinds
+	return key
+}
+
+// Join answers a machine that shows the token of an invitation.
+func (d *Door) Join(w http.ResponseWriter, r *http.Request) error {
+	asked, public, from, err := read(r)
+	if err != nil {
+		return err
+	}
+	secret, err := base64.RawURLEncoding.DecodeString(asked.Secret)
+	if err != nil {
+		return problem.Errorf(http.StatusBadRequest, "secret is not in base64: copy the whole line that `rollcall invite` has printed")
+	}
+	if public == nil {
+		return problem.Errorf(http.StatusBadRequest, "csr is missing")
+	}
+	key, err := keyOf(public)
+	if err != nil {
+		return problem.Errorf(http.StatusBadRequest, "csr: %v", err)
+	}
+	m := Machine{Key: key, Name: nameOf(asked.Name, from), Address: from, Joined: time.Now().UTC()}
+	invitation, name, err := d.Store.Use(secret, Use{Key: key, Name: m.Name, Address: from, At: m.Joined})
+	if refused, ok := errors.AsType[Refused](err); ok {
+		if ok, leftOut := d.refusals.Allow(fleet.Party(from), m.Joined); ok {
+			d.Logger.Warn("a machine was not let in", "name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
+		}
+		return problem.Errorf(http.StatusForbidden, "%s", refused)
+	}
+	if err != nil {
+		return fullOr(err)
+	}
+	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.By
+	d.Logger.Info("a machine joins", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
+	return d.answer(w, r, asking{Machine: m, public: public, port: asked.Port})
+}
+
+// Renew answers a machine by its certificate. It gets another one if it asks for that.
+func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
+	_, public, from, err := read(r)
+	if err != nil {
+		return err
+	}
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
+		return problem.Errorf(http.StatusUnauthorized, "a machine renews by the certificate that it has: if that has ended, `rollcall leave` there, and %s", another)
+	}
+	shown := r.TLS.PeerCertificates[0]
+	if public != nil && !public.Equal(shown.PublicKey) {
+		return problem.Errorf(http.StatusForbidden, "csr is for another key than that of the machine's certificate")
+	}
+	m, server, ok := machineOf(shown)
+	if !ok {
+		return problem.Errorf(http.StatusForbidden, "the certificate is none of a machine that has joined")
+	}
+	m.Address = from
+	if known := d.Store.machine(m.Key); known.Key != "" {
+		known.Role, known.Address = m.Role, from // the role is the one that the CA has signed
+		m = known
+	} else if public == nil && !server { // the database here is an older one: without the machine, nobody could revoke it
+		if m, err = d.Store.Joined(m); err != nil {
+			return fullOr(err)
+		}
+	}
+	return d.answer(w, r, asking{Machine: m, public: public, server: server})
+}
+
+// read returns what a request has, and its sender.
+func read(r *http.Request) (asked joinclient.Request, public *ecdsa.PublicKey, from netip.Addr, err error) {
+	if from, err = sender.Address(r); err != nil {
+		return asked, nil, from, err
+	}
+	if r.TLS == nil {
+		return asked, nil, from, problem.Errorf(http.StatusForbidden, "a machine joins over TLS")
+	}
+	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
+	if err == nil {
+		err = json.Unmarshal(b, &asked)
+	}
+	switch {
+	case err != nil:
+		return asked, nil, from, problem.Errorf(http.StatusBadRequest, "the request cannot be read: %v", err)
+	case asked.CSR == "":
+		return asked, nil, from, nil
+	}
+	public, err = requested(asked.CSR)
+	if err != nil {
+		return asked, nil, from, problem.Errorf(http.StatusBadRequest, "csr: %v", err)
+	}
+	return asked, public, from, nil
+}
+
+// requested returns the key in a certificate request, of which its sender has the private part. Nothing else in it counts.
+func requested(csr string) (*ecdsa.PublicKey, error) {
+	block, _ := pem.Decode([]byte(csr))
+	if block == nil || block.Type != "CERTIFICATE REQUEST" {
+		return nil, errors.New("it is no certificate request in PEM")
+	}
+	request, err := x509.ParseCertificateRequest(block.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	public, ok := request.PublicKey.(*ecdsa.PublicKey)
+	if !ok { // before the signature: that of a huge key of RSA takes long to check
+		return nil, errors.New("the key is none of ECDSA")
+	}
+	return public, request.CheckSignature()
+}
+
+// nameOf returns a name that can stand in an id, a log and a command.
+func nameOf(wanted string, from netip.Addr) string {
+	name := strings.Map(func(r rune) rune {
+		if r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '.' || r == '_') {
+			return r
+		}
+		return -1
+	}, wanted)
+	name = strings.TrimLeft(name, "-") // or it would be a flag
+	if name = name[:min(len(name), maxName)]; strings.Trim(name, ".-_") == "" {
+		return from.String()
+	}
+	return name
+}
+
+// machineOf returns what a certificate says of its machine, and whether it is the one of an EDS server's port.
+func machineOf(cert *x509.Certificate) (m Machine, server, ok bool) {
+	if len(cert.URIs) != 1 {
+		return m, false, false
+	}
+	parts := strings.Split(strings.TrimPrefix(cert.URIs[0].String(), ids), "/")
+	key, err := keyOf(cert.PublicKey)
+	if _, known := Identify(cert.URIs[0].String()); !known || len(parts) != 3 || err != nil {
+		return m, false, false
+	}
+	m = Machine{Key: key, Name: parts[1], Role: joinclient.Role(parts[0]), Joined: cert.NotBefore.Add(early).UTC(), Until: cert.NotAfter.UTC()}
+	return m, parts[2] == "", true
+}
+
+// asking is a machine that is to be answered.
+type asking struct {
+	Machine
+	public *ecdsa.PublicKey // for which it wants a certificate; nil: it has one
+	port   uint16           // at which it is to be reached; 0: none
+	server bool             // it is an EDS server itself, not the machine of one
+}
+
+// answer writes what the role of a machine may have. With a public key it signs a certificate, and notes when that ends.
+func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err error) {
+	m := who.Machine
+	a := joinclient.Answer{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
+	if who.public != nil {
+		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: idOf(m.Role, m.Name, shortKey(m.Key))}, who.public)
+		if err != nil {
+			return err
+		}
+		m.Until, a.Certificate = until.UTC(), string(chain)
+		if m, err = d.Store.Joined(m); err != nil {
+			return fullOr(err)
+		}
+	}
+	a.CA = string(d.Authority.PEM())
+	if m.Role.Member() {
+		if a.Keys, err = d.keys(); err != nil {
+			return err
+		}
+	}
+	// After the keys were read: a new one is there only once the machine that is not to have it is revoked.
+	if d.Store.IsRevoked(m.Key) {
+		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
+	}
+	if who.server {
+		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool { return m.Revoked.IsZero() })); err != nil {
+			return err
+		}
+	}
+	if m.Role == joinclient.EDS {
+		a.Authority, a.Servers = d.Authority.Share(), withItself(m.Address, a.Servers)
+	}
+	if who.port != 0 {
+		a.Unreached = reach(r.Context(), netip.AddrPortFrom(m.Address, who.port))
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	return json.NewEncoder(w).Encode(a)
+}
+
+// withItself returns servers with the one that is to run on the machine of another EDS server: its commands are to ask that first.
+func withItself(machine netip.Addr, servers []joinclient.Server) []joinclient.Server {
+	at := func(port uint16) string { return netip.AddrPortFrom(machine, port).String() }
+	own := joinclient.Server{HTTP: at(8080), XDS: at(18000), Gossip: at(7946)}
+	for _, s := range servers {
+		if addr, err := netip.ParseAddrPort(s.HTTP); err == nil && addr.Addr() == machine {
+			own = s
+		}
+	}
+	return append([]joinclient.Server{own}, slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == own })...)
+}
+
+// reach returns why this server does not reach a machine at the address from which it has come; "" if it does.
+func reach(ctx context.Context, addr netip.AddrPort) string {
+	ctx, cancel := context.WithTimeout(ctx, reachWait)
+	defer cancel()
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
+	if err != nil {
+		return fmt.Sprintf("connecting to %s: %v", net.JoinHostPort(addr.Addr().String(), strconv.Itoa(int(addr.Port()))), err)
+	}
+	_ = c.Close() // nothing was sent
+	return ""
+}
+
+func fullOr(err error) error {
+	if errors.Is(err, ErrFull) {
+		return problem.Errorf(http.StatusInsufficientStorage, "%v", err)
+	}
+	return err
+}

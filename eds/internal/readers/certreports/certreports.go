@@ -1,0 +1,112 @@
+// Package certreports keeps what is wrong with the certificates that Envoys show to their callers. No certificate passes an EDS server, so
+// `rollcall envoy run` reports it, and again as long as it lasts: what is not reported any more is forgotten.
+package certreports
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	lasts      = 3*client.CertificatesEvery + 5*time.Second
+	mostEnvoys = 1000
+	mostOfOne  = 20  // Envoys at one address
+	maxText    = 400 // bytes
+)
+
+// ErrFull is returned when there is no room for the report of another Envoy.
+var ErrFull = errors.New("too many Envoys report problems of certificates")
+
+// Problem is one that an Envoy has.
+type Problem struct {
+	Envoy
+	client.CertificateProblem
+	Since time.Time
+}
+
+// Envoy is one that reports.
+type Envoy struct {
+	From           netip.Addr
+	Node, Listener string
+}
+
+type report struct {
+	problems []Problem
+	at       time.Time
+}
+
+// Table has the last report of each Envoy. Its zero value is empty. Any goroutine may call its methods.
+type Table struct {
+	mu      sync.Mutex
+	reports map[Envoy]report
+}
+
+// Put replaces what is known of an Envoy.
+func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) error {
+	if len(r.Problems) > client.MaxCertificateProblems {
+		return fmt.Errorf("there are %d problems: want up to %d", len(r.Problems), client.MaxCertificateProblems)
+	}
+	e := Envoy{from, sanitize.Clip(r.Node, maxText), sanitize.Clip(r.Listener, maxText)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forget(now)
+	before, known := t.reports[e]
+	if len(r.Problems) == 0 {
+		delete(t.reports, e)
+		return nil
+	}
+	if !known && (len(t.reports) >= mostEnvoys || t.at(from) >= mostOfOne) {
+		return fmt.Errorf("%w: at most %d, %d of them at one address", ErrFull, mostEnvoys, mostOfOne)
+	}
+	next := report{at: now}
+	for _, said := range r.Problems {
+		p := Problem{e, client.CertificateProblem{Name: sanitize.Clip(said.Name, maxText), Text: sanitize.Clip(said.Text, maxText)}, now}
+		if i := slices.IndexFunc(before.problems, func(was Problem) bool { return was.Name == p.Name }); i >= 0 {
+			p.Since = before.problems[i].Since
+		}
+		next.problems = append(next.problems, p)
+	}
+	if t.reports == nil {
+		t.reports = make(map[Envoy]report)
+	}
+	t.reports[e] = next
+	return nil
+}
+
+// at counts the Envoys at an address. The caller holds mu.
+func (t *Table) at(from netip.Addr) (n int) {
+	for e := range t.reports {
+		if fleet.Party(e.From) == fleet.Party(from) {
+			n++
+		}
+	}
+	return n
+}
+
+// forget removes the reports that were not repeated. The caller holds mu.
+func (t *Table) forget(now time.Time) {
+	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.at) > lasts })
+}
+
+// Problems returns all that last, by Envoy.
+func (t *Table) Problems(now time.Time) (all []Problem) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forget(now)
+	for _, e := range slices.SortedFunc(maps.Keys(t.reports), func(a, b Envoy) int {
+		return cmp.Or(a.From.Compare(b.From), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Listener, b.Listener))
+	}) {
+		all = append(all, t.reports[e].problems...)
+	}
+	return all
+}

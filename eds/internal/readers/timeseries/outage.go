@@ -1,0 +1,163 @@
+package timeseries
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+const (
+	fineFor = 30 * time.Second // until an outage is over: what fails again within that is the same one
+	before  = 6                // points that say how many requests a service usually has
+
+	keptFor  = 24 * time.Hour // is an outage
+	keptMost = 1000
+
+	unexplained = "requests fail, while the health checks of all endpoints pass"
+)
+
+// outage is one that is not over yet.
+type outage struct {
+	service string
+	cause   string
+	begin   time.Time
+	bad     time.Time          // the last moment at which something was wrong
+	ended   loadstats.Requests // since it began
+
+	// Envoys report no request for which there is no endpoint, so those are estimated.
+	usual float64       // requests each second before it began
+	since time.Time     // when the last endpoint was gone; zero while one serves
+	empty time.Duration // how long there was none before
+}
+
+// notice begins an outage when a service has lost its last endpoint, and notes when it has one again. By order that is none,
+// unless there were requests.
+func (r *row) notice(s registry.Service, last int, now time.Time) {
+	empty := r.state == Down || r.state == Out
+	switch o := r.outage; {
+	case empty && o == nil && r.served:
+		since := now
+		if !s.Out.IsZero() {
+			since = s.Out
+		}
+		if o := r.begin(s, last, since); r.state == Down || o.usual > 0 {
+			o.since, r.outage = since, o
+		}
+	case o == nil:
+	case empty && o.since.IsZero():
+		o.since = now
+	case !empty && !o.since.IsZero():
+		o.empty, o.since, o.bad = o.empty+now.Sub(o.since), time.Time{}, now
+	}
+}
+
+func (r *row) begin(s registry.Service, last int, at time.Time) *outage {
+	requests := uint64(0)
+	for i := range before {
+		requests += get(r.done, (last-i+Points)%Points)
+	}
+	return &outage{service: s.Name, cause: causeOf(s, at), begin: at, bad: at, usual: float64(requests) / (before * Every).Seconds()}
+}
+
+// watch follows the outage of a service when a point ends that began then. It returns the outage once it is over.
+func (r *row) watch(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
+	fails := r.fresh.Fail(maxFailed)
+	if fails && r.outage == nil {
+		r.outage = r.begin(s, last, began)
+	}
+	o := r.outage
+	if o == nil {
+		return nil
+	}
+	o.ended = o.ended.Plus(r.fresh)
+	if fails || !o.since.IsZero() {
+		o.bad = now
+	}
+	if o.cause == unexplained { // it may be known later which endpoint fails
+		o.cause = causeOf(s, now)
+	}
+	if now.Sub(o.bad) < fineFor {
+		return nil
+	}
+	r.outage = nil
+	return o
+}
+
+// view returns o as answers have it, while it lasts. Whether requests are missed where all endpoints left by order is known
+// only once others have come.
+func (o *outage) view(state State, now time.Time) client.Outage {
+	v := client.Outage{Service: o.service, Begin: o.begin.UTC().Truncate(time.Millisecond), Cause: o.cause, Failed: o.ended.Failed}
+	empty := o.empty
+	if !o.since.IsZero() {
+		empty += now.Sub(o.since)
+	}
+	if state != Out {
+		missed := o.usual*now.Sub(o.begin).Seconds() - float64(o.ended.Done)
+		v.Estimated = uint64(max(0, min(missed, o.usual*empty.Seconds())))
+	}
+	v.Failed += v.Estimated
+	return v
+}
+
+// causeOf says why endpoints of s do not serve as they should.
+func causeOf(s registry.Service, now time.Time) string {
+	var wrong []*registry.Endpoint
+	for _, h := range s.Endpoints {
+		if !s.Planned(h) && (!h.Served || h.Down() || h.State == registry.StateLying) {
+			wrong = append(wrong, h)
+		}
+	}
+	wrong = append(wrong, missing(s, now)...)
+	if len(wrong) == 0 && s.Last != nil {
+		wrong = append(wrong, s.Last)
+	}
+	if len(wrong) == 0 {
+		return unexplained
+	}
+	said := fmt.Sprintf("%s: %s", wrong[0].Addr, s.Cause(wrong[0]))
+	if more := len(wrong) - 1; more > 0 {
+		said += fmt.Sprintf("; and %d more", more)
+	}
+	return said
+}
+
+// keep keeps an outage that is over. The caller holds mu.
+func (f *Figures) keep(o *outage, end, now time.Time) {
+	v := o.view(Up, now)
+	v.End = end.UTC().Truncate(time.Millisecond)
+	past := maps.Clone(f.past)
+	past[v.Begin.Format("2006-01-02T15:04:05.000Z ")+v.Service] = v
+	maps.DeleteFunc(past, func(_ string, o client.Outage) bool { return now.Sub(o.End) > keptFor })
+	if keys := slices.Sorted(maps.Keys(past)); len(keys) > keptMost {
+		delete(past, keys[0])
+	}
+	f.past = past
+	f.Keep(past)
+}
+
+// Outages returns those that lasted at a time or began after it, of one service, or of all with "": the latest first.
+func (f *Figures) Outages(service string, since time.Time) []client.Outage {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	list := []client.Outage{}
+	for name, r := range f.rows {
+		if r.outage != nil && (service == "" || name == service) {
+			list = append(list, r.outage.view(r.state, time.Now()))
+		}
+	}
+	for _, o := range f.past {
+		if (service == "" || o.Service == service) && !o.End.Before(since) {
+			list = append(list, o)
+		}
+	}
+	slices.SortFunc(list, func(a, b client.Outage) int {
+		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Service, b.Service))
+	})
+	return list
+}

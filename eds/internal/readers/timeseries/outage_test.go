@@ -1,0 +1,101 @@
+package timeseries
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
+)
+
+func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
+	serving := func(change func(h *registry.Endpoint)) *registry.Snapshot {
+		s := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
+		for _, h := range s.Endpoints {
+			change(h)
+		}
+		if !s.Endpoints[0].Served {
+			s.Last = s.Endpoints[0]
+		}
+		return registrytest.Settled(s)
+	}
+	as := func(*registry.Endpoint) {}
+	died := func(h *registry.Endpoint) { h.State, h.Served = registry.StateDead, false }
+	for _, tt := range []struct {
+		name  string
+		snap  *registry.Snapshot
+		each  loadstats.Requests // each second meanwhile
+		lasts time.Duration
+		want  string // failed, of them estimated, seconds, cause
+	}{
+		{"all endpoints die", serving(died), loadstats.Requests{}, 62 * time.Second, "620 620 62 10.0.0.1:80: its ports refuse connections; and 1 more"},
+		{"for a moment", serving(died), loadstats.Requests{}, 2 * time.Second, "20 20 2 10.0.0.1:80: its ports refuse connections; and 1 more"},
+		{"half of the requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 5}, 60 * time.Second, "300 0 60 " + unexplained},
+		{"few requests fail", serving(as), loadstats.Requests{Done: 100, Failed: 9}, 60 * time.Second, ""},
+		{"one endpoint is drained", serving(func(h *registry.Endpoint) {
+			if h.Addr.Addr().As4()[3] == 2 {
+				drained(h)
+			}
+		}), loadstats.Requests{Done: 10}, 60 * time.Second, ""},
+		{"operators drain all", serving(drained), loadstats.Requests{}, 60 * time.Second, "600 600 60 10.0.0.1:80: drained"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &pool{servers: make(map[uuid.UUID]*server)}
+			s := p.start(t, loadstats.Requests{Done: 10}, serving(as))
+			defer s.stop()
+			after(2 * time.Minute)
+			began := time.Now()
+			s.set(tt.each)
+			s.Update(tt.snap)
+			after(tt.lasts)
+			s.set(loadstats.Requests{Done: 10})
+			s.Update(serving(as))
+			after(fineFor + 2*Every)
+
+			var got []string
+			for _, o := range s.Outages("web", began) {
+				got = append(got, fmt.Sprintf("%d %d %.0f %s", o.Failed, o.Estimated, o.End.Sub(o.Begin).Seconds(), o.Cause))
+			}
+			if strings.Join(got, "\n") != tt.want {
+				t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
+			}
+			if n := len(s.Outages("", began.Add(time.Hour))) + len(s.Outages("other", began)); n > 0 || len(s.kept) != len(got) {
+				t.Errorf("%s: %d of another time or service, %d are kept for the next start", tt.name, n, len(s.kept))
+			}
+		})
+	}
+}
+
+func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broken := registrytest.Service("web", "10.0.0.1:80")
+		broken.Endpoints[0].State, broken.Endpoints[0].Served = registry.StateDead, false
+		broken.Last, broken.Out = broken.Endpoints[0], time.Now().Add(-time.Hour)
+		p := &pool{servers: make(map[uuid.UUID]*server)}
+		s := p.start(t, loadstats.Requests{}, registrytest.Settled(broken)) // a server that starts in the middle of it
+		defer s.stop()
+		after(time.Minute)
+		if got := s.Outages("", time.Now()); len(got) != 1 || !got[0].End.IsZero() || !got[0].Begin.Equal(broken.Out) {
+			t.Errorf("there are %+v", got)
+		}
+		s.Update(registrytest.Settled()) // gossip has forgotten it
+		after(time.Second)
+		if got := s.Outages("", time.Now().Add(-time.Hour)); len(got) != 1 || got[0].End.IsZero() {
+			t.Errorf("once the service is forgotten there are %+v", got)
+		}
+		after(keptFor)
+		f := New(Options{Past: s.kept})
+		f.Keep = func(all map[string]client.Outage) { s.kept = all }
+		f.keep(&outage{service: "api", begin: time.Now()}, time.Now(), time.Now())
+		if len(s.kept) != 1 {
+			t.Errorf("a day later there are %v", s.kept)
+		}
+	})
+}

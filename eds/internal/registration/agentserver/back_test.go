@@ -1,0 +1,162 @@
+package agentserver
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// An agent that was started again, or whose connection has broken, may be back before the end of the one before is known.
+func TestAgentThatIsBackAtOnceIsNotMissed(t *testing.T) {
+	play(t, func(r *rig) {
+		first, end := r.agent()
+		r.hear(first, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		ended := make(chan struct{})
+		go func() { end(); close(ended) }()
+		time.Sleep(backSoon / 2)
+		second, endSecond := r.agent()
+		defer endSecond()
+		r.hear(second, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		<-ended
+		time.Sleep(time.Second)
+		if m := r.registration(); m.Liveness != fleet.Alive {
+			t.Errorf("its agent speaks for it, and it is %s", m.Liveness)
+		}
+	})
+}
+
+func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		defer end()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.store.Refuse(probe.KeyOf(r.registration()))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.becomes("back", time.Minute, func(m *fleet.Member) bool { return m.Liveness == fleet.Alive })
+	})
+}
+
+func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		defer end()
+		c, err := a.request(r.entry(agentproto.Runs, "a"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.By.By, c.Names, c.Watched = "alice", nil, false // a program on the same machine, with a token of its own
+		if _, _, err := r.store.Put(c); err != nil {
+			t.Fatal(err)
+		}
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error()})
+		time.Sleep(time.Minute) // it is said once
+		r.store.Refuse(probe.KeyOf(r.registration()))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+	})
+}
+
+func TestAnotherAgentEndsOnlyWhatHasEnded(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		was := r.registration().ID
+		end()
+		a, end = r.agent()
+		r.hear(a, agentproto.Entry{Addr: address, Instance: "a", State: agentproto.Starts})
+		r.hear(a, agentproto.Entry{State: agentproto.All})
+		if m := r.registration(); m.ID != was || m.Liveness != fleet.Dead || m.Registered.Refused {
+			t.Errorf("before the next agent has checked it, it is %+v", m)
+		}
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		if m := r.registration(); m.ID != was || m.Liveness != fleet.Alive {
+			t.Errorf("after that it is %+v", m)
+		}
+		end()
+		a, end = r.agent()
+		defer end()
+		r.hear(a, agentproto.Entry{Addr: address, Instance: "b", State: agentproto.Starts})
+		r.hear(a, agentproto.Entry{State: agentproto.All})
+		if m := r.registration(); !m.Registered.Refused {
+			t.Errorf("another program has its address, and it is %+v", m)
+		}
+	})
+}
+
+// Docker and Podman may run on one machine, and users may have a Podman of their own.
+func TestAgentOfAnotherEngineEndsNothing(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		defer end()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		other, endOther := r.through(nil, "podman")
+		defer endOther()
+		r.hear(other, agentproto.Entry{State: agentproto.All})
+		if m := r.registration(); m.Liveness != fleet.Alive {
+			t.Errorf("the other one has nothing, and this one is %+v", m)
+		}
+	})
+}
+
+// A container in the network of its machine may say that it has the port of another program.
+func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		defer end()
+		c, err := a.request(r.entry(agentproto.Runs, "a"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Names, c.Watched, c.Instance = nil, false, "another" // which has registered by itself
+		if _, _, err := r.store.Put(c); err != nil {
+			t.Fatal(err)
+		}
+		r.hear(a, r.entry(agentproto.Leaves, "a"))
+		r.hears(agentproto.Said{Instance: "a", Gone: true})
+		if m := r.registration(); m.Endpoint.Health != fleet.Healthy {
+			t.Errorf("it is %+v", m)
+		}
+	})
+}
+
+// A server that was paused, or a network that was, may bring lines late.
+func TestWhatAnAgentSaidInAnEarlierSessionChangesNothing(t *testing.T) {
+	play(t, func(r *rig) {
+		first, endFirst := r.agent()
+		defer endFirst()
+		r.hear(first, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		second, endSecond := r.agent()
+		defer endSecond()
+		r.hear(second, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		if err := first.hear(agentproto.Entry{State: agentproto.Ended, Addr: address, Instance: "a"}); err == nil {
+			t.Error("the first session goes on beside the second one")
+		}
+
+		// The second one is at another server, from which this one has heard.
+		late := r.newAgent(r.Context(), machine, "docker", 1, r)
+		for _, e := range []agentproto.Entry{{State: agentproto.All}, {State: agentproto.Ended, Addr: address, Instance: "a"}, r.entry(agentproto.Leaves, "a"), r.entry(agentproto.Runs, "b")} {
+			if err := late.hear(e); err == nil {
+				t.Errorf("it is heard that %s %s", e.Instance, e.State)
+			}
+			late.work.Wait()
+			if said := <-r.said; said.Session != second.session {
+				t.Errorf("the agent hears %+v", said)
+			}
+		}
+		if m := r.registration(); m.Liveness != fleet.Alive {
+			t.Errorf("it is %+v", m)
+		}
+	})
+}

@@ -1,0 +1,216 @@
+package agentserver
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/netip"
+	"reflect"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
+	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
+)
+
+var (
+	machine = netip.MustParseAddr("10.0.0.7")
+	address = netip.AddrPortFrom(machine, 32768)
+	home    = netip.MustParseAddr("10.0.0.5")
+)
+
+// rig is an EDS server that hears the agent of a machine.
+type rig struct {
+	*testing.T
+	*Machines
+	store *regstore.Store
+	said  chan agentproto.Said
+
+	sessions int64 // of all agents
+}
+
+func play(t *testing.T, f func(r *rig)) {
+	t.Helper()
+	db := databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		logger := slog.New(slog.DiscardHandler)
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: logger})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &rig{T: t, store: store, said: make(chan agentproto.Said, 100)}
+		follower := lifecycle.New(lifecycle.Options{
+			Store: store, Standings: func(string) ledger.Standings { return ledger.Standings{} }, Acked: make(chan struct{}), Home: home,
+			Places: connlimit.New(2, 1), Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} },
+		})
+		r.Machines = New(Options{
+			Store: store, Registered: follower, Most: 2, Logger: logger, Check: func(probe.Key) {},
+			Try: func(context.Context, fleet.Member) error { return nil }, Slept: func(time.Time) bool { return false },
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { follower.Run(ctx) })
+		running.Go(func() { r.Machines.Run(ctx) })
+		running.Go(func() { // the registry
+			reg := registry.New(registry.Options{})
+			for ctx.Err() == nil {
+				snap, _ := reg.Decide(registry.Input{Now: time.Now(), Settled: true, Members: store.Members()})
+				follower.Update(snap)
+				r.Update(snap)
+				select {
+				case <-store.Changed():
+				case <-ctx.Done():
+				}
+			}
+		})
+		defer running.Wait()
+		defer cancel()
+		f(r)
+	})
+}
+
+// agent connects one. It ends with the test, or by end.
+func (r *rig) agent() (a *agent, end func()) { return r.through(nil, "docker") }
+
+// through connects one that follows an engine, and whose connection is line.
+func (r *rig) through(line Conn, engine string) (a *agent, end func()) {
+	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), connKey{}, line))
+	r.sessions++
+	a = r.newAgent(ctx, machine, engine, r.sessions, r)
+	release := r.follow(a)
+	return a, func() { release(); cancel(); a.leave() }
+}
+
+// Write takes what the agent hears.
+func (r *rig) Write(line []byte) (int, error) {
+	var said agentproto.Said
+	if err := json.Unmarshal(line, &said); err != nil {
+		r.Error(err)
+	}
+	r.said <- said
+	return len(line), nil
+}
+
+func (r *rig) hears(want agentproto.Said) {
+	r.Helper()
+	want.Addr = address
+	select {
+	case got := <-r.said:
+		if !reflect.DeepEqual(got, want) {
+			r.Errorf("the agent hears %+v, want %+v", got, want)
+		}
+	case <-time.After(time.Minute):
+		r.Errorf("the agent hears nothing, want %+v", want)
+	}
+}
+
+func (r *rig) entry(state agentproto.State, instance string) agentproto.Entry {
+	r.Helper()
+	m := fleet.Member{
+		Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: "shop",
+		Endpoint: fleet.Endpoint{Addr: address, Weight: 1, Health: fleet.Healthy}, Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true},
+	}
+	meta, err := fleet.Encode(m)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return agentproto.Entry{Addr: address, State: state, Instance: instance, Meta: meta}
+}
+
+func (r *rig) hear(a *agent, e agentproto.Entry) {
+	r.Helper()
+	if err := a.hear(e); err != nil {
+		r.Error(err)
+	}
+}
+
+// registration is what is known of the address.
+func (r *rig) registration() *fleet.Member {
+	r.Helper()
+	for _, m := range r.store.Members() {
+		if m.Endpoint.Addr == address {
+			return m
+		}
+	}
+	r.Fatal("nothing is registered")
+	return nil
+}
+
+// clients says how far those of this server are.
+func (r *rig) clients(state fleet.ReceiptState, behind string) {
+	r.Registered.Receipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
+}
+
+func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		defer end()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Leaves, "a"))
+		r.clients(fleet.ReceiptPending, "envoy-1")
+		r.hears(agentproto.Said{Instance: "a", Behind: "envoy-1"})
+		unsure := fleet.MachinesOf([]netip.Addr{home})
+		r.clients(fleet.ReceiptGone, string(unsure))
+		r.hears(agentproto.Said{Instance: "a", Gone: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
+		time.Sleep(time.Minute) // nothing is said twice
+		if got := r.registration().Liveness; got != fleet.Alive {
+			r.Errorf("while requests may be in flight it is %s", got)
+		}
+		r.clients(fleet.ReceiptGone, "")
+		r.hears(agentproto.Said{Instance: "a", Gone: true})
+		synctest.Wait()
+		if got := r.registration().Liveness; got != fleet.Left {
+			r.Errorf("after the last request it is %s", got)
+		}
+		r.hear(a, r.entry(agentproto.Leaves, "b"))
+		r.hears(agentproto.Said{Instance: "b", Gone: true}) // which was never served
+	})
+}
+
+func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
+	play(t, func(r *rig) {
+		first, end := r.agent()
+		r.hear(first, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(first, r.entry(agentproto.Leaves, "a"))
+		end()
+		second, end := r.agent()
+		defer end()
+		r.hear(second, r.entry(agentproto.Leaves, "a"))
+		r.clients(fleet.ReceiptPending, "envoy-1")
+		r.hears(agentproto.Said{Instance: "a", Behind: "envoy-1"})
+		r.hear(second, agentproto.Entry{Addr: address, State: agentproto.Ended, Instance: "a"})
+		if got := r.registration().Liveness; got != fleet.Left {
+			r.Errorf("after the end of its process it is %s", got)
+		}
+	})
+}
+
+func TestEndpointThatLeftComesBackAsAnotherInstance(t *testing.T) {
+	play(t, func(r *rig) {
+		a, end := r.agent()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Leaves, "a"))
+		end()
+		a, end = r.agent() // which knows nothing of that
+		defer end()
+		r.hear(a, r.entry(agentproto.Runs, "a"))
+		r.hears(agentproto.Said{Instance: "a", Ended: true, Cause: regstore.ErrEnded.Error()})
+		r.hear(a, r.entry(agentproto.Runs, "a+1"))
+		r.hears(agentproto.Said{Instance: "a+1", Served: true})
+	})
+}

@@ -1,0 +1,200 @@
+package consulapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// maxOutput is how much is kept of what a program says of itself, in bytes.
+const maxOutput = 200
+
+func unknownCheck(id string) error {
+	return problem.Errorf(http.StatusNotFound, "Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
+}
+
+// registerCheck adds a check to a service.
+func (a *Agent) registerCheck(r *http.Request) (any, error) {
+	var d checkDefinition
+	if err := readBody(r, &d); err != nil {
+		return nil, err
+	}
+	if d.Name == "" {
+		return nil, problem.Errorf(http.StatusBadRequest, "Missing check name")
+	}
+	if d.ServiceID == "" {
+		return nil, problem.Errorf(http.StatusBadRequest, "ServiceID is missing: a check of a whole machine is not supported, register it for each service")
+	}
+	made, err := d.check(d.Name, d.Name)
+	if err != nil {
+		return nil, err
+	}
+	home, err := a.home(r)
+	if err != nil {
+		return nil, err
+	}
+	unknown := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
+	return nil, a.changeOnDisk(r, home, serviceName(home, d.ServiceID), unknown, func(rec *record) error {
+		if i := rec.find(made.ID); i >= 0 {
+			made.Status, made.Output = rec.Checks[i].Status, rec.Checks[i].Output
+			rec.Checks[i] = made
+		} else {
+			rec.Checks = append(rec.Checks, made)
+		}
+		return nil
+	})
+}
+
+func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
+	id := r.PathValue("id")
+	home, err := a.home(r)
+	if err != nil {
+		return nil, err
+	}
+	return nil, a.changeOnDisk(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
+		rec.Checks = slices.DeleteFunc(rec.Checks, func(c check) bool { return c.ID == id })
+		return nil
+	})
+}
+
+// report answers a program that says how it is.
+func (a *Agent) report(status string) handler {
+	return func(r *http.Request) (any, error) { return nil, a.say(r, status, r.URL.Query().Get("note")) }
+}
+
+func (a *Agent) updateCheck(r *http.Request) (any, error) {
+	var said struct{ Status, Output string }
+	if err := readBody(r, &said); err != nil {
+		return nil, err
+	}
+	if !slices.Contains(statuses, said.Status) {
+		return nil, problem.Errorf(http.StatusBadRequest, "Invalid check status: '%.60s'", said.Status)
+	}
+	return nil, a.say(r, said.Status, said.Output)
+}
+
+// say notes what a program says of itself, which renews its registration. Why is kept where it changes something: all EDS servers have it.
+func (a *Agent) say(r *http.Request, status, why string) error {
+	id := r.PathValue("id")
+	home, err := a.home(r)
+	if err != nil {
+		return err
+	}
+	_, err = a.change(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
+		i := rec.find(id)
+		if i < 0 {
+			return unknownCheck(id)
+		}
+		c := &rec.Checks[i]
+		if c.asks() {
+			return problem.Errorf(http.StatusInternalServerError, "CheckID %.200q does not have associated TTL", id)
+		}
+		if c.Status != status {
+			c.Status, c.Output = status, sanitize.Clip(why, maxOutput)
+		}
+		return nil
+	})
+	return err
+}
+
+// find returns the place of a check; -1: there is none.
+func (r *record) find(id string) int {
+	return slices.IndexFunc(r.Checks, func(c check) bool { return c.ID == id })
+}
+
+// shownCheck is a check as it is answered.
+type shownCheck struct {
+	Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName string
+	ServiceTags                                                        []string
+	Type                                                               string
+	Interval, Timeout                                                  string
+	Definition                                                         struct{}
+	CreateIndex, ModifyIndex                                           uint64
+}
+
+// services answers with the services of the program's machine.
+func (a *Agent) services(r *http.Request) (any, error) {
+	shown := make(map[string]service)
+	err := a.each(r, func(rec record, _ *registry.Endpoint) { shown[rec.Service.ID] = rec.Service })
+	return shown, err
+}
+
+func (a *Agent) service(r *http.Request) (any, error) {
+	id := r.PathValue("id")
+	home, err := a.home(r)
+	if err != nil {
+		return nil, err
+	}
+	was, _, known := a.opts.Store.Find(serviceName(home, id))
+	if !known {
+		return nil, problem.Errorf(http.StatusNotFound, "unknown service ID: %.200s", id)
+	}
+	rec, err := recordOf(was)
+	return rec.Service, err
+}
+
+// checks answers with the checks of these services.
+func (a *Agent) checks(r *http.Request) (any, error) {
+	shown := make(map[string]shownCheck)
+	err := a.each(r, func(rec record, h *registry.Endpoint) {
+		node := ""
+		if h != nil {
+			node = h.Addr.Addr().String()
+		}
+		for _, c := range rec.Checks {
+			v := shownCheck{
+				Node: node, CheckID: c.ID, Name: c.Name, Status: c.Status, Notes: c.Notes, Output: c.Output, Type: c.Type,
+				Interval: c.Interval.String(), Timeout: c.Timeout.String(),
+			}
+			if c.asks() {
+				v.Status, v.Output = found(h)
+			}
+			shown[c.ID] = rec.label(v)
+		}
+		if rec.Maintenance != nil {
+			id := "_service_maintenance:" + rec.Service.ID
+			shown[id] = rec.label(shownCheck{Node: node, CheckID: id, Name: "Service Maintenance Mode", Status: critical, Notes: *rec.Maintenance, Type: "maintenance"})
+		}
+	})
+	return shown, err
+}
+
+func (r *record) label(v shownCheck) shownCheck {
+	v.ServiceID, v.ServiceName, v.ServiceTags = r.Service.ID, r.Service.Service, r.Service.Tags
+	return v
+}
+
+// found returns what EDS servers have found out about an endpoint, as a check says it.
+func found(h *registry.Endpoint) (status, output string) {
+	switch {
+	case h == nil:
+		return critical, ""
+	case h.State == registry.StateHealthy:
+		return passing, ""
+	case h.State == registry.StateDead && !h.Addr.Addr().IsLoopback():
+		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone", h.State, h.Addr)
+	default:
+		return critical, fmt.Sprintf("its endpoint is %s", h.State)
+	}
+}
+
+// each calls f for the services that are registered at the program's machine, with their endpoints; nil: not known yet.
+func (a *Agent) each(r *http.Request, f func(record, *registry.Endpoint)) error {
+	home, err := a.home(r)
+	if err != nil {
+		return err
+	}
+	snap := a.opts.Snapshot()
+	for _, reg := range a.opts.Store.List(serviceName(home, "")) {
+		rec, err := recordOf(reg)
+		if err != nil {
+			return err
+		}
+		f(rec, endpointOf(snap, rec.Service.Service, reg))
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package consulapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+)
+
+// maxBody bounds the body of a request, in bytes.
+const maxBody = 64 << 10
+
+// definition is a service as a client registers it.
+type definition struct {
+	ID, Name, Address string
+	Port              int
+	Tags              []string
+	Meta              map[string]string
+	TaggedAddresses   map[string]taggedAddress
+	EnableTagOverride bool
+	Weights           *weights
+	Locality          *locality
+	Check             *checkDefinition
+	Checks            []*checkDefinition
+	Token             string // for what Consul's agent does later
+
+	Other map[string]jsontext.Value `json:",unknown"`
+}
+
+// checkDefinition is a check as a client registers it.
+type checkDefinition struct {
+	ID, CheckID, Name, Notes, ServiceID string
+
+	Status                         string // at first, of one with a TTL
+	TTL, Interval, Timeout         duration
+	HTTP, Method, TCP              string
+	DeregisterCriticalServiceAfter duration
+
+	// What has no effect here: how many answers in a row count, the registry decides.
+	Token, Shell                                                        string
+	TLSSkipVerify                                                       bool
+	SuccessBeforePassing, FailuresBeforeWarning, FailuresBeforeCritical int
+	OutputMaxSize                                                       int
+
+	Other map[string]jsontext.Value `json:",unknown"`
+}
+
+// duration is a time in a request: text such as 10s, or a number of nanoseconds.
+type duration time.Duration
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *duration) UnmarshalJSON(b []byte) error {
+	if n, err := strconv.ParseInt(string(b), 10, 64); err == nil {
+		*d = duration(n)
+		return nil
+	}
+	text, err := jsontext.AppendUnquote(nil, b)
+	if err != nil || len(text) == 0 {
+		return err
+	}
+	parsed, err := time.ParseDuration(string(text))
+	*d = duration(parsed)
+	return err
+}
+
+// readBody reads a request as Consul does, whatever its type is said to be: the names of fields count whatever their case,
+// and with underscores.
+func readBody(r *http.Request, v any) error {
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
+	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return problem.Errorf(http.StatusRequestEntityTooLarge, "Request body too large, max allowed is %d bytes", big.Limit)
+	}
+	if err == nil {
+		body, err = textfile.Decode(body) // it may be a file that is sent as it is
+	}
+	if err == nil {
+		err = json.Unmarshal(body, v, json.MatchCaseInsensitiveNames(true))
+	}
+	if err != nil {
+		return problem.Errorf(http.StatusBadRequest, "Request decode failed: %v", err)
+	}
+	return nil
+}
+
+// unsupported names the first field that is set, and has no meaning here; "" for none.
+func unsupported(other map[string]jsontext.Value) string {
+	for _, name := range slices.Sorted(maps.Keys(other)) {
+		if !slices.Contains([]string{`""`, "0", "false", "null", "{}", "[]"}, string(other[name])) {
+			return name
+		}
+	}
+	return ""
+}
+
+// invalid is an error whose text a client is given, in Consul's words where it has some.
+func invalid(format string, args ...any) error {
+	return problem.Errorf(http.StatusBadRequest, format, args...)
+}
+
+// record returns what is kept of a service that is registered for the first time.
+func (d *definition) record() (r record, err error) {
+	r.Service = service{
+		ID: cmp.Or(d.ID, d.Name), Service: d.Name, Tags: append([]string{}, d.Tags...), Meta: d.Meta, Port: d.Port, Address: d.Address,
+		TaggedAddresses: d.TaggedAddresses, EnableTagOverride: d.EnableTagOverride, Weights: weights{1, 1}, Locality: d.Locality,
+	}
+	if d.Weights != nil {
+		r.Service.Weights = *d.Weights
+	}
+	if d.Meta == nil {
+		r.Service.Meta = map[string]string{} // clients want an object
+	}
+	switch w := r.Service.Weights; {
+	case d.Name == "":
+		return r, invalid("Missing service name")
+	case w.Passing < 1:
+		return r, invalid("Invalid Weights: Passing must be greater than 0")
+	case w.Warning < 0:
+		return r, invalid("Invalid Weights: Warning must be greater or equal than 0")
+	case d.Port < 1 || d.Port > 65535:
+		return r, invalid("Validation failed: Port is %d: want 1 to 65535, to which requests can be sent", d.Port)
+	case unsupported(d.Other) != "":
+		return r, invalid("Validation failed: %.60q is not supported: register the service without it", unsupported(d.Other))
+	}
+	r.Checks, err = d.checks()
+	return r, err
+}
+
+// checks returns the checks of a service, with the ids and names that Consul gives them.
+func (d *definition) checks() (list []check, err error) {
+	var defined []*checkDefinition
+	for _, c := range append([]*checkDefinition{d.Check}, d.Checks...) {
+		if c != nil && !c.empty() {
+			defined = append(defined, c)
+		}
+	}
+	for i, c := range defined {
+		id := "service:" + cmp.Or(d.ID, d.Name)
+		if len(defined) > 1 {
+			id += ":" + strconv.Itoa(i+1)
+		}
+		made, err := c.check(id, fmt.Sprintf("Service '%s' check", d.Name))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, made)
+	}
+	return list, nil
+}
+
+func (c *checkDefinition) empty() bool {
+	return c.TTL == 0 && c.Interval == 0 && c.HTTP == "" && c.TCP == "" && len(c.Other) == 0
+}
+
+// check returns what is kept of a check, which has these id and name if it names none.
+func (c *checkDefinition) check(id, name string) (check, error) {
+	made := check{
+		ID: cmp.Or(c.CheckID, c.ID, id), Name: cmp.Or(c.Name, name), Notes: c.Notes, Status: cmp.Or(c.Status, critical),
+		TTL: time.Duration(c.TTL), Interval: time.Duration(c.Interval), Timeout: time.Duration(c.Timeout), Reap: time.Duration(c.DeregisterCriticalServiceAfter),
+	}
+	var err error
+	switch asks := c.HTTP != "" || c.TCP != ""; {
+	case unsupported(c.Other) != "":
+		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP", unsupported(c.Other))
+	case !slices.Contains(statuses, made.Status):
+		err = invalid("Status for checks must 'passing', 'warning', 'critical'")
+	case made.TTL > 0 && made.Interval > 0:
+		err = invalid("Invalid check: Interval and TTL cannot both be specified")
+	case asks && made.Interval <= 0:
+		err = invalid("Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks")
+	case !asks && made.TTL <= 0:
+		err = invalid("Invalid check: TTL must be > 0 for TTL checks")
+	case c.HTTP != "":
+		made.Type = "http"
+		made.Path, made.Port, err = askedOverHTTP(c.HTTP, c.Method)
+	case c.TCP != "":
+		made.Type = "tcp"
+		made.Port, err = portOf(c.TCP)
+	default:
+		made.Type = "ttl"
+	}
+	return made, err
+}
+
+// askedOverHTTP reads the URL of a check, of which the host does not count: only the program's own address is asked.
+func askedOverHTTP(text, method string) (path string, port uint16, err error) {
+	u, err := url.Parse(text)
+	switch {
+	case err != nil:
+		return "", 0, invalid("Invalid check: HTTP is no URL: %v", err)
+	case u.Scheme != "http":
+		return "", 0, invalid("Invalid check: HTTP is %.100q: want http://, or a check over TCP", text)
+	case method != "" && !strings.EqualFold(method, http.MethodGet):
+		return "", 0, invalid("Invalid check: Method is %.20q: want GET", method)
+	case u.Port() == "":
+		return u.RequestURI(), 80, nil
+	}
+	port, err = portOf(u.Host)
+	return u.RequestURI(), port, err
+}
+
+func portOf(address string) (uint16, error) {
+	_, text, err := net.SplitHostPort(address)
+	if err != nil {
+		return 0, invalid("Invalid check: %.100q has no port", address)
+	}
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || port == 0 {
+		return 0, invalid("Invalid check: %.100q: want a port, 1 to 65535", address)
+	}
+	return uint16(port), nil
+}

@@ -1,0 +1,92 @@
+package consulapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+const (
+	reapEvery = 10 * time.Second
+	leastDown = time.Minute        // out of service, before a service is deregistered: as in Consul
+	mostDown  = 3 * 24 * time.Hour // for one that says nothing of it, which stays for ever in Consul
+)
+
+// Run deregisters services whose endpoints have been out of service for as long as they say, until ctx ends.
+func (a *Agent) Run(ctx context.Context) {
+	tick := time.NewTicker(reapEvery)
+	defer tick.Stop()
+	down := make(map[probe.Key]time.Time)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			down = a.reap(now, down)
+		}
+	}
+}
+
+// reap deregisters services, and returns since when the endpoints of the others are out of service.
+func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key]time.Time {
+	snap, still := a.opts.Snapshot(), make(map[probe.Key]time.Time)
+	for _, s := range snap.Services {
+		for h := range s.Each() {
+			key := probe.Key{ID: h.ID, Addr: h.Addr}
+			rec, failing := a.failing(snap, h, key)
+			if !failing {
+				continue
+			}
+			from, known := since[key]
+			if !known {
+				from = now
+			}
+			if still[key] = from; now.Sub(from) >= rec.limit() {
+				a.remove(s.Name, rec.Service.ID, key, now.Sub(from))
+			}
+		}
+	}
+	return still
+}
+
+// failing returns what is kept of the service of an endpoint, if that is out of service for what was found out about it or what
+// its program says, and if this server is the one that its program speaks to.
+func (a *Agent) failing(snap *registry.Snapshot, h *registry.Endpoint, key probe.Key) (rec record, yes bool) {
+	switch h.State {
+	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
+	default:
+		return rec, false
+	}
+	if h.Served {
+		return rec, false
+	}
+	reg, _, known := a.opts.Store.Find(a.opts.Store.Name(key))
+	if other, there := snap.Member(reg.Stamp.Server); !known || there && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
+		return rec, false
+	}
+	rec, err := recordOf(reg)
+	return rec, err == nil && rec.Maintenance == nil
+}
+
+func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
+	if _, _, err := a.opts.Store.End(service, key.Addr, ""); err != nil {
+		return // it is tried again
+	}
+	a.opts.Store.Gone(key)
+	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow", "service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
+}
+
+// endpointOf returns the endpoint of a registration; nil: the registry does not know it yet.
+func endpointOf(snap *registry.Snapshot, service string, reg regstore.Registration) *registry.Endpoint {
+	s, _ := snap.Find(service)
+	for h := range s.Each() {
+		if h.ID == reg.ID && h.Addr == reg.Addr {
+			return h
+		}
+	}
+	return nil
+}

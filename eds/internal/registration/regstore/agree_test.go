@@ -1,0 +1,279 @@
+package regstore
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// pair runs f in virtual time with two servers that reach each other. send has the second one hear what was made at the
+// first since, and the first one hear what that one says.
+func pair(t *testing.T, f func(t *testing.T, a, b *Store, send func())) {
+	t.Helper()
+	one, two := databasetest.New(t), databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		a, b := open(t, one, 1), open(t, two, 2)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		for _, s := range []*Store{a, b} {
+			s.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+			running.Go(func() { s.Run(ctx) })
+		}
+		f(t, a, b, func() {
+			t.Helper()
+			for _, way := range [][2]*Store{{a, b}, {b, a}, {a, b}} {
+				if _, err := way[1].Merge(way[0].TakeMade()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	})
+}
+
+// at is c for another port.
+func (c Request) at(port uint16) Request {
+	c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
+	return c
+}
+
+func TestServerThatIsFullOfEndedOnesHearsOfNewPrograms(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		a.opts.Most, b.opts.Most = 20, 20
+		for port := range uint16(200) {
+			c := claim("shop", "alice", "").at(10_000 + port)
+			id := put(t, a, c)
+			send()
+			if stands, _ := b.Known(probe.Key{ID: id, Addr: c.Member.Endpoint.Addr}); !stands {
+				t.Fatalf("after %d others it is unknown at the other server", port)
+			}
+			if _, _, err := a.End("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		if send(); a.Digest() != b.Digest() {
+			t.Error("they have forgotten different ones")
+		}
+	})
+}
+
+func TestNameStaysWithTheProgramThatHasMoved(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		put(t, s, leased("alice"))
+		moved := put(t, s, leased("alice").at(9001))
+		if _, _, err := s.End("shop", addr, "alice"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(leavesMost + time.Minute) // the other one is taken from clients
+		if r, _, known := s.Find("shop-1"); !known || r.ID != moved {
+			t.Errorf("its name is of %+v", r)
+		}
+	})
+}
+
+func TestProgramsComeLessOftenWhereThereAreManyAndOnceAMinuteAtLeast(t *testing.T) {
+	for many, want := range map[int]time.Duration{0: 10 * time.Second, 3000: 30 * time.Second, DefaultMost: time.Minute} {
+		s := Store{stand: many}
+		if terms := s.Terms(); terms.Again != want || terms.Expires != 3*want {
+			t.Errorf("%d programs are to come again after %+v, want %s", many, terms, want)
+		}
+	}
+}
+
+func TestProgramHasTheTimeThatItWasGiven(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		const many = 3000
+		for port := range uint16(many) {
+			put(t, s, claim("batch", "alice", "").at(10_000+port))
+		}
+		_, terms, err := s.Put(claim("shop", "alice", ""))
+		if err != nil || terms.Expires <= s.Terms().Expires/2 {
+			t.Fatal(terms, err)
+		}
+		for port := range uint16(many) { // they end, and those that are left may come more often
+			if _, _, err := s.End("batch", claim("", "", "").at(10_000+port).Member.Endpoint.Addr, "alice"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if soon := s.Terms().Expires; terms.Expires < 2*soon {
+			t.Fatalf("it has %s, and others %s", terms.Expires, soon)
+		}
+		state := func() State {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.all[addr].State
+		}
+		time.Sleep(terms.Expires - 2*time.Second)
+		if got := state(); got != Renewed {
+			t.Errorf("it is %q before its time", got)
+		}
+		time.Sleep(5 * time.Second)
+		if got := state(); got != Late {
+			t.Errorf("it is %q after its time", got)
+		}
+	})
+}
+
+// A server that does not reach the one that a program speaks to says that the program is late.
+func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
+	for _, held := range []bool{false, true} {
+		pair(t, func(t *testing.T, a, b *Store, send func()) {
+			id, terms, err := a.Put(claim("shop", "alice", ""))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if send(); held {
+				put(t, b, claim("shop", "alice", "")) // another of its processes has come here, and is gone
+				defer a.Hold(probe.Key{ID: id, Addr: addr})()
+			}
+			send()
+			b.Servers(map[uuid.UUID]bool{{2}: true})
+			for range 5 {
+				time.Sleep(terms.Again)
+				if !held {
+					put(t, a, claim("shop", "alice", ""))
+				}
+			}
+			if only(t, b).Liveness != fleet.Dead {
+				t.Error("a server that hears nothing does not say that it is late")
+			}
+			b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+			if send(); only(t, a).Liveness != fleet.Alive || only(t, b).Liveness != fleet.Alive {
+				t.Errorf("held %v: it is %s here and %s there, though it comes in time", held, only(t, a).Liveness, only(t, b).Liveness)
+			}
+		})
+	}
+}
+
+// Two processes of a program keep a request open at a server each, of which one dies.
+func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, claim("shop", "alice", ""))
+		defer a.Hold(probe.Key{ID: id, Addr: addr})()
+		send()
+		r := a.all[addr].Registration
+		r.Stamp = a.clock.Next(time.Now())
+		r.Stamp.Server = uuid.UUID{3} // hears the other process, and dies
+		for _, s := range []*Store{a, b} {
+			if _, err := s.Merge([]Registration{r}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 10 {
+			time.Sleep(10 * time.Second)
+			if send(); only(t, b).Liveness != fleet.Alive {
+				t.Fatal("it is late for the server to which it does not speak")
+			}
+		}
+	})
+}
+
+// What replaces a program whose port refuses may register at either server.
+func TestRefusedAddressYieldsAtEachServer(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		first := leased("alice")
+		first.Life = Unlimited
+		id := put(t, a, first)
+		send()
+		for _, s := range []*Store{a, b} {
+			s.Refuse(probe.Key{ID: id, Addr: addr})
+		}
+		time.Sleep(time.Minute)
+		put(t, b, leased("bob"))
+		if send(); only(t, a).Registered.By != "bob" {
+			t.Errorf("it is registered by %s", only(t, a).Registered.By)
+		}
+	})
+}
+
+func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, leased("alice"))
+		send()
+		b.Refuse(probe.Key{ID: id, Addr: addr})
+		for range 4 {
+			time.Sleep(5 * time.Second)
+			put(t, a, leased("alice"))
+		}
+		if _, _, err := b.Put(leased("bob")); err == nil {
+			t.Error("another one has its address")
+		}
+	})
+}
+
+func TestEndOfARefusedProgramIsKnown(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		key := probe.Key{ID: put(t, s, claim("shop", "alice", "start-1")), Addr: addr}
+		s.Refuse(key) // it has closed its port before it says that it leaves
+		if _, _, err := s.End("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
+			t.Errorf("after its end it is %+v, %v", only(t, s), err)
+		}
+		if _, _, err := s.Put(claim("shop", "alice", "start-1")); err == nil {
+			t.Error("a renewal under way brings it back")
+		}
+	})
+}
+
+// The two requests reach a server each, before either has heard of the other one.
+func TestRenewalAtAnotherServerDoesNotUndoTheEndOfAnInstance(t *testing.T) {
+	for instance, want := range map[string]fleet.Health{"start-1": fleet.Draining, "": fleet.Healthy} { // without one it may be a restart
+		pair(t, func(t *testing.T, a, b *Store, send func()) {
+			put(t, a, claim("shop", "alice", instance))
+			send()
+			if _, _, err := a.End("shop", addr, "alice"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond)
+			put(t, b, claim("shop", "alice", instance))
+			if send(); only(t, a).Endpoint.Health != want || only(t, b).Endpoint.Health != want || a.Digest() != b.Digest() {
+				t.Errorf("instance %q is %s here and %s there, want %s", instance, only(t, a).Endpoint.Health, only(t, b).Endpoint.Health, want)
+			}
+		})
+	}
+}
+
+func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		key := probe.Key{ID: put(t, a, claim("shop", "alice", "")), Addr: addr}
+		time.Sleep(10 * time.Second)
+		put(t, a, claim("shop", "alice", ""))
+		last := time.Now()
+		time.Sleep(5 * time.Minute)
+		send()
+		for _, s := range []*Store{a, b} {
+			if r, _ := s.Renewal(key); !r.Late || !r.At.Equal(last) {
+				t.Errorf("it came at %s, and is shown as %+v", last, r)
+			}
+			if _, late, longest := s.lateness(time.Now()); late != 1 || longest[registrar{"shop", "alice"}] != 5*time.Minute {
+				t.Errorf("metrics have %d late ones: %v", late, longest)
+			}
+		}
+		put(t, b, claim("shop", "alice", ""))
+		send()
+		here, _ := a.Renewal(key)
+		if there, _ := b.Renewal(key); !here.At.IsZero() || !there.At.Equal(time.Now()) {
+			t.Errorf("it has come to the other server, which shows %+v, and the first one %+v", there, here)
+		}
+	})
+}
+
+func TestWhoTakesARefusedAddressOwnsIt(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		s.Refuse(probe.Key{ID: put(t, s, leased("alice")), Addr: addr})
+		put(t, s, leased("bob"))
+		if by := only(t, s).Registered.By; by != "bob" {
+			t.Errorf("it is registered by %s", by)
+		}
+	})
+}

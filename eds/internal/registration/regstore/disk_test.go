@@ -1,0 +1,96 @@
+package regstore
+
+import (
+	"errors"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// poorDisk takes its time for each write, and takes none while full.
+type poorDisk struct {
+	database.Transactor
+	takes time.Duration
+	full  atomic.Bool
+}
+
+func (d *poorDisk) Update(f func(*bbolt.Tx) error) error {
+	time.Sleep(d.takes)
+	if d.full.Load() {
+		return errors.New("no space left on device")
+	}
+	return d.Transactor.Update(f)
+}
+
+func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
+	disk := &poorDisk{Transactor: databasetest.New(t)}
+	playOn(t, disk, func(t *testing.T, s *Store) {
+		disk.full.Store(true)
+		id := put(t, s, claim("shop", "alice", ""))
+		time.Sleep(time.Minute)
+		disk.full.Store(false)
+		time.Sleep(3 * time.Second)
+		if m := only(t, open(t, disk, 2)); m.ID != id { // it was killed
+			t.Errorf("after a crash it is %+v", m)
+		}
+	})
+}
+
+func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
+	const quick = 10 * time.Millisecond
+	for name, tt := range map[string]struct {
+		takes time.Duration
+		full  bool
+		want  time.Duration // for each of two programs, one right after the other
+	}{
+		"a quick disk":   {takes: quick, want: quick},
+		"a full one":     {takes: quick, full: true, want: quick},
+		"one that hangs": {takes: time.Hour, want: savedWithin},
+	} {
+		disk := &poorDisk{Transactor: databasetest.New(t), takes: tt.takes}
+		disk.full.Store(tt.full)
+		playOn(t, disk, func(t *testing.T, s *Store) {
+			waits := func(addr netip.AddrPort) time.Duration {
+				began := time.Now()
+				s.Saved(t.Context(), addr)
+				return time.Since(began)
+			}
+			for _, port := range []uint16{1, 2} {
+				c := claim("shop", "alice", "")
+				c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
+				time.Sleep(saveLeast)
+				put(t, s, c)
+				if other := waits(addr); other != 0 {
+					t.Errorf("with %s a program waits %s for the write of another", name, other)
+				}
+				if port == 1 {
+					synctest.Wait() // its write has begun
+				}
+				if own := waits(c.Member.Endpoint.Addr); own != tt.want {
+					t.Errorf("with %s program %d waits %s, want %s", name, port, own, tt.want)
+				}
+				if put(t, s, c); tt.takes == quick && waits(c.Member.Endpoint.Addr) != 0 {
+					t.Errorf("with %s a renewal waits", name)
+				}
+			}
+		})
+	}
+}
+
+func TestProgramIsLateThoughTheDiskHangs(t *testing.T) {
+	disk := &poorDisk{Transactor: databasetest.New(t), takes: time.Hour}
+	playOn(t, disk, func(t *testing.T, s *Store) {
+		put(t, s, claim("shop", "alice", ""))
+		if time.Sleep(time.Minute); only(t, s).Liveness != fleet.Dead {
+			t.Errorf("it is %+v", only(t, s))
+		}
+	})
+}

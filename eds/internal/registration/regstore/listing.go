@@ -1,0 +1,45 @@
+package regstore
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
+)
+
+// listing has members by id. It sorts only those that are new: to sort 100,000 takes longer than all else that follows a change.
+type listing struct {
+	sorted         []*fleet.Member // replaced, never written
+	added, removed map[*fleet.Member]bool
+}
+
+func (l *listing) add(m *fleet.Member) {
+	if l.added == nil {
+		l.added = make(map[*fleet.Member]bool)
+	}
+	l.added[m] = true
+}
+
+func (l *listing) remove(m *fleet.Member) {
+	if l.added[m] {
+		delete(l.added, m)
+		return
+	}
+	if l.removed == nil {
+		l.removed = make(map[*fleet.Member]bool)
+	}
+	l.removed[m] = true
+}
+
+// members returns the same slice until something changes.
+func (l *listing) members() []*fleet.Member {
+	if len(l.removed) > 0 {
+		l.sorted = slices.DeleteFunc(slices.Clone(l.sorted), func(m *fleet.Member) bool { return l.removed[m] })
+	}
+	if len(l.added) > 0 {
+		l.sorted = slicediff.Merge(l.sorted, slices.SortedFunc(maps.Keys(l.added), fleet.CompareIDs), fleet.CompareIDs)
+	}
+	l.added, l.removed = nil, nil
+	return l.sorted
+}

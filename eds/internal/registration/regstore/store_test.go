@@ -1,0 +1,363 @@
+package regstore
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+var addr = netip.MustParseAddrPort("10.0.0.7:9000")
+
+// claim is what a program at addr sends.
+func claim(service, by, instance string) Request {
+	return Request{
+		Member: fleet.Member{Service: service, Endpoint: fleet.Endpoint{Addr: addr, Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
+		By:     fleet.Registered{By: by}, Instance: instance,
+	}
+}
+
+func open(t *testing.T, db database.Transactor, self byte) *Store {
+	t.Helper()
+	s, err := New(Options{Self: uuid.UUID{self}, DB: db, Forget: time.Hour, Unreadable: func(string) { t.Error("a record cannot be read") }, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// play runs f in virtual time with a server that has run for a moment.
+func play(t *testing.T, f func(t *testing.T, s *Store)) {
+	t.Helper()
+	playOn(t, databasetest.New(t), f)
+}
+
+// playOn is play with the disk given.
+func playOn(t *testing.T, db database.Transactor, f func(t *testing.T, s *Store)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, db, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { s.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		f(t, s)
+	})
+}
+
+func put(t *testing.T, s *Store, c Request) uuid.UUID {
+	t.Helper()
+	id, _, err := s.Put(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// only is the one member that s has.
+func only(t *testing.T, s *Store) *fleet.Member {
+	t.Helper()
+	all := s.Members()
+	if len(all) != 1 {
+		t.Fatalf("%d members, want one", len(all))
+	}
+	return all[0]
+}
+
+func TestTheSameRequestRegistersRenewsAndChanges(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		id := put(t, s, claim("shop", "alice", ""))
+		s.TakeMade()
+		before := only(t, s)
+		if before.ID != id || before.Service != "shop" || before.Liveness != fleet.Alive || before.Registered.By != "alice" || !before.Probe.OnBehalf {
+			t.Fatalf("registered as %+v", before)
+		}
+		time.Sleep(5 * time.Second)
+		if put(t, s, claim("shop", "alice", "")) != id || only(t, s) != before {
+			t.Error("a renewal changes what is known of an endpoint")
+		}
+		if made := s.TakeMade(); len(made) > 0 {
+			t.Errorf("other servers are sent %+v, of which they know", made)
+		}
+		c := claim("shop", "alice", "")
+		c.Member.Endpoint.Weight = 5
+		if put(t, s, c) != id || only(t, s).Endpoint.Weight != 5 || !only(t, s).Started.Equal(before.Started) {
+			t.Errorf("after a change it is %+v", only(t, s))
+		}
+	})
+}
+
+func TestSilenceMakesARegistrationLateAndNoMore(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		id, terms, err := s.Put(claim("shop", "alice", ""))
+		if err != nil || terms.Again < time.Second || terms.Expires < 2*terms.Again {
+			t.Fatalf("terms are %+v, %v", terms, err)
+		}
+		time.Sleep(terms.Expires - time.Second)
+		if only(t, s).Liveness != fleet.Alive {
+			t.Error("it is late before its time")
+		}
+		time.Sleep(3 * time.Second)
+		if m := only(t, s); m.Liveness != fleet.Dead || m.ID != id {
+			t.Errorf("after %s without a request it is %+v", terms.Expires, m)
+		}
+		if put(t, s, claim("shop", "alice", "")) != id || only(t, s).Liveness != fleet.Alive {
+			t.Error("a late renewal makes another process of it")
+		}
+	})
+}
+
+func TestAnAddressBelongsToWhoRenewsIt(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		_, terms, _ := s.Put(claim("shop", "alice", ""))
+		var taken TakenError
+		if _, _, err := s.Put(claim("cart", "bob", "")); !errors.As(err, &taken) || taken.By != "alice" {
+			t.Errorf("another one may register it: %v", err)
+		}
+		if _, _, err := s.End("shop", addr, "bob"); !errors.As(err, &taken) {
+			t.Errorf("another one may end it: %v", err)
+		}
+		time.Sleep(terms.Expires + 3*time.Second)
+		if put(t, s, claim("cart", "bob", "")); only(t, s).Service != "cart" {
+			t.Error("what is late does not yield")
+		}
+		if _, known, err := s.End("cart", addr, ""); !known || err != nil {
+			t.Errorf("an operator may not end it: %v", err)
+		}
+	})
+}
+
+func TestARenewalUnderWayDoesNotUndoTheEnd(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		first := put(t, s, claim("shop", "alice", "start-1"))
+		if _, _, err := s.End("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
+			t.Fatalf("after its end it is %+v, %v", only(t, s), err)
+		}
+		if _, _, err := s.Put(claim("shop", "alice", "start-1")); !errors.Is(err, ErrEnded) {
+			t.Errorf("the instance that has ended is back: %v", err)
+		}
+		if put(t, s, claim("shop", "alice", "start-2")) == first {
+			t.Error("a restart is taken for the same process")
+		}
+	})
+}
+
+func TestAfterARefusalAnotherRequestBringsItBack(t *testing.T) {
+	for _, instance := range []string{"", "start-1"} {
+		play(t, func(t *testing.T, s *Store) {
+			id := put(t, s, claim("shop", "alice", instance))
+			s.Refuse(probe.Key{ID: uuid.New(), Addr: addr}) // of an earlier process
+			if only(t, s).Liveness != fleet.Alive {
+				t.Error("the refusal of another process counts")
+			}
+			s.Refuse(probe.Key{ID: id, Addr: addr})
+			if only(t, s).Liveness != fleet.Dead {
+				t.Error("it stands after its port has refused")
+			}
+			if put(t, s, claim("shop", "alice", instance)) == id || only(t, s).Liveness != fleet.Alive {
+				t.Error("another request does not register another process")
+			}
+		})
+	}
+}
+
+func TestARestartLosesNoRegistration(t *testing.T) {
+	db := databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, db, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { s.Run(ctx) })
+		id, terms, _ := s.Put(claim("shop", "alice", "start-1"))
+		cancel()
+		running.Wait()
+		time.Sleep(time.Hour) // it was away
+		again := open(t, db, 2)
+		ctx, cancel = context.WithCancel(t.Context())
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { again.Run(ctx) })
+		if m := only(t, again); m.ID != id || m.Liveness != fleet.Alive {
+			t.Fatalf("after a restart it is %+v", m)
+		}
+		time.Sleep(terms.Expires - time.Second)
+		if only(t, again).Liveness != fleet.Alive {
+			t.Error("its program has no full term to come again")
+		}
+		time.Sleep(3 * time.Second)
+		if only(t, again).Liveness != fleet.Dead {
+			t.Error("nobody renews it, and it is not late")
+		}
+	})
+}
+
+// The server that hears a program keeps the time; once that server is gone, the program has a full term to find another one.
+func TestAnotherServerTakesOverWhenTheOneThatHearsAProgramIsGone(t *testing.T) {
+	dbs := []*bbolt.DB{databasetest.New(t), databasetest.New(t)}
+	synctest.Test(t, func(t *testing.T) {
+		a, b := open(t, dbs[0], 1), open(t, dbs[1], 2)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { b.Run(ctx) })
+		_, terms, _ := a.Put(claim("shop", "alice", ""))
+		b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+		if _, err := b.Merge(a.TakeMade()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * terms.Expires)
+		if only(t, b).Liveness != fleet.Alive {
+			t.Error("a server that does not hear the program says that it is late")
+		}
+		b.Servers(map[uuid.UUID]bool{{2}: true})
+		time.Sleep(terms.Expires - 2*time.Second)
+		if only(t, b).Liveness != fleet.Alive {
+			t.Error("the program has no full term to find another server")
+		}
+		time.Sleep(4 * time.Second)
+		if only(t, b).Liveness != fleet.Dead {
+			t.Error("nobody hears the program, and it is not late")
+		}
+	})
+}
+
+// Whatever happens at which server, and in whatever order they hear of it: in the end all have the same.
+func TestServersAgree(t *testing.T) {
+	dbs := []*bbolt.DB{databasetest.New(t), databasetest.New(t), databasetest.New(t)}
+	synctest.Test(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(1, 2))
+		var servers []*Store
+		for i, db := range dbs {
+			servers = append(servers, open(t, db, byte(i+1)))
+		}
+		var sent []Registration
+		for range 2000 {
+			s := servers[r.IntN(len(servers))]
+			c := claim([]string{"shop", "cart"}[r.IntN(2)], []string{"alice", "bob"}[r.IntN(2)], []string{"", "x", "y"}[r.IntN(3)])
+			c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), uint16(9000+r.IntN(5)))
+			switch r.IntN(5) {
+			case 0:
+				_, _, _ = s.End(c.Member.Service, c.Member.Endpoint.Addr, "")
+			case 1:
+				for _, m := range s.Members() {
+					s.Refuse(probe.KeyOf(m))
+					break
+				}
+			default:
+				_, _, _ = s.Put(c)
+			}
+			sent = append(sent, s.TakeMade()...)
+			if len(sent) > 0 && r.IntN(2) == 0 {
+				if _, err := servers[r.IntN(len(servers))].Merge(sent[r.IntN(len(sent)):][:1]); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(time.Duration(r.IntN(3)) * time.Millisecond)
+		}
+		for round, known := 0, 0; known < len(sent); round++ { // a server may contradict what it hears
+			if known = len(sent); round > 3 {
+				t.Fatal("the servers contradict each other without end")
+			}
+			for _, s := range servers {
+				r.Shuffle(len(sent), func(i, j int) { sent[i], sent[j] = sent[j], sent[i] })
+				if _, err := s.Merge(sent); err != nil {
+					t.Fatal(err)
+				}
+				sent = append(sent, s.TakeMade()...)
+			}
+		}
+		for _, s := range servers[1:] {
+			if s.Digest() != servers[0].Digest() {
+				t.Error("two servers have other checksums")
+			}
+			for i, m := range s.Members() {
+				if !m.Equal(servers[0].Members()[i]) {
+					t.Errorf("one has %+v, another %+v", m, servers[0].Members()[i])
+				}
+			}
+		}
+	})
+}
+
+func TestWhatAnotherServerSendsIsChecked(t *testing.T) {
+	for _, b := range []string{`{`, `[1]`, `[{}]`, `[{"Addr":"10.0.0.1:80","ID":"00000000-0000-0000-0000-000000000001","Announce":{"v":1}}]`} {
+		if list, err := Decode([]byte(b)); err == nil || len(list) > 0 {
+			t.Errorf("%s: %v, %v", b, list, err)
+		}
+	}
+}
+
+// leased is what a program sends that keeps its registration by a name, for ten seconds each time.
+func leased(by string) Request {
+	c := claim("shop", by, "")
+	c.Lease = Lease{Names: []string{"shop-1", "check"}, Life: 10 * time.Second, Note: []byte(`{}`)}
+	return c
+}
+
+func TestAProgramFindsItsRegistrationByName(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		id := put(t, s, leased("alice"))
+		for _, name := range []string{"shop-1", "check"} {
+			if r, _, known := s.Find(name); !known || r.ID != id {
+				t.Errorf("%s is %+v", name, r)
+			}
+		}
+		if list := s.List("shop"); len(list) != 1 || s.Name(probe.Key{ID: id, Addr: addr}) != "shop-1" {
+			t.Errorf("its machine has %+v", list)
+		}
+		moved := leased("alice") // to another port
+		moved.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), 9001)
+		if next := put(t, s, moved); len(s.List("")) != 1 || s.List("")[0].ID != next {
+			t.Errorf("the later one does not have the name: %+v", s.List(""))
+		}
+		if _, _, err := s.End("shop", moved.Member.Endpoint.Addr, "alice"); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, known := s.Find("shop-1"); known {
+			t.Error("it is known after its end")
+		}
+	})
+}
+
+func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		id := put(t, s, leased("alice"))
+		time.Sleep(5 * time.Second)
+		s.Refuse(probe.Key{ID: id, Addr: addr})
+		if only(t, s).Liveness != fleet.Alive {
+			t.Error("a refusal ends it at once")
+		}
+		put(t, s, leased("alice"))
+		time.Sleep(12 * time.Second)
+		if r := s.List("")[0]; r.State != Late {
+			t.Errorf("after a silence it is %q", r.State)
+		}
+		put(t, s, leased("alice"))
+		time.Sleep(time.Second)
+		s.Refuse(probe.Key{ID: id, Addr: addr})
+		refused := time.Now()
+		time.Sleep(12 * time.Second)
+		if r := s.List("")[0]; r.State != Refused || !r.Since.Equal(refused) { // who answers there since then may be another program
+			t.Errorf("after a refusal and a silence it is %q since %s, want %s", r.State, r.Since, refused)
+		}
+		put(t, s, leased("alice"))
+		if only(t, s).Liveness != fleet.Alive {
+			t.Error("another request does not bring it back")
+		}
+	})
+}

@@ -1,0 +1,215 @@
+package regstore
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// watched is what the agent of a machine claims.
+func watched() Request {
+	c := claim("shop", "10.0.0.7", "a")
+	c.Watched, c.Names = true, []string{"agent 10.0.0.7 10.0.0.7:9000"}
+	return c
+}
+
+// An agent may have chosen the EDS server of its own machine.
+func TestEndpointsOfAnAgentThatEndsWithItsServerAreLookedAtSoon(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, watched())
+		a.Hold(probe.Key{ID: id, Addr: addr})
+		send()
+		time.Sleep(time.Minute)
+		b.Servers(map[uuid.UUID]bool{{2}: true})
+		time.Sleep(agentLife / 2)
+		if m := only(t, b); m.Liveness != fleet.Alive {
+			t.Error("its agent has no time to find another server")
+		}
+		time.Sleep(agentLife)
+		if m := only(t, b); m.Liveness != fleet.Dead || m.Probe.Interval != 0 {
+			t.Errorf("no server hears its agent, and it is %+v", m)
+		}
+	})
+}
+
+func TestOnlyAgentsThatAreNotBackAreExpelled(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+		release := s.Hold(endpoint)
+		s.Lose(endpoint, false)
+		s.Expel()
+		if stands, _ := s.Known(endpoint); !stands {
+			t.Error("what an agent has registered that is heard has ended")
+		}
+		release()
+		s.Lose(endpoint, false)
+		s.Expel()
+		if stands, _ := s.Known(endpoint); stands {
+			t.Error("what an agent has registered that is silent stands")
+		}
+	})
+}
+
+func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		endpoint := probe.Key{ID: put(t, a, watched()), Addr: addr}
+		defer a.Hold(endpoint)()
+		send()
+		b.Forget(endpoint)
+		if stands, _ := b.Known(endpoint); !stands {
+			t.Error("it is not even late, and forgotten")
+		}
+		b.Servers(map[uuid.UUID]bool{{2}: true}) // b is cut off
+		time.Sleep(time.Hour)
+		b.Forget(endpoint)
+		if m := only(t, b); m.Liveness != fleet.Dead || !m.Registered.Refused {
+			t.Errorf("nothing is heard of it, and it is %+v", m)
+		}
+		b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+		send()
+		for _, s := range []*Store{a, b} {
+			if m := only(t, s); m.ID != endpoint.ID || m.Liveness != fleet.Alive {
+				t.Errorf("its agent is heard, and it is %+v", m)
+			}
+		}
+	})
+}
+
+// Both ask from the address of their machine.
+func TestProgramTakesNoContainerOfItsMachineOut(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+		defer s.Hold(endpoint)()
+		by := watched().By.By
+		if _, _, err := s.Put(claim("another", by, "")); err == nil || !strings.Contains(err.Error(), "the agent of 10.0.0.7") {
+			t.Errorf("another service is registered in its place: %v", err)
+		}
+		if _, _, err := s.End("shop", addr, by); err == nil {
+			t.Error("a program ends it")
+		}
+		if _, _, err := s.End("shop", addr, ""); err != nil {
+			t.Errorf("an operator: %v", err)
+		}
+	})
+}
+
+// The only EDS server asks whether a program lives whose port refuses.
+func TestAgentDoesNotVouchForAPortThatRefuses(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		for _, c := range []Request{claim("shop", "alice", ""), watched().at(9001)} {
+			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
+			defer s.Hold(endpoint)()
+			if _, held := s.Known(endpoint); held == c.Watched {
+				t.Errorf("with a request that stays open, of an agent: %t, its program is said to live: %t", c.Watched, held)
+			}
+		}
+	})
+}
+
+// One of two servers was paused while the agent went to the other one.
+func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
+	pair(t, func(t *testing.T, a, b *Store, send func()) {
+		c := watched()
+		c.Session = 1
+		endpoint := probe.Key{ID: put(t, a, c), Addr: addr}
+		send()
+		c.Session = 2
+		if id := put(t, b, c); id != endpoint.ID {
+			t.Error("another session makes another program of it")
+		}
+		defer b.Hold(endpoint)()
+		a.Refuse(endpoint) // before it hears of that
+		for _, way := range [][2]*Store{{a, b}, {b, a}} {
+			if _, err := way[1].Merge(way[0].TakeMade()); err != nil {
+				t.Fatal(err)
+			}
+			if m := only(t, b); m.Liveness != fleet.Alive {
+				t.Errorf("the server that hears its agent has %+v", m)
+			}
+		}
+		if m := only(t, a); m.Liveness != fleet.Alive || a.Digest() != b.Digest() {
+			t.Errorf("the other one has %+v", m)
+		}
+		c.Session = 1
+		if _, _, err := a.Put(c); !errors.Is(err, ErrLater) {
+			t.Errorf("the earlier session goes on: %v", err)
+		}
+	})
+}
+
+func TestAnotherSessionOfAnAgentChangesNoEndpoint(t *testing.T) {
+	play(t, func(t *testing.T, s *Store) {
+		c := watched()
+		put(t, s, c)
+		before := only(t, s)
+		time.Sleep(time.Second)
+		c.Session++
+		if put(t, s, c); only(t, s) != before {
+			t.Errorf("it was %+v, and is %+v", before, only(t, s))
+		}
+		if got := s.Session(c.By.By, c.Note); got != c.Session {
+			t.Errorf("its session is %d, want %d", got, c.Session)
+		}
+	})
+}
+
+func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
+	s := open(t, databasetest.New(t), 1)
+	synctest.Test(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(1, 2))
+		for range 200 {
+			c := watched().at(9000 + uint16(random.IntN(20)))
+			c.Instance = strconv.Itoa(random.IntN(3))
+			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
+			if random.IntN(2) == 0 {
+				s.Refuse(endpoint)
+			}
+			if random.IntN(3) > 0 {
+				continue
+			}
+			time.Sleep(time.Duration(random.IntN(10)) * time.Minute)
+			s.look(time.Now())
+			var want []*fleet.Member
+			for _, e := range s.all {
+				if !e.State.ended() || time.Since(e.Since) < s.opts.Forget {
+					want = append(want, e.member)
+				}
+			}
+			if fleet.SortMembers(want); !slices.Equal(s.Members(), want) {
+				t.Fatalf("the members are %v, want %v", s.Members(), want)
+			}
+		}
+	})
+}
+
+func TestWhatSpeaksAgainstAnEndpointIsUrgent(t *testing.T) {
+	ill, other := watched(), watched()
+	ill.Member.Endpoint.Health, other.Instance = fleet.Unhealthy, "another"
+	for name, happens := range map[string]func(*testing.T, *Store, probe.Key){
+		"it ends":              func(_ *testing.T, s *Store, k probe.Key) { s.Refuse(k) },
+		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.Leave(watched()) },
+		"its machine vanishes": func(_ *testing.T, s *Store, k probe.Key) { s.Lose(k, true) },
+		"it is unhealthy":      func(t *testing.T, s *Store, _ probe.Key) { put(t, s, ill) },
+		"it is replaced":       func(t *testing.T, s *Store, _ probe.Key) { put(t, s, other) },
+	} {
+		s := open(t, databasetest.New(t), 1)
+		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+		if len(s.Urgent()) > 0 {
+			t.Fatal("a new endpoint is urgent")
+		}
+		if happens(t, s, endpoint); len(s.Urgent()) == 0 {
+			t.Errorf("it is not urgent that %s", name)
+		}
+	}
+}

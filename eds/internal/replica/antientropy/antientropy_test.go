@@ -1,0 +1,399 @@
+package antientropy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// world has some EDS servers in virtual time, with a network between them.
+type world struct {
+	t       *testing.T
+	servers []*server
+
+	mu   sync.Mutex
+	cut  bool // the network drops everything
+	deaf uuid.UUID
+
+	earlier uuid.UUID // a server of a version that knows neither routes nor settings
+	loss    int       // every nth message is lost; 0: none
+	sent    int       // messages
+	size    int       // bytes
+}
+
+type server struct {
+	*override.Store
+	sharer *Sharer[override.Override]
+	member fleet.Member
+	ahead  atomic.Int64 // of the time, its clock: a time.Duration
+}
+
+// databases opens n databases; this must be outside of virtual time.
+func databases(t *testing.T, n int) (dbs []*bbolt.DB) {
+	t.Helper()
+	for range n {
+		dbs = append(dbs, databasetest.New(t))
+	}
+	return dbs
+}
+
+// play runs f with n servers that do not know each other yet.
+func play(t *testing.T, n int, f func(*world)) {
+	t.Helper()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	dbs := databases(t, n)
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		for _, db := range dbs {
+			s := w.add(db)
+			running.Go(func() { s.sharer.Run(ctx) })
+		}
+		f(w)
+	})
+}
+
+func (w *world) add(db *bbolt.DB) *server {
+	s := &server{member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive}}
+	store, err := override.NewStore(db, override.Options{Now: s.now, SameTime: func(within time.Duration) bool { return w.sameTime(s, within) }})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	s.Store = store
+	s.sharer = New(Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode, Self: s.member.ID, Store: store, Logger: slog.New(slog.DiscardHandler), Send: func(to *fleet.Member, b []byte) error {
+		return w.carry(s.member, *to, b)
+	}})
+	w.servers = append(w.servers, s)
+	return s
+}
+
+func (w *world) carry(from, to fleet.Member, b []byte) error {
+	w.mu.Lock()
+	w.sent++
+	w.size += len(b)
+	lost := w.cut || to.ID == w.deaf || w.loss > 0 && w.sent%w.loss == 0
+	w.mu.Unlock()
+	if lost {
+		time.Sleep(3 * time.Second) // a TCP timeout
+		return errors.New("timed out")
+	}
+	time.Sleep(time.Millisecond)
+	for _, s := range w.servers {
+		if s.member.ID == to.ID && (to.ID != w.earlier || w.known(b)) {
+			s.sharer.Receive(&from, b)
+		}
+	}
+	return nil
+}
+
+// known reports whether an earlier server does anything with a message.
+func (w *world) known(b []byte) bool {
+	if kind(b[0]) == kindRecords {
+		list, err := override.Decode(b[1:])
+		return err == nil && !slices.ContainsFunc(list, func(o override.Override) bool { return o.Key.Later() })
+	}
+	return kind(b[0]) < kindLater
+}
+
+// traffic returns the number of messages sent, and their bytes.
+func (w *world) traffic() (sent, size int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.sent, w.size
+}
+
+// meet connects all servers, or separates them.
+func (w *world) meet(see bool) {
+	w.mu.Lock()
+	w.cut = !see
+	w.mu.Unlock()
+	for _, s := range w.servers {
+		var members []*fleet.Member
+		for _, other := range w.servers {
+			m := other.member
+			if !see && other != s {
+				m.Liveness = fleet.Dead
+			}
+			members = append(members, new(m))
+		}
+		s.sharer.Members(members)
+	}
+}
+
+// override stores n overrides whose names begin with name.
+func (s *server) override(t *testing.T, name string, n int) {
+	t.Helper()
+	for i := range n {
+		host := fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)
+		_, _, err := s.Edit(override.Edit{Key: override.Key{Service: name, Endpoint: host}, Reason: strings.Repeat("x", 100), Change: func(o override.Override, _ bool) (override.Override, error) {
+			o.State = override.Drain
+			return o, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// agree waits until all servers have the same n overrides in force, and returns how long that
+// took.
+func (w *world) agree(n int, limit time.Duration) time.Duration {
+	w.t.Helper()
+	start := time.Now()
+	for {
+		synctest.Wait()
+		same := true
+		for _, s := range w.servers {
+			same = same && s.Digest() == w.servers[0].Digest()
+		}
+		list, _ := w.servers[0].InForce()
+		if same && len(list) == n {
+			return time.Since(start)
+		}
+		if time.Since(start) > limit {
+			w.t.Fatalf("after %s they hold the same: %t, the first %d overrides, want %d", limit, same, len(list), n)
+		}
+		time.Sleep(limit / 1000)
+	}
+}
+
+func TestOverrideReachesEveryServerAtOnce(t *testing.T) {
+	play(t, 3, func(w *world) {
+		w.meet(true)
+		time.Sleep(100 * time.Millisecond)
+		w.servers[1].override(t, "s", 1)
+		w.agree(1, 5*time.Millisecond)
+		if _, _, err := w.servers[2].Revoke(override.Key{Service: "s", Endpoint: "10.0.0.0:80"}, "", "", nil); err != nil {
+			t.Fatal(err)
+		}
+		w.agree(0, 5*time.Millisecond)
+		before, bytes := w.traffic()
+		time.Sleep(10 * time.Second)
+		if sent, size := w.traffic(); sent-before > 33 || size-bytes > 33*3000 { // three pairs, one digest a second each
+			t.Errorf("in 10 s without an override %d messages of %d bytes were sent", sent-before, size-bytes)
+		}
+	})
+}
+
+// set has one server set a route and the protocol of a service, beside an override of an endpoint.
+func (s *server) set(t *testing.T) {
+	t.Helper()
+	edits := []override.Edit{
+		{Key: override.Key{Route: "shop/api"}, Change: func(o override.Override, _ bool) (override.Override, error) {
+			o.To = []override.Target{{Service: "a", Weight: 1}}
+			return o, nil
+		}},
+		{Key: override.Key{Service: "s", Endpoint: "10.0.0.1:80"}, Change: func(o override.Override, _ bool) (override.Override, error) {
+			o.State = override.Drain
+			return o, nil
+		}},
+		{Key: override.Key{Service: "s", Endpoint: override.Settings}, Change: func(o override.Override, _ bool) (override.Override, error) {
+			o.Protocol = override.HTTP2
+			return o, nil
+		}},
+	}
+	if _, _, err := s.EditAll(edits, nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRoutesAndSettingsReachEveryServer(t *testing.T) {
+	play(t, 2, func(w *world) {
+		w.meet(true)
+		time.Sleep(100 * time.Millisecond)
+		w.servers[1].set(t)
+		w.agree(3, 10*time.Millisecond)
+	})
+}
+
+// Two operators who set one route at two servers at once are both told that it is set. The later one
+// is in force at both servers, and the audit of both says what became of the other.
+func TestLaterOfTwoRoutesIsInForceEverywhere(t *testing.T) {
+	play(t, 2, func(w *world) {
+		w.meet(true)
+		time.Sleep(time.Second)
+		for i, s := range w.servers {
+			_, _, err := s.Edit(override.Edit{
+				Key: override.Key{Route: "shop"}, Actor: fmt.Sprint("operator ", i), IfMatch: func(_, tag string) bool { return tag == "" },
+				Change: func(o override.Override, _ bool) (override.Override, error) {
+					o.To = []override.Target{{Service: fmt.Sprint("service-", i), Weight: 1}}
+					return o, nil
+				},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		was := ""
+		for i, s := range w.servers {
+			list, _ := s.InForce()
+			entries, err := s.Audit(time.Time{}, 10, "")
+			if err != nil || len(list) != 1 || len(entries) != 2 {
+				t.Fatalf("in force are %+v, the audit has %+v, %v", list, entries, err)
+			}
+			if is := list[0].To[0].Service; i > 0 && is != was {
+				t.Errorf("the route leads to %s and to %s", was, is)
+			}
+			was = list[0].To[0].Service
+		}
+	})
+}
+
+// A server of an earlier version refuses a message in which one override is of a kind that it does
+// not know, with all others in it. It ignores kinds of messages that it does not know.
+func TestEarlierServersReceiveAllOverridesThatTheyKnow(t *testing.T) {
+	play(t, 2, func(w *world) {
+		w.earlier = w.servers[1].member.ID
+		w.meet(false)
+		w.servers[0].set(t)
+		w.meet(true) // what is missing is sent
+		time.Sleep(time.Minute)
+		w.servers[0].override(t, "s", 1) // and what is new
+		w.servers[0].set(t)
+		time.Sleep(time.Minute)
+		got, _ := w.servers[1].InForce()
+		if len(got) != 2 || got[0].State != override.Drain || got[1].State != override.Drain {
+			t.Errorf("the earlier server has %+v", got)
+		}
+		if sent, _ := w.traffic(); sent > 200 { // a comparison each second, and every 10 s what it ignores
+			t.Errorf("%d messages were sent within two minutes", sent)
+		}
+	})
+}
+
+func TestPartitionedServersAgreeAfterReconnecting(t *testing.T) {
+	play(t, 2, func(w *world) {
+		w.meet(false)
+		a, b := w.servers[0], w.servers[1]
+		a.override(t, "both", 2)
+		time.Sleep(time.Second)
+		b.override(t, "both", 2)
+		a.override(t, "a", 300)
+		b.override(t, "b", 300)
+		time.Sleep(time.Minute)
+		w.meet(true)
+		if took := w.agree(602, 2*time.Second); took > 100*time.Millisecond {
+			t.Errorf("it took %s", took)
+		}
+		time.Sleep(time.Second)
+		for _, s := range w.servers {
+			entries, err := s.Audit(time.Time{}, 1000, "")
+			if err != nil || len(entries) != 604 { // replaced overrides are sent too, once
+				t.Errorf("%d entries, %v", len(entries), err)
+			}
+		}
+	})
+}
+
+func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
+	play(t, 2, func(w *world) {
+		a, b := w.servers[0], w.servers[1]
+		a.override(t, "a", 1)
+		members := []*fleet.Member{new(a.member), new(b.member)}
+		for _, first := range w.servers {
+			w.meet(false)
+			time.Sleep(5 * time.Second)
+			w.mu.Lock()
+			w.cut = false
+			w.mu.Unlock()
+			first.sharer.Members(members)
+			time.Sleep(700 * time.Millisecond)
+			first.override(t, first.member.ID.String(), 1)
+			a.sharer.Members(members)
+			b.sharer.Members(members)
+			list, _ := first.InForce()
+			w.agree(len(list), 2*time.Second)
+		}
+	})
+}
+
+func TestNewServerLearnsAllOverridesThoughMessagesAreLost(t *testing.T) {
+	const many = 2000
+	play(t, 2, func(w *world) {
+		s := w.servers[0]
+		var list []override.Override
+		for i := range many {
+			list = append(list, override.Override{
+				Key: override.Key{Service: fmt.Sprint("s", i%10), Endpoint: fmt.Sprintf("10.0.%d.%d:80", i>>8, i&255)}, State: override.Exclude,
+				Reason: strings.Repeat("x", 100), Since: time.Now().UTC(), Stamp: replica.Stamp{Wall: time.Now().UnixMilli(), Server: s.Server()},
+			})
+		}
+		if _, err := s.Merge(list); err != nil {
+			t.Fatal(err)
+		}
+		w.mu.Lock()
+		w.loss = 10
+		w.mu.Unlock()
+		w.meet(true)
+		synctest.Wait()
+		if !w.servers[1].sharer.Behind() {
+			t.Error("it takes what it has for all there is")
+		}
+		took := w.agree(many, time.Minute)
+		time.Sleep(10 * time.Second) // messages are lost
+		if w.servers[0].sharer.Behind() || w.servers[1].sharer.Behind() {
+			t.Error("they do not know that they agree")
+		}
+		if sent, size := w.traffic(); size > 4<<20 {
+			t.Errorf("it took %s and %d messages of %d bytes", took, sent, size)
+		}
+	})
+}
+
+func TestUnresponsiveServerDelaysNoOther(t *testing.T) {
+	play(t, 3, func(w *world) {
+		w.meet(true)
+		time.Sleep(100 * time.Millisecond)
+		w.mu.Lock()
+		w.deaf = w.servers[2].member.ID
+		w.mu.Unlock()
+		for i := range 5 {
+			w.servers[0].override(t, fmt.Sprint(i), 1)
+			time.Sleep(5 * time.Millisecond)
+			if list, _ := w.servers[1].InForce(); len(list) != i+1 {
+				t.Errorf("after 5 ms the other has %d, want %d", len(list), i+1)
+			}
+		}
+	})
+}
+
+func FuzzMessages(f *testing.F) {
+	f.Add(encodeDigest(kindDigest, replica.Digest{1, 2}))
+	f.Add(stampsOf(buckets{1}, []override.Override{{ID: "0123456789abcdef", Stamp: replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}}}).encode(kindStamps))
+	f.Add([]byte{byte(kindRecords), '[', ']'})
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if len(b) == 0 {
+			return
+		}
+		if d, err := decodeDigest(b[1:]); err == nil && string(encodeDigest(kindDigest, d)[1:]) != string(b[1:]) {
+			t.Error("a digest changes on its way")
+		}
+		if s, err := decodeStamps(b[1:]); err == nil {
+			if back, err := decodeStamps(s.encode(kindStamps)[1:]); err != nil || len(back.held) != len(s.held) || back.in != s.in {
+				t.Errorf("stamps change on their way: %v", err)
+			}
+		}
+	})
+}

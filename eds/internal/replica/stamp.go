@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// Stamp is a time on a hybrid logical clock: the wall clock, advanced by every stamp seen, so
+// that a later override has a higher stamp even if clocks differ. For each key the highest
+// stamp wins.
+type Stamp struct {
+	Wall   int64  // milliseconds since 1970, below 1<<48
+	Count  uint32 // counter within that millisecond
+	Server uuid.UUID
+}
+
+const (
+	maxWall  = 1<<48 - 1
+	StampLen = 12 + 1 + 8 + 1 + 32
+
+	// MaxAhead is how far ahead of a clock that is right a stamp may be; see restamp. A clock that is
+	// an hour or a time zone ahead is accepted, and the next override gets a later stamp.
+	MaxAhead = 24 * time.Hour
+)
+
+// ErrAhead is returned for a stamp that is too far in the future.
+var ErrAhead = errors.New("its clock is more than a day ahead of this server's: correct the clocks of the EDS servers")
+
+// Compare orders stamps.
+func (s Stamp) Compare(other Stamp) int {
+	return cmp.Or(cmp.Compare(s.Wall, other.Wall), cmp.Compare(s.Count, other.Count), bytes.Compare(s.Server[:], other.Server[:]))
+}
+
+// IsZero reports whether s is unset.
+func (s Stamp) IsZero() bool { return s == Stamp{} }
+
+// String returns s as text that sorts like stamps.
+func (s Stamp) String() string {
+	return fmt.Sprintf("%012x-%08x-%s", s.Wall, s.Count, hex.EncodeToString(s.Server[:]))
+}
+
+// ParseStamp parses the output of String.
+func ParseStamp(text string) (Stamp, error) {
+	bad := fmt.Errorf("stamp %.60q is not the stamp of an override", text)
+	if len(text) != StampLen || text[12] != '-' || text[21] != '-' {
+		return Stamp{}, bad
+	}
+	wall, err1 := strconv.ParseUint(text[:12], 16, 48)
+	count, err2 := strconv.ParseUint(text[13:21], 16, 32)
+	server, err3 := uuid.Parse(text[22:])
+	s := Stamp{Wall: int64(wall), Count: uint32(count), Server: server}
+	if errors.Join(err1, err2, err3) != nil || s.String() != text {
+		return Stamp{}, bad
+	}
+	return s, nil
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Stamp) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *Stamp) UnmarshalText(text []byte) (err error) {
+	*s, err = ParseStamp(string(text))
+	return err
+}
+
+// Check reports whether s is the stamp of a record.
+func (s Stamp) Check() error {
+	if s.Wall <= 0 || s.Wall > maxWall || s.Server == uuid.Nil {
+		return errors.New("it has no stamp")
+	}
+	return nil
+}
+
+// Ahead reports whether s is so late that its clock or the one that shows now is wrong.
+func (s Stamp) Ahead(now time.Time) bool { return s.Wall > now.Add(MaxAhead).UnixMilli() }
+
+// Clock makes stamps. One goroutine at a time may use it.
+type Clock struct {
+	Server uuid.UUID
+	Last   Stamp // the highest stamp seen
+}
+
+// Next returns a stamp above all stamps seen.
+func (c *Clock) Next(now time.Time) Stamp {
+	s := Stamp{Wall: now.UnixMilli(), Server: c.Server}
+	switch {
+	case s.Wall > c.Last.Wall:
+	case c.Last.Count == 1<<32-1:
+		s.Wall = c.Last.Wall + 1
+	default:
+		s.Wall, s.Count = c.Last.Wall, c.Last.Count+1
+	}
+	c.Last = s
+	return s
+}
+
+// Observe takes a checked stamp into account.
+func (c *Clock) Observe(s Stamp) {
+	if s.Compare(c.Last) > 0 {
+		c.Last = s
+	}
+}

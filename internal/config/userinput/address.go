@@ -1,0 +1,52 @@
+package userinput
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// HostPort reads the address of a server: host:port, with an IPv6 address in brackets. Where there is a usual
+// port, which is not 0, the host alone is enough.
+func HostPort(text string, usual uint16) (host string, port uint16, err error) {
+	form := "want host:port, such as 10.0.0.5:18000"
+	if usual != 0 {
+		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6", usual)
+	}
+	if scheme, _, ok := strings.Cut(text, "://"); ok {
+		return "", 0, fmt.Errorf("%s, without %s://", form, scheme)
+	}
+	if usual != 0 {
+		bare := text
+		if inner, ok := strings.CutPrefix(text, "["); ok && strings.HasSuffix(inner, "]") {
+			bare = strings.TrimSuffix(inner, "]")
+		}
+		if _, err := netip.ParseAddr(bare); err == nil || text != "" && !strings.Contains(text, ":") {
+			return bare, usual, nil
+		}
+	}
+	host, number, err := net.SplitHostPort(text)
+	if err != nil || host == "" {
+		return "", 0, errors.New(form)
+	}
+	n, err := strconv.ParseUint(number, 10, 16)
+	if err != nil || n == 0 {
+		return "", 0, errors.New("want a port from 1 to 65535 behind the last colon")
+	}
+	return host, uint16(n), nil
+}
+
+// Host returns the host of a URL or of host:port, as people copy them where a host alone is wanted.
+func Host(text string) string {
+	if u, err := url.Parse(text); err == nil && u.Host != "" {
+		text = u.Host
+	}
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		return host
+	}
+	return strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
+}

@@ -1,0 +1,25 @@
+package userinput
+
+import (
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+)
+
+// AtHome replaces ~ at the beginning of a path by the home folder of this user, if one is known.
+func AtHome(path string) string {
+	rest, ok := strings.CutPrefix(path, "~")
+	if !ok || rest != "" && rest[0] != '/' {
+		return path
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		u, err := user.Current()
+		if err != nil || u.HomeDir == "" {
+			return path
+		}
+		home = u.HomeDir
+	}
+	return filepath.Join(home, rest)
+}

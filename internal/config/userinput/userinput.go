@@ -1,0 +1,118 @@
+// Package userinput reads what people type in flags, variables and requests: lists, addresses, durations and sizes.
+// An error says which form is wanted, with an example; the caller names the flag and its value.
+package userinput
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Unquote takes a pair of quotes off a whole value. Shells do that, but the files of docker run --env-file
+// and the args of Kubernetes keep them.
+func Unquote(value string) (plain string, quoted bool) {
+	if len(value) < 2 || value[0] != '"' && value[0] != '\'' {
+		return value, false
+	}
+	inner, ok := strings.CutSuffix(value[1:], value[:1])
+	if !ok || strings.Contains(inner, value[:1]) {
+		return value, false
+	}
+	return inner, true
+}
+
+// List reads values that are separated by commas or by lines. Space around a value does not count. A value in
+// double quotes may have commas, and "" for a quote. An empty text has no values, and none follows a comma at the
+// end, which the loop of a template leaves.
+func List(text string) []string {
+	values := []string{}
+	text = strings.TrimSpace(text)
+	for text != "" {
+		var value string
+		value, text = next(text)
+		values = append(values, value)
+	}
+	return values
+}
+
+// next returns the first value of a list, and what follows its separator.
+func next(text string) (value, rest string) {
+	const separators = ",\n"
+	text = strings.TrimSpace(text)
+	value, rest, ok := quoted(text)
+	if !ok {
+		end := strings.IndexAny(text, separators)
+		if end < 0 {
+			return text, ""
+		}
+		value, rest = strings.TrimSpace(text[:end]), text[end:]
+	}
+	if rest == "" {
+		return value, ""
+	}
+	return value, rest[1:]
+}
+
+// quoted returns the value in quotes with which a text begins, and the rest from its separator on; false where
+// the quotes are part of a value.
+func quoted(text string) (value, rest string, ok bool) {
+	if !strings.HasPrefix(text, `"`) {
+		return "", "", false
+	}
+	var b strings.Builder
+	for i := 1; i < len(text); i++ {
+		switch {
+		case text[i] != '"':
+			b.WriteByte(text[i])
+		case strings.HasPrefix(text[i+1:], `"`):
+			b.WriteByte('"')
+			i++
+		default:
+			rest = strings.TrimLeft(text[i+1:], " \t\r")
+			return b.String(), rest, rest == "" || rest[0] == ',' || rest[0] == '\n'
+		}
+	}
+	return "", "", false
+}
+
+var days = regexp.MustCompile(`^([0-9]{1,5})d`)
+
+// Duration reads a duration as Go writes it, which may begin with days: 500ms, 1h30m, 7d, 1d12h.
+func Duration(text string) (time.Duration, error) {
+	errForm := errors.New("want a duration with its unit, such as 500ms, 10s, 1h30m or 7d")
+	var whole time.Duration
+	rest := strings.ReplaceAll(text, " ", "")
+	if m := days.FindStringSubmatch(rest); m != nil {
+		n, _ := strconv.Atoi(m[1]) // the pattern allows only digits
+		whole, rest = time.Duration(n)*24*time.Hour, rest[len(m[0]):]
+		if rest == "" {
+			return whole, nil
+		}
+	}
+	clock, err := time.ParseDuration(rest)
+	if err != nil || whole > 0 && clock < 0 || clock > math.MaxInt64-whole {
+		return 0, errForm
+	}
+	return whole + clock, nil
+}
+
+var units = map[string]int64{
+	"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
+}
+
+// Size reads a number of bytes: 67108864, 64MiB or 64 MB.
+func Size(text string) (int64, error) {
+	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return n, nil
+	}
+	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
+	n, err := strconv.ParseInt(text[:digits], 10, 64)
+	unit, ok := units[strings.TrimSpace(text[digits:])]
+	if err != nil || !ok || n > math.MaxInt64/unit {
+		return 0, errors.New("want a number of bytes, such as 67108864 or 64MiB")
+	}
+	return n * unit, nil
+}

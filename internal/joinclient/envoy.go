@@ -1,0 +1,42 @@
+package joinclient
+
+import (
+	"encoding/json"
+	"net/netip"
+	"path/filepath"
+)
+
+// envoyFiles are what Envoys on this machine follow, as envoy.Followed describes it: where the EDS servers are, and the certificates.
+func (f Folder) envoyFiles(s Settings) map[string][]byte {
+	type object = map[string]any
+	file := func(name string) object { return object{"filename": f.path(name)} }
+	secret := func(name string) object {
+		return object{"@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret", "name": name}
+	}
+	var endpoints, hosts []object
+	for _, server := range s[edsSetting] {
+		addr, _ := netip.ParseAddrPort(server) // it is one that is usable
+		endpoints = append(endpoints, object{"endpoint": object{"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}}}})
+		hosts = append(hosts, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
+	}
+	servers := object{"@type": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment", "cluster_name": "xds_cluster",
+		"endpoints": []object{{"lb_endpoints": endpoints}}}
+	certificate, ca := secret("certificate"), secret("ca")
+	certificate["tls_certificate"] = object{"certificate_chain": file(certFile), "private_key": file(keyFile)}
+	ca["validation_context"] = object{"trusted_ca": file(caFile), "match_typed_subject_alt_names": hosts}
+	written := make(map[string][]byte)
+	for name, resource := range map[string]object{envoyServersFile: servers, envoyCertFile: certificate, envoyCAFile: ca} {
+		b, _ := json.MarshalIndent(object{"resources": []object{resource}}, "", "  ") // never fails: it has texts and numbers alone
+		written[name] = append(b, '\n')
+	}
+	return written
+}
+
+// EnvoyFiles returns the files that an Envoy is to follow, if these are the paths of a folder's certificates.
+func EnvoyFiles(ca, cert, key string) (servers, certificate, authorities string, ok bool) {
+	f := Folder(filepath.Dir(ca))
+	if ca != f.path(caFile) || cert != f.path(certFile) || key != f.path(keyFile) || !f.Joined() {
+		return "", "", "", false
+	}
+	return f.path(envoyServersFile), f.path(envoyCertFile), f.path(envoyCAFile), true
+}

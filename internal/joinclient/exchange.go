@@ -1,0 +1,56 @@
+package joinclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+// maxAnswer bounds what is read of an answer, in bytes.
+const maxAnswer = 1 << 20
+
+// newRequest returns what a machine sends to a server, given as host:port.
+func newRequest(ctx context.Context, server, path string, r Request) (*http.Request, error) {
+	body, err := json.Marshal(r) // #nosec G117 -- the secret is for the server, whose CA was checked
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+server+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return req, nil
+}
+
+// readAnswer returns what a server has answered. A refusal is a *client.Problem.
+func readAnswer(server string, resp *http.Response) (a Answer, err error) {
+	defer resp.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	switch {
+	case err != nil:
+		return a, fmt.Errorf("%w from the EDS server at %s: %w", errLost, server, err)
+	case resp.StatusCode == http.StatusOK:
+		if err := json.Unmarshal(b, &a); err != nil {
+			return a, fmt.Errorf("the answer of the EDS server at %s cannot be read: %w", server, err)
+		}
+		a.Servers = slices.DeleteFunc(a.Servers, func(s Server) bool { return !s.usable() })
+		return a, a.check()
+	}
+	p := &client.Problem{}
+	if json.Unmarshal(b, p) != nil || p.Detail == "" {
+		p.Detail = fmt.Sprintf("the EDS server at %s answers %s, and does not say why: it may be of an earlier version", server, resp.Status)
+	}
+	p.Status, p.Server, p.Detail = resp.StatusCode, server, client.Printable(p.Detail)
+	return a, p
+}
+
+// errLost says that a request may have arrived.
+var errLost = errors.New("no answer")

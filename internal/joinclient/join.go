@@ -1,0 +1,248 @@
+package joinclient
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+)
+
+const (
+	defaultPort   = 8080            // of an EDS server's API
+	connectWithin = 5 * time.Second // with TLS
+	answerWithin  = 10 * time.Second
+)
+
+// Options say how a machine joins.
+type Options struct {
+	Server  string     // host or host:port
+	Token   string     // of an invitation
+	Name    string     // that the machine would like to have; "": its host name
+	Address netip.Addr // of this machine, at which others are to reach it; invalid: from which it reaches the server
+}
+
+// Report says what a server has answered.
+type Report struct {
+	Name, Fleet string // of the machine, and of the pool
+	Role        Role
+	Server      string // host:port
+	Address     string // of this machine
+	Seen        string // the address from which the server sees it come; another one where addresses are translated between them
+	Unreached   string // why the server does not reach it; ""
+	Ahead       time.Duration
+	Until       time.Time // when the certificate ends
+}
+
+// farApart is from when on clocks are worth a word: certificates begin a day early.
+const farApart = time.Minute
+
+// ClockWrong reports whether somebody should look at the clock of this machine.
+func (r Report) ClockWrong() bool { return r.Ahead.Abs() > farApart }
+
+// ErrJoined means that the machine has joined already.
+var ErrJoined = errors.New("this machine has joined a fleet already: `rollcall leave` takes that away, and `rollcall join` alone renews what it has")
+
+// Join lets this machine into a fleet. It keeps the machine's key before it asks: the server answers that again if the answer is lost,
+// although the invitation is used then.
+func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
+	invitation, err := ParseInvitation(o.Token)
+	if err != nil {
+		return Report{}, err
+	}
+	host, port, err := userinput.HostPort(o.Server, defaultPort)
+	if err != nil {
+		return Report{}, fmt.Errorf("the EDS server is %q: %w", o.Server, err)
+	}
+	if f.Joined() {
+		return Report{}, ErrJoined
+	}
+	if err := f.make(); err != nil {
+		return Report{}, fmt.Errorf("make the folder for what this machine gets: %w", err)
+	}
+	key, text, err := f.key()
+	if err != nil {
+		return Report{}, err
+	}
+	name, _ := os.Hostname() // or none: the server finds one
+	request := Request{Secret: base64.RawURLEncoding.EncodeToString(invitation.Secret[:]), Name: cmp.Or(o.Name, name)}
+	if request.CSR, err = csr(key); err != nil {
+		return Report{}, err
+	}
+	j := joining{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
+	answer, from, err := j.ask(ctx, request)
+	if errors.Is(err, errLost) && ctx.Err() == nil {
+		answer, from, err = j.ask(ctx, request)
+	}
+	if err != nil {
+		return Report{}, err
+	}
+	err = f.keep(answer, text, from.String(), true)
+	report := answer.report(j.server, from.String())
+	report.Until = f.until()
+	return report, err
+}
+
+// key returns the machine's key, and its file. A new one is on disk before it is used.
+func (f Folder) key() (*ecdsa.PrivateKey, []byte, error) {
+	unlock, err := f.lock() // several programs may join at a time, by one invitation
+	if err != nil {
+		return nil, nil, err
+	}
+	defer unlock()
+	text, err := f.read(keyFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		if text, err = newKey(); err == nil {
+			err = f.write(keyFile, text)
+		}
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("keep the machine's key: %w", err)
+	}
+	if block, _ := pem.Decode(certs.Text(text)); block != nil {
+		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
+			if ec, ok := key.(*ecdsa.PrivateKey); ok {
+				return ec, text, nil
+			}
+		}
+	}
+	return nil, nil, fmt.Errorf("%s is no key of a machine: `rollcall leave` removes it", f.path(keyFile))
+}
+
+func newKey() ([]byte, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+}
+
+// csr returns a request for a certificate: the server decides what that says.
+func csr(key *ecdsa.PrivateKey) (string, error) {
+	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "rollcall machine"}}, key)
+	if err != nil {
+		return "", fmt.Errorf("make a certificate request: %w", err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
+}
+
+// joining asks the server that has made an invitation.
+type joining struct {
+	invitation   Invitation
+	server, host string
+	address      netip.Addr
+}
+
+// ask returns the answer, and the address of this machine on the way to the server.
+func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr, err error) {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin+answerWithin)
+	defer cancel()
+	conn, err := j.dial(ctx)
+	if err != nil {
+		return a, from, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	from = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	reached, err := net.Listen("tcp", netip.AddrPortFrom(from, 0).String())
+	if err != nil {
+		return a, from, fmt.Errorf("listen at %s for a moment, so that the server can try to reach it: %w", from, err)
+	}
+	defer reached.Close() // the kernel answers
+	r.Port = reached.Addr().(*net.TCPAddr).AddrPort().Port()
+	req, err := newRequest(ctx, j.server, JoinPath, r)
+	if err != nil {
+		return a, from, err
+	}
+	req.Close = true
+	if err := req.Write(conn); err != nil {
+		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errLost, j.server, err)
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
+	if err != nil {
+		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errLost, j.server, err)
+	}
+	a, err = readAnswer(j.server, resp)
+	return a, from, err
+}
+
+// dial connects to the server, which has shown that it is the one of the invitation.
+func (j joining) dial(ctx context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	d := tls.Dialer{NetDialer: &net.Dialer{}, Config: &tls.Config{
+		MinVersion: tls.VersionTLS12, ServerName: j.host, InsecureSkipVerify: true, // #nosec G402 -- VerifyConnection does that, by the CA of the token
+		VerifyConnection: func(state tls.ConnectionState) error {
+			return j.invitation.verify(state.PeerCertificates, j.host, time.Now())
+		},
+	}}
+	if j.address.IsValid() {
+		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.address, 0))
+	}
+	conn, err := d.DialContext(ctx, "tcp", j.server)
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
+		err = errors.New("it speaks no TLS there: start it with --ip, and give the port of its --http, 8080 by default")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("join at the EDS server %s: %w", j.server, err)
+	}
+	return conn, nil
+}
+
+// verify returns an error unless a server with this chain of certificates may know the secret: it is the server at host, by the CA that
+// the invitation names. Where that is a company's own CA, many other servers have certificates of it, too.
+func (i Invitation) verify(chain []*x509.Certificate, host string, now time.Time) error {
+	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), DNSName: host, CurrentTime: now}
+	known := false
+	for _, c := range chain[1:] { // TLS has refused a server without one
+		if i.Trusts(c.Raw) {
+			known = true
+			o.Roots.AddCert(c)
+		} else {
+			o.Intermediates.AddCert(c)
+		}
+	}
+	if !known {
+		return errors.New("it is not the server that has made the invitation, whose CA the token names: nothing was sent to it")
+	}
+	_, err := chain[0].Verify(o)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		from, until := invalid.Cert.NotBefore, invalid.Cert.NotAfter
+		return fmt.Errorf("its certificate counts from %s to %s, and the clock of this machine says %s: set the clock",
+			from.UTC().Format(time.RFC3339), until.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	if err != nil {
+		return fmt.Errorf("its certificate does not count there, and nothing was sent: %w", err)
+	}
+	return nil
+}
+
+// report says what the answer of a server is for a machine at an address.
+func (a Answer) report(server, address string) Report {
+	r := Report{Name: client.Printable(a.Name), Fleet: client.Printable(a.Fleet), Role: a.Role, Server: server, Address: address,
+		Seen: client.Printable(a.Address), Unreached: client.Printable(a.Unreached)}
+	if !a.Now.IsZero() {
+		r.Ahead = time.Since(a.Now)
+	}
+	return r
+}

@@ -1,0 +1,196 @@
+package joinclient
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
+)
+
+// Settings are what commands take from a Folder, by the names of their flags. All are texts or lists of texts.
+type Settings map[string][]string
+
+// The settings that are no flags.
+const (
+	nameSetting  = "name"
+	roleSetting  = "role"
+	sinceSetting = "keys-since" // Keys.Since of the gossip keys that were written last
+)
+
+// The settings that Renew reads.
+const (
+	serverSetting = "server"
+	edsSetting    = "eds"
+	joinSetting   = "join"
+	fleetSetting  = "fleet"
+	addrSetting   = "address"
+)
+
+// serverLists have the addresses of each EDS server, in the same order.
+var serverLists = []string{serverSetting, edsSetting, joinSetting}
+
+// names are all settings, in their order. The file may have no others: whoever may write there would otherwise run what he likes as
+// those who read it.
+var names = []string{
+	nameSetting, roleSetting, fleetSetting, addrSetting, "ip", joinSetting, "gossip-key-file", "eds-pub",
+	serverSetting, "ca", "cert", "key", edsSetting, "tls-ca", "tls-cert", "tls-key", sinceSetting,
+}
+
+// filesOf are the settings that name a file of the folder, which is always the same.
+var filesOf = map[string]string{
+	"gossip-key-file": gossipFile, "eds-pub": publicFile,
+	"ca": caFile, "cert": certFile, "key": keyFile, "tls-ca": caFile, "tls-cert": certFile, "tls-key": keyFile,
+}
+
+// Settings reads those of the folder, with the whole paths of files.
+func (f Folder) Settings() (Settings, error) {
+	text, err := f.read(settingsFile)
+	if err != nil {
+		return nil, err
+	}
+	s, err := parseSettings(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.path(settingsFile), err)
+	}
+	for name, file := range filesOf {
+		if len(s[name]) > 0 {
+			s[name] = []string{f.path(file)}
+		}
+	}
+	return s, nil
+}
+
+func parseSettings(text []byte) (Settings, error) {
+	root, err := yamlfile.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	s := make(Settings)
+	for name, value := range yamlfile.Fields(root) {
+		if !slices.Contains(names, name.Value) {
+			return nil, yamlfile.Wrong(name, "%q is no setting of a machine that has joined: put it into a file of --config", name.Value)
+		}
+		texts, list := yamlfile.Texts(value)
+		if !list {
+			texts = append(texts, value)
+		}
+		for _, t := range texts {
+			if t.Value == "" {
+				return nil, yamlfile.Wrong(t, "%s has no text", name.Value)
+			}
+			if file := filesOf[name.Value]; file != "" && t.Value != file {
+				return nil, yamlfile.Wrong(t, "%s is %q: want %s, which is in this folder", name.Value, t.Value, file)
+			}
+			s[name.Value] = append(s[name.Value], t.Value)
+		}
+	}
+	if s.One(roleSetting) == "" {
+		return nil, errors.New("it has no role: `rollcall leave`, and join again")
+	}
+	return s, nil
+}
+
+// One returns a setting that has one value; "" for none.
+func (s Settings) One(name string) string {
+	if len(s[name]) == 0 {
+		return ""
+	}
+	return s[name][0]
+}
+
+// Role is what the machine is for.
+func (s Settings) Role() Role { return Role(s.One(roleSetting)) }
+
+// APIs returns the servers of the API, as host:port.
+func (s Settings) APIs() (servers []string) {
+	for _, url := range s[serverSetting] {
+		servers = append(servers, strings.TrimPrefix(url, "https://"))
+	}
+	return servers
+}
+
+func (s Settings) since() int64 {
+	n, _ := strconv.ParseInt(s.One(sinceSetting), 10, 64) // 0 for none
+	return n
+}
+
+// text returns the file, with lists in one line.
+func (s Settings) text() []byte {
+	b := bytes.NewBufferString("# Written by `rollcall join`, and read by all commands of this machine: flags, variables and --config come first.\n")
+	for _, name := range names {
+		values, value := s[name], any(s[name])
+		if len(values) == 0 {
+			continue
+		}
+		if len(values) == 1 && !slices.Contains(serverLists, name) {
+			value = values[0]
+		}
+		if file := filesOf[name]; file != "" {
+			value = file
+		}
+		quoted, _ := json.Marshal(value) // never fails for texts, and is YAML
+		fmt.Fprintf(b, "%s: %s\n", name, quoted)
+	}
+	return b.Bytes()
+}
+
+// settingsOf are those that a server gives a machine, which had others before. Since is that of the gossip keys that it has.
+func settingsOf(a Answer, before Settings, address string, since int64) Settings {
+	s := Settings{nameSetting: {a.Name}, roleSetting: {string(a.Role)}, fleetSetting: {a.Fleet}, addrSetting: {address}}
+	for name, file := range filesOf {
+		s[name] = []string{file}
+	}
+	for _, server := range a.Servers {
+		s[serverSetting] = append(s[serverSetting], "https://"+server.HTTP)
+		s[edsSetting] = append(s[edsSetting], server.XDS)
+		s[joinSetting] = append(s[joinSetting], server.Gossip)
+	}
+	if len(a.Servers) == 1 { // it may just have started, and know itself alone
+		for i, api := range before[serverSetting] {
+			for _, name := range serverLists {
+				if api != s[serverSetting][0] && i < len(before[name]) {
+					s[name] = append(s[name], before[name][i])
+				}
+			}
+		}
+	}
+	if len(a.EDSPublic) == 0 {
+		delete(s, "eds-pub")
+	}
+	if a.Role == EDS {
+		s["ip"] = []string{address}
+	}
+	if a.Role.Member() {
+		s[sinceSetting] = []string{strconv.FormatInt(since, 10)}
+	} else {
+		delete(s, joinSetting)
+		delete(s, "gossip-key-file")
+		delete(s, "eds-pub")
+	}
+	return s
+}
+
+// usable reports whether machines can connect to s.
+func (s Server) usable() bool {
+	return !slices.ContainsFunc([]string{s.HTTP, s.XDS, s.Gossip}, func(addr string) bool {
+		_, err := netip.ParseAddrPort(addr)
+		return err != nil
+	})
+}
+
+// check returns an error if a server's answer lacks what every machine needs.
+func (a Answer) check() error {
+	if a.Name == "" || a.Fleet == "" || !slices.Contains(Roles, a.Role) || len(a.Servers) == 0 || a.CA == "" {
+		return errors.New("the EDS server's answer lacks something: it may be of another version")
+	}
+	if a.Role.Member() && (a.Keys == nil || len(a.Keys.Keys) == 0) {
+		return errors.New("the EDS server gives no gossip key: start it with --ip, or with --gossip-key-file")
+	}
+	return nil
+}

@@ -1,0 +1,23 @@
+package connlimit
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestOnePartyLeavesPlacesForOthers(t *testing.T) {
+	p := New(3, 2)
+	greedy, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
+	for _, tt := range []struct {
+		party netip.Addr
+		want  bool
+	}{{greedy, true}, {greedy, true}, {greedy, false}, {other, true}, {other, false}} {
+		if got := p.Take(tt.party); got != tt.want {
+			t.Errorf("with %d taken, %s gets one: %v", p.Taken(), tt.party, got)
+		}
+	}
+	p.Give(greedy)
+	if !p.Take(other) || p.Taken() != 3 {
+		t.Error("a place that was given back cannot be taken")
+	}
+}

@@ -1,0 +1,34 @@
+package subprocess
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestOrphansAreThoseThatRunAndWereNotStartedHere(t *testing.T) {
+	defer Adopt()()
+	if got := Orphans(); len(got) > 0 {
+		t.Fatalf("there are %v already", got)
+	}
+	cmd := exec.Command("/bin/sh", "-c", "setsid sleep 1000 & exec sleep 1000")
+	if err := Start(cmd); err != nil {
+		t.Fatal(err)
+	}
+	if got := Orphans(); len(got) > 0 {
+		t.Errorf("%v are orphans while their parent runs", got)
+	}
+	await(t, "the parent's own work", func() bool { return len(children(t)) == 1 })
+	_ = cmd.Process.Kill()
+	_ = Wait(cmd)
+	left := Orphans()
+	if len(left) != 1 || slices.Contains(left, cmd.Process.Pid) {
+		t.Errorf("%v are orphans, want the one that goes on", left)
+	}
+	for _, pid := range left {
+		_ = unix.Kill(pid, unix.SIGKILL)
+	}
+	await(t, "the end of all children", func() bool { return len(children(t)) == 0 && len(Orphans()) == 0 })
+}
