@@ -39,10 +39,15 @@ func (p *pulse) since(now time.Duration) time.Duration {
 	return now - time.Duration(p.last.Load()) + max(0, p.lead()-time.Duration(p.ahead.Load()))
 }
 
-// run beats until ctx ends. onWake is called after each pause.
-func (p *pulse) run(ctx context.Context, onWake func()) {
+// begin records the first beat. It must be called before the goroutine of run is started, because a pause
+// before that goroutine is first scheduled would otherwise go unnoticed.
+func (p *pulse) begin() {
 	p.last.Store(int64(time.Since(p.start)))
 	p.ahead.Store(int64(p.lead()))
+}
+
+// run beats until ctx ends. onWake is called after each pause.
+func (p *pulse) run(ctx context.Context, onWake func()) {
 	tick := time.NewTicker(beatEvery)
 	defer tick.Stop()
 	for {

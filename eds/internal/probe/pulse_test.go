@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,6 +62,33 @@ func TestProberThatIsStartedLateDidNotSleep(t *testing.T) {
 		s.pass(time.Second)
 		if !p.Woke().IsZero() || drain(p.Changed()) {
 			t.Errorf("woke at %v", p.Woke())
+		}
+	})
+}
+
+// hookedContext calls onDone whenever a goroutine asks for its Done channel.
+type hookedContext struct {
+	context.Context
+	onDone func()
+}
+
+func (c hookedContext) Done() <-chan struct{} {
+	c.onDone()
+	return c.Context.Done()
+}
+
+// The pause is injected when the prober's loop enters its first select. These tests run with GOMAXPROCS=1, so
+// the pause detector's goroutine has not been scheduled at that point.
+func TestPauseRightAfterTheProberStartsIsNoticed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(Options{})
+		started := time.Now()
+		pause := sync.OnceFunc(func() { p.pulse.last.Add(-int64(beatLate)) })
+		go p.Run(hookedContext{t.Context(), pause})
+		time.Sleep(beatEvery)
+		synctest.Wait()
+		if p.Woke().IsZero() || !p.AsleepSince(started) || !drain(p.Changed()) {
+			t.Errorf("the pause was not reported: Woke() = %v", p.Woke())
 		}
 	})
 }
