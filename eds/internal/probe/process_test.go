@@ -18,6 +18,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -83,11 +84,13 @@ func start(t testing.TB, role, arg string) *process {
 	return &process{cmd, bufio.NewScanner(stdout)}
 }
 
-// line returns the next line that the child writes.
+// line returns the next line that the child writes. It kills a child that writes nothing in time.
 func (p *process) line(t testing.TB) string {
 	t.Helper()
+	timeout := time.AfterFunc(waitLimit, func() { p.Process.Kill() })
+	defer timeout.Stop()
 	if !p.out.Scan() {
-		t.Fatalf("%s ended: %v", os.Args[0], p.out.Err())
+		t.Fatalf("the child exited, or wrote no line within %v (read error: %v)", waitLimit, p.out.Err())
 	}
 	return p.out.Text()
 }
@@ -96,6 +99,16 @@ func (p *process) signal(t testing.TB, sig syscall.Signal) {
 	t.Helper()
 	if err := p.Process.Signal(sig); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// suspend sends SIGSTOP and waits until the child has stopped, because signals are delivered asynchronously.
+func (p *process) suspend(t testing.TB) {
+	t.Helper()
+	p.signal(t, syscall.SIGSTOP)
+	var status syscall.WaitStatus
+	if _, err := syscall.Wait4(p.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || status.Exited() {
+		t.Fatalf("the child did not stop: status %#x, error %v", status, err)
 	}
 }
 
@@ -214,7 +227,8 @@ func serveCheaply(ln net.Listener) {
 	}
 }
 
-// beProber probes the address it is given and writes each verdict, and that it woke.
+// beProber probes the address it is given and prints each verdict. It prints "woke" once, for the first pause
+// after the first verdict. Earlier pauses are ignored, because a busy machine can starve a starting process.
 func beProber(arg string) error {
 	addr, err := netip.ParseAddrPort(arg)
 	if err != nil {
@@ -230,6 +244,7 @@ func beProber(arg string) error {
 	}()
 	go p.Run(ctx)
 	var last Verdict
+	var firstVerdict time.Time
 	woke := false
 	for {
 		select {
@@ -239,11 +254,14 @@ func beProber(arg string) error {
 		}
 		for _, e := range p.Evidence() {
 			if e.Verdict != last {
+				if firstVerdict.IsZero() {
+					firstVerdict = time.Now()
+				}
 				last = e.Verdict
 				fmt.Println(last)
 			}
 		}
-		if !woke && !p.Woke().IsZero() {
+		if !woke && !firstVerdict.IsZero() && p.Woke().After(firstVerdict) {
 			woke = true
 			fmt.Println("woke")
 		}

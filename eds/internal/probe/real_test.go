@@ -22,6 +22,9 @@ import (
 // soon is before the next probe would have found it, on most days.
 const soon = 500 * time.Millisecond
 
+// waitLimit limits the wait for an event that takes a few seconds at most on an idle machine.
+const waitLimit = time.Minute
+
 // onRealSockets runs a Prober that watches targets, until the test ends. Their
 // gossip says what pings says.
 func onRealSockets(t testing.TB, pings bool, targets ...Target) *Prober {
@@ -82,9 +85,9 @@ func TestKilledProcessIsDeadAtOnce(t *testing.T) {
 	for range 20 {
 		member, target := startMember(t, me)
 		p := onRealSockets(t, false, target)
-		await(t, p, target.Key, Good, 5*time.Second)
+		await(t, p, target.Key, Good, waitLimit)
 		member.signal(t, syscall.SIGKILL)
-		took = append(took, await(t, p, target.Key, Dead, 5*time.Second))
+		took = append(took, await(t, p, target.Key, Dead, waitLimit))
 	}
 	slices.Sort(took)
 	median, worst := took[len(took)/2], took[len(took)-1]
@@ -103,10 +106,10 @@ func TestStoppedProcessIsSilentUntilItContinues(t *testing.T) {
 			t.Parallel()
 			member, target := startMember(t, me)
 			p := onRealSockets(t, tt.pings, target)
-			await(t, p, target.Key, Good, 5*time.Second)
+			await(t, p, target.Key, Good, waitLimit)
 			member.signal(t, syscall.SIGSTOP)
-			out := await(t, p, target.Key, tt.want, 10*time.Second)
-			time.Sleep(time.Second) // it stays so
+			out := await(t, p, target.Key, tt.want, waitLimit)
+			time.Sleep(DefaultInterval) // The verdict must not change for a whole probe interval.
 			if v := p.Evidence()[target.Key].Verdict; v != tt.want {
 				t.Errorf("%q, want %q", v, tt.want)
 			}
@@ -122,7 +125,7 @@ func TestPortThatOnlyTheKernelServes(t *testing.T) {
 	ln, addr := listen(t)
 	target := Target{Key: Key{ID: me, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"}
 	p := onRealSockets(t, false, target)
-	await(t, p, target.Key, Silent, 10*time.Second)
+	await(t, p, target.Key, Silent, waitLimit)
 	server := &http.Server{Handler: answer(me)}
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()
@@ -141,12 +144,39 @@ func TestRefusalWithTheGossipPortOpen(t *testing.T) {
 	go func() { served <- server.Serve(ln) }()
 	target := Target{Key: Key{ID: me, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossipAddr}
 	p := onRealSockets(t, true, target)
-	await(t, p, target.Key, Good, 5*time.Second)
+	await(t, p, target.Key, Good, waitLimit)
 	server.Close()
 	<-served
 	t.Logf("refused after %v", await(t, p, target.Key, Refused, soon))
 	gossip.Close()
 	await(t, p, target.Key, Dead, 2*time.Second) // at the next probe
+}
+
+// reportRequests wraps next. The channel receives the arrival time of each request while a receiver is waiting.
+func reportRequests(next http.Handler) (http.Handler, <-chan time.Time) {
+	arrivals := make(chan time.Time)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case arrivals <- time.Now():
+		default:
+		}
+		next.ServeHTTP(w, r)
+	}), arrivals
+}
+
+// awaitRequestAfter waits for a request that arrives later than earliest.
+func awaitRequestAfter(t *testing.T, arrivals <-chan time.Time, earliest time.Time) {
+	t.Helper()
+	for timeout := time.After(waitLimit); ; {
+		select {
+		case at := <-arrivals:
+			if at.After(earliest) {
+				return
+			}
+		case <-timeout:
+			t.Fatalf("the server received no probe within %v", waitLimit)
+		}
+	}
 }
 
 // A real server that closes idle connections, and each after an answer.
@@ -161,15 +191,16 @@ func TestRealServerThatClosesConnections(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ln, addr := listen(t)
-			server := &http.Server{Handler: answer(uuid.Nil)}
+			handler, probed := reportRequests(answer(uuid.Nil))
+			server := &http.Server{Handler: handler}
 			configure(server)
 			served := make(chan error)
 			go func() { served <- server.Serve(ln) }()
 			target := Target{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}
 			p := onRealSockets(t, false, target)
-			await(t, p, target.Key, Good, 5*time.Second)
+			await(t, p, target.Key, Good, waitLimit)
 			since := p.Evidence()[target.Key].Since
-			time.Sleep(2 * time.Second)
+			awaitRequestAfter(t, probed, time.Now().Add(2*DefaultInterval))
 			if e := p.Evidence()[target.Key]; e.Verdict != Good || !e.Since.Equal(since) {
 				t.Errorf("%+v", e)
 			}
@@ -186,25 +217,30 @@ func TestStoppedProberGivesNoVerdict(t *testing.T) {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()
 			ln, addr := listen(t)
-			server := &http.Server{Handler: answer(uuid.Nil), IdleTimeout: time.Second}
+			handler, probed := reportRequests(answer(uuid.Nil))
+			server := &http.Server{Handler: handler, IdleTimeout: time.Second}
 			served := make(chan error)
 			go func() { served <- server.Serve(ln) }()
 			prober := start(t, "prober", addr.String())
 			if got := prober.line(t); got != string(Good) {
 				t.Fatalf("%q", got)
 			}
-			time.Sleep(time.Duration(i) * DefaultInterval / 3)
-			prober.signal(t, syscall.SIGSTOP)
-			time.Sleep(1500 * time.Millisecond)
+			time.Sleep(time.Duration(i) * DefaultInterval / 3) // This sets where in the interval the pause begins.
+			prober.suspend(t)
+			time.Sleep(1500 * time.Millisecond) // The pause must outlast beatLate and the server's idle timeout.
 			prober.signal(t, syscall.SIGCONT)
-			time.Sleep(1100 * time.Millisecond)
+			if got := prober.line(t); got != "woke" {
+				t.Fatalf("after the pause the prober wrote %q, want \"woke\"", got)
+			}
+			// A wrong verdict would appear within one full probe interval.
+			awaitRequestAfter(t, probed, time.Now().Add(DefaultInterval))
 			prober.signal(t, syscall.SIGTERM)
 			var rest []string
 			for prober.out.Scan() {
 				rest = append(rest, prober.out.Text())
 			}
-			if !slices.Equal(rest, []string{"woke"}) {
-				t.Errorf("it wrote %q", rest)
+			if len(rest) > 0 {
+				t.Errorf("after waking the prober wrote %q, want nothing", rest)
 			}
 			server.Close()
 			<-served
@@ -253,8 +289,8 @@ func TestAnotherPortIsAskedForTheHealthOfAProgram(t *testing.T) {
 	}()
 	program := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: page.Port(), Foreign: true, Registered: true, Interval: 100 * time.Millisecond}
 	p := onRealSockets(t, false, program)
-	await(t, p, program.Key, Good, 10*time.Second)
+	await(t, p, program.Key, Good, waitLimit)
 	<-status
 	status <- http.StatusServiceUnavailable
-	await(t, p, program.Key, Failing, 10*time.Second)
+	await(t, p, program.Key, Failing, waitLimit)
 }
