@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -54,6 +55,12 @@ func TestDeployCommandsAreCovered(t *testing.T) {
 	t.Parallel()
 	const page = "docs/deploy.md"
 	lines := commandsOf(t, page)
+	by := maps.Clone(deployCommands)
+	for _, prefix := range []string{"machine=", "api"} {
+		for _, line := range commandsStarting(t, page, prefix) {
+			by[line] = "TestCurlCallsTheAPIFromAJoinedMachine"
+		}
+	}
 	for _, block := range fenced(t, page, "console") {
 		for line := range strings.Lines(block) {
 			if command, ok := strings.CutPrefix(strings.TrimSpace(line), "$ "); ok {
@@ -66,5 +73,5 @@ func TestDeployCommandsAreCovered(t *testing.T) {
 			lines = append(lines, found[1])
 		}
 	}
-	covered(t, page, lines, deployCommands)
+	covered(t, page, lines, by)
 }

@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// startFirstServer runs a command that starts an EDS server with --ip, and waits until its own machine has joined.
+func (j joining) startFirstServer(host, line string) *localfleet.Process {
+	j.t.Helper()
+	server := j.on(host, line)
+	must(j.t, 0, server.Await(within(j.t, patience), func(context.Context) error {
+		_, err := os.Stat(filepath.Join(j.folder(host), "machine.yaml"))
+		return err
+	}))
+	return server
+}
+
+// tryScript runs shell commands of the manual on a host and returns their standard output. It replaces the manual's
+// addresses and machine directory with those of the test.
+func (j joining) tryScript(ctx context.Context, host, script string) (string, error) {
+	j.t.Helper()
+	dir := j.t.TempDir()
+	file, stdout := filepath.Join(dir, "script"), filepath.Join(dir, "stdout")
+	script = strings.ReplaceAll(j.renames.Replace(script), "/etc/rollcall/machine", j.folder(host))
+	must(j.t, 0, os.WriteFile(file, []byte("exec >"+stdout+"\n"+script+"\n"), 0o600))
+	p := j.on(host, "sh -e "+file)
+	if err := p.Wait(ctx); err != nil {
+		return "", fmt.Errorf("run %s: %w\n%s", script, err, p.Tail(25))
+	}
+	out, err := os.ReadFile(stdout)
+	return strings.TrimSpace(string(out)), err
+}
+
+// script is like tryScript, but fails the test if a command fails.
+func (j joining) script(host, script string) string {
+	j.t.Helper()
+	return must2(j.tryScript(within(j.t, patience), host, script))(j.t)
+}
+
+// awaitOutput repeats a script until its output contains want.
+func (j joining) awaitOutput(host, script, want string) {
+	j.t.Helper()
+	must(j.t, 0, localfleet.Eventually(within(j.t, patience), func(ctx context.Context) error {
+		out, err := j.tryScript(ctx, host, script)
+		if err == nil && !strings.Contains(out, j.renames.Replace(want)) {
+			err = errors.New(script + " printed\n" + out + "\nwant " + want)
+		}
+		return err
+	}))
+}
+
+func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
+	t.Parallel()
+	const page, server, web = "docs/deploy.md", "10.0.0.5", "10.0.0.7"
+	j := joining{newReadmeHosts(t, server, web)}
+	j.startFirstServer(server, "rollcall eds --ip "+server)
+	j.script(web, j.script(server, "rollcall invite"))
+	j.on(web, "rollcall upstream -p 8081")
+
+	define := fencedWith(t, page, "sh", "api()") + "\n"
+	read, drain := define+commandsStarting(t, page, "api https")[0], define+commandsStarting(t, page, "api -X PATCH")[0]
+	j.awaitOutput(web, read, `"served":true`)
+	if out := j.script(web, drain); !strings.Contains(out, `"status":403`) {
+		t.Errorf("a machine with the role upstream got %s, want status 403", out)
+	}
+	j.script(server, drain)
+	j.awaitOutput(server, read, `"served":false`)
+}
