@@ -69,11 +69,18 @@ func commandsOf(t *testing.T, page string) []string {
 	t.Helper()
 	var commands []string
 	for _, block := range fenced(t, page, "sh") {
-		for line := range strings.Lines(strings.ReplaceAll(block, "\\\n", " ")) {
-			line, _, _ = strings.Cut(line, " # ")
-			if line = strings.Join(strings.Fields(line), " "); line != "" && line[0] != '#' {
-				commands = append(commands, line)
-			}
+		commands = append(commands, commandsIn(block)...)
+	}
+	return commands
+}
+
+// commandsIn returns the commands of one sh block, without comments and with continuation lines joined.
+func commandsIn(block string) []string {
+	var commands []string
+	for line := range strings.Lines(strings.ReplaceAll(block, "\\\n", " ")) {
+		line, _, _ = strings.Cut(line, " # ")
+		if line = strings.Join(strings.Fields(line), " "); line != "" && line[0] != '#' {
+			commands = append(commands, line)
 		}
 	}
 	return commands

@@ -1,0 +1,211 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// printedOutput is the output that a page shows for a command: the text block directly after the command's sh block.
+//
+// It is compared with real output word by word, so padding and line breaks do not matter. Addresses, ports, ids,
+// times and durations match any value of the same kind. In the page, "..." matches any text, including whole lines.
+//
+//	printed(t, page, "rollcall drain web 127.0.0.1:8081").check(t, output)
+//	printed(t, page, "rollcall status", "all is well").await(t, home)
+//	printed(t, page, "rollcall hosts web").ignoringNumbers().inAnyOrder().await(t, home)
+type printedOutput struct {
+	page, command, text string
+
+	anyOrder bool
+	ignored  []*regexp.Regexp
+}
+
+// commandAndOutput matches an sh block and the text block that directly follows it.
+var commandAndOutput = regexp.MustCompile("(?m)^```sh\n((?:(?:[^`\n].*)?\n)*)```\n+```text\n((?:(?:[^`\n].*)?\n)*)```$")
+
+// printed returns the output that a page shows after the sh block with this command, spelled as commandsOf returns it.
+// If the page shows the command more than once, pass texts that only the wanted output contains.
+func printed(t *testing.T, page, command string, containing ...string) printedOutput {
+	t.Helper()
+	found := outputsIn(string(must2(os.ReadFile("../"+page))(t)), command)
+	found = slices.DeleteFunc(found, func(output string) bool {
+		return slices.ContainsFunc(containing, func(text string) bool { return !strings.Contains(output, text) })
+	})
+	if found = slices.Compact(found); len(found) != 1 {
+		t.Fatalf("%s shows %d outputs of %q that contain %q, want 1", page, len(found), command, containing)
+	}
+	return printedOutput{page: page, command: command, text: found[0]}
+}
+
+// outputsIn returns each output that the Markdown text shows for a command.
+func outputsIn(markdown, command string) (outputs []string) {
+	for _, pair := range commandAndOutput.FindAllStringSubmatch(markdown, -1) {
+		if slices.Contains(commandsIn(pair[1]), command) {
+			outputs = append(outputs, pair[2])
+		}
+	}
+	return outputs
+}
+
+// ignoring also accepts any difference in text that matches the regular expression. The expression is applied after
+// addresses, ids and times have been replaced with placeholders such as <address>.
+func (p printedOutput) ignoring(expression string) printedOutput {
+	p.ignored = append(slices.Clone(p.ignored), regexp.MustCompile(expression))
+	return p
+}
+
+// ignoringNumbers accepts any number in place of another, for output with request rates.
+func (p printedOutput) ignoringNumbers() printedOutput { return p.ignoring(`\d+(\.\d+)?`) }
+
+// inAnyOrder compares line by line and accepts the lines in any order, for tables that are sorted by a random id or
+// port. A line with only "..." allows additional lines.
+func (p printedOutput) inAnyOrder() printedOutput {
+	p.anyOrder = true
+	return p
+}
+
+// check fails the test unless the real output matches the page.
+func (p printedOutput) check(t *testing.T, actual string) {
+	t.Helper()
+	if err := p.compare(actual); err != nil {
+		t.Error(err)
+	}
+}
+
+// await runs the command in a terminal, repeatedly, until its output matches the page. Use it only for commands that
+// change nothing. The exit code is not checked, because `rollcall status` exits with 5 when it reports a problem.
+func (p printedOutput) await(t *testing.T, home string) {
+	t.Helper()
+	ctx := within(t, patience)
+	var mismatch error
+	err := localfleet.Eventually(ctx, func(context.Context) error {
+		process := terminal(t, home, `sh -c '`+strings.ReplaceAll(p.command, `'`, `'\''`)+`'`)
+		defer os.Remove(process.LogFile) // A failure reports the last attempt only.
+		if _ = process.Wait(ctx); ctx.Err() != nil && mismatch != nil {
+			return mismatch // The output of an attempt that was cut short would hide the real difference.
+		}
+		mismatch = p.compare(process.Log())
+		return mismatch
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// compare returns an error with both texts unless the real output matches the page.
+func (p printedOutput) compare(actual string) error {
+	if p.anyOrder && p.matchesInAnyOrder(actual) || !p.anyOrder && p.matches(p.text, actual) {
+		return nil
+	}
+	return fmt.Errorf("%s shows this output of %q:\n%s\nbut the real output is:\n%s", p.page, p.command, p.text, actual)
+}
+
+func (p printedOutput) matches(shown, actual string) bool {
+	parts := strings.Split(p.normalize(shown), "...")
+	for i, part := range parts {
+		parts[i] = regexp.QuoteMeta(strings.TrimSpace(part))
+	}
+	return regexp.MustCompile("^" + strings.Join(parts, ".*") + "$").MatchString(p.normalize(actual))
+}
+
+func (p printedOutput) matchesInAnyOrder(actual string) bool {
+	unmatched, moreAllowed := nonBlankLines(actual), false
+	for _, shown := range nonBlankLines(p.text) {
+		if strings.TrimSpace(shown) == "..." {
+			moreAllowed = true
+			continue
+		}
+		i := slices.IndexFunc(unmatched, func(line string) bool { return p.matches(shown, line) })
+		if i < 0 {
+			return false
+		}
+		unmatched = slices.Delete(unmatched, i, i+1)
+	}
+	return moreAllowed || len(unmatched) == 0
+}
+
+func nonBlankLines(text string) []string {
+	return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+}
+
+// varying lists what differs from run to run. The order matters, because a later pattern can match part of an earlier
+// one.
+var varying = []struct {
+	pattern     *regexp.Regexp
+	placeholder string
+}{
+	{regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?`), "<time>"},
+	{regexp.MustCompile(`\b([A-Z][a-z]{2} \d\d? )?\d\d:\d\d:\d\d(\.\d+)?\b`), "<time>"},
+	{regexp.MustCompile(`\b\d{4}-\d\d-\d\d\b`), "<date>"},
+	{regexp.MustCompile(`(\b\d{1,3}(\.\d{1,3}){3}|\[[0-9a-f]*:[0-9a-f:]*\])(:\d+)?`), "<address>"},
+	{regexp.MustCompile(`\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b`), "<id>"},
+	// The version in `rollcall status` is a commit, a tag or a pseudo-version, depending on the build.
+	{regexp.MustCompile(`(\bservers (\S*<address>|\S+)) \(\S+\)`), "$1 (<version>)"},
+	{regexp.MustCompile(`\b[0-9a-f]{8,}\b`), "<id>"},
+	{regexp.MustCompile(`\b(\d+(\.\d+)? ?(ms|µs|s)|(\d+(\.\d+)?[dhms])+)\b`), "<duration>"},
+}
+
+func (p printedOutput) normalize(text string) string {
+	text = strings.Join(strings.Fields(text), " ")
+	for _, v := range varying {
+		text = v.pattern.ReplaceAllString(text, v.placeholder)
+	}
+	for _, pattern := range p.ignored {
+		text = pattern.ReplaceAllString(text, "<ignored>")
+	}
+	return text
+}
+
+func TestPrintedOutputIgnoresOnlyWhatVaries(t *testing.T) {
+	t.Parallel()
+	page := func(text string) printedOutput { return printedOutput{text: text} }
+	for _, c := range []struct {
+		name   string
+		shown  printedOutput
+		actual string
+		match  bool
+	}{
+		{"padding and line breaks", page("a   b\nc\n"), "a b c", true},
+		{"address, id and age", page("10.0.0.7:80 up 6s ae76b953"), "[::1]:41234 up 1m2s 51959f9f", true},
+		{"uuid", page("ae76b953-0aa1-40e7-8982-0fb74945fa48"), "51959f9f-a660-4c0a-8278-d581adf32720", true},
+		{"times", page("Dec 26 09:55:16 until 2026-12-26 10:55:16"), "Jan  2 10:00:00 until 2027-01-02 11:00:00", true},
+		{"latency", page("after 0.5 ms"), "after 12 ms", true},
+		{"version", page("servers 10.0.0.5:8080 (0.2.0) and"), "servers 127.0.0.1:8080 (e473a016-dirty) and", true},
+		{"omitted lines", page("all is well\n...\n"), "all is well\n\nservices 1\n", true},
+		{"ignored numbers", page("12 a second").ignoringNumbers(), "0.5 a second", true},
+		{"rows in any order", page("a 1\nb 2").inAnyOrder(), "b 2\na 1\n", true},
+		{"additional rows", page("b 2\n...").inAnyOrder(), "a 1\nb 2\n", true},
+
+		{"another word", page("10.0.0.7:80 up"), "10.0.0.7:80 down", false},
+		{"another count", page("2 of 2"), "1 of 2", false},
+		{"another kind of value", page("10.0.0.7:80"), "6s", false},
+		{"an additional line", page("a"), "a\nb", false},
+		{"a missing line", page("a\n...\nb"), "a\nc", false},
+		{"another order", page("a\nb"), "b\na", false},
+		{"a row too few", page("a\na").inAnyOrder(), "a", false},
+		{"a row too many", page("a").inAnyOrder(), "a\nb", false},
+	} {
+		if err := c.shown.compare(c.actual); (err == nil) != c.match {
+			t.Errorf("%s: want match = %t, got %v", c.name, c.match, err)
+		}
+	}
+}
+
+func TestPrintedOutputDirectlyFollowsItsCommand(t *testing.T) {
+	t.Parallel()
+	const page = "```sh\nfirst\n```\n\nSome prose.\n\n```text\na diagram\n```\n\n" +
+		"```sh\nsecond \\\n  --flag # a comment\n```\n\n```text\none\n\ntwo\n```\n"
+	if got := outputsIn(page, "first"); len(got) != 0 {
+		t.Errorf("a text block after prose is taken for output: %q", got)
+	}
+	if got := outputsIn(page, "second --flag"); !slices.Equal(got, []string{"one\n\ntwo\n"}) {
+		t.Errorf("the output is %q", got)
+	}
+}
