@@ -74,13 +74,16 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-func TestReadmeLeadsToEveryPage(t *testing.T) {
+func TestIndexListsEveryPage(t *testing.T) {
+	const index = "docs/README.md"
 	pages := texts(t, ".md")
-	_, table, _ := strings.Cut(pages["README.md"], "## I want to")
-	for path, text := range pages {
-		moved := strings.HasPrefix(text, "See [") // an old address
-		if strings.HasPrefix(path, "docs/") && !moved && !strings.Contains(table, "]("+path+")") {
-			t.Errorf("the table of README.md lacks %s", path)
+	if !strings.Contains(pages["README.md"], "]("+index+")") {
+		t.Errorf("README.md does not link to %s", index)
+	}
+	for path := range pages {
+		name, inDocs := strings.CutPrefix(path, "docs/")
+		if inDocs && path != index && !strings.Contains(pages[index], "]("+name+")") {
+			t.Errorf("%s does not list %s: add a line for it", index, path)
 		}
 	}
 }
