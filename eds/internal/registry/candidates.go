@@ -12,81 +12,86 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// candidate is one endpoint with what its own facts ask for.
+// candidate is an endpoint that could be served, together with the proposal that follows from its own gossip state and
+// probe results. When either of those changes, a new candidate replaces it.
 type candidate struct {
-	key      probe.Key
-	of       *candidates
-	shown    *Endpoint      // before rules are applied, and as if it were served: most Snapshots have this very one
-	own      *ruling        // of operators about it; nil for none
-	rules    *ruling        // the one that counts: a manual endpoint has also that of the member at its address
-	routes   []fleet.Route  // that its member claims, as far as they are counted
-	protocol string         // that its member announces
-	evidence probe.Evidence // that proposal was made of
+	key probe.Key
+	of  *candidates
+	// The endpoint before overrides are applied, with Served set. Most Snapshots share this pointer.
+	shown *Endpoint
+	own   *ruling // The merged overrides that target this candidate directly, or nil.
+	// The overrides that apply. A manual endpoint may take those of the member at its address.
+	rules    *ruling
+	routes   []fleet.Route  // Routes that the member claims. Nil if they would exceed maxRouteClaims.
+	protocol string         // The protocol that the member announces.
+	evidence probe.Evidence // The probe results from which proposal was computed.
 	proposal proposal
-	well     time.Time // since when requests to it succeed again; zero: they never failed
+	well     time.Time // When client requests to the endpoint began to succeed again. Zero if they never failed.
 
-	alive    bool // gossip says so
-	onBehalf bool // another process than the endpoint's registered it
-	declines bool // its member says that the endpoint is not to be served
-	ended    bool // evidence is of probes that have ended
-	stale    bool // its facts have changed, another candidate takes its place
+	alive    bool // Gossip reports the member as alive.
+	onBehalf bool // Another process registered the endpoint on its behalf.
+	declines bool // The member reports a health other than healthy.
+	ended    bool // The endpoint is no longer probed, so evidence holds its last results.
+	stale    bool // The inputs have changed, and a new candidate replaces this one.
 
-	// Of the service as a whole, by the last ranking.
-	outranked  bool // it has no say: an operator keeps it out, or it is superseded
-	forced     bool // an operator has it served whatever happens
-	superseded bool // by another process at its address
+	// The next three fields depend on the rest of the service. They are set by rank.
+	outranked  bool // An override keeps the endpoint out of service, or another candidate holds its address.
+	forced     bool // An override forces the endpoint into service regardless of its health.
+	superseded bool // A higher-ranked process has the same address.
 
-	silent *silent // nil when it is not silent
+	silent *silent // Nil unless the proposal's reason is inconclusive.
 
-	// witness is the member at the address of a manual endpoint that is not probed; nil
-	// where there is none.
+	// memberAtAddr is set for a manual endpoint that is not probed. It is the member at the same address, whose health
+	// is displayed for the manual endpoint, or nil if there is none.
 	witness *candidate
 }
 
-// contender is a candidate for an address, at its place among the others, with what came of it.
+// rankedCandidate is an entry in a service's sorted list of candidates. It caches the result of evaluating the
+// candidate.
 type contender struct {
 	*candidate
-	endpoint *Endpoint // what came of it; nil before it was judged
-	judged   bool      // endpoint holds for as long as nothing is remembered of the service
-	group    int       // of the service's split
+	endpoint *Endpoint // The endpoint as it appears in the Snapshot. Nil until the candidate is evaluated.
+	judged   bool      // endpoint is up to date, provided that the service has no serviceState.
+	group    int       // Index of the endpoint's group in the service's traffic split.
 
-	// Of endpoint, so that a list of thousands need not be fetched from memory.
+	// served and hidden are copied here so that scanning thousands of candidates does not follow a pointer for each.
 	served, hidden bool
-	light          bool // it gets few requests, since it is on trial
+	light          bool // The endpoint is an outlier on trial, and gets a reduced weight.
 }
 
-// candidates are all that could be served under one name. They stay from one
-// Snapshot to the next, so that a Snapshot costs what changed.
+// serviceCandidates holds all candidates of one service. It is kept from one Snapshot to the next, so that the cost of
+// a Snapshot is proportional to what changed.
 type candidates struct {
-	name   string
-	mode   override.Mode
-	list   *override.Override // the manual list, without its endpoints; nil with override.Auto
+	name string
+	mode override.Mode
+	// The override that holds the manual list, with its Endpoints removed. Nil if the mode is override.Auto.
+	list   *override.Override
 	manual []*candidate
-	fresh  []*candidate  // that are not ranked yet
-	stale  []*candidate  // that are still ranked
-	ranked []contender   // by address, the best of each first
-	by     override.Mode // that they are ranked by
-	bad    int           // how many would be removed although they did not leave
+	fresh  []*candidate  // New candidates that are not in ranked yet.
+	stale  []*candidate  // Outdated candidates that are still in ranked.
+	ranked []contender   // Sorted by address. Within an address, the best candidate comes first.
+	by     override.Mode // The value of mode when the candidates were last ranked.
+	bad    int           // Number of candidates whose proposal is an involuntary removal.
 	routed routed
 
-	rulings rulings // of operators, for single endpoints
+	rulings rulings // The overrides for this service's endpoints, settings and traffic split.
 
-	changed bool      // since the last Snapshot
-	plain   bool      // shown is of the candidates alone, without a memory
-	weighed bool      // shown has other weights than the endpoints' own
-	trying  bool      // some endpoint is on trial, with few requests
-	warmer  time.Time // when these change next; zero for never
-	shown   Service   // as of the last Snapshot
-	serving bool      // an endpoint is in service
+	changed bool      // Something has changed since the last Snapshot.
+	plain   bool      // result was computed from the candidates only, without a serviceState.
+	weighed bool      // A split, warm-up or trial has adjusted the weights in result.
+	trying  bool      // At least one endpoint is an outlier on trial.
+	warmer  time.Time // When the warm-up next changes a weight. Zero if it never does.
+	shown   Service   // The service as it appears in the last Snapshot.
+	serving bool      // At least one endpoint is in service.
 }
 
-// reach is how much of a service this server reaches, but for what hangs.
+// reachability says how well this server reaches the endpoints of a service. Hanging endpoints are ignored.
 type reach int
 
 const (
-	nothing reach = iota // nothing speaks for any endpoint
-	unheard              // some may serve, but none has answered its last probe
-	heard                // some endpoint answers, or is served without being asked
+	nothing reach = iota // No endpoint is fit to serve.
+	unheard              // Some endpoints may be fit to serve, but none answered its last probe.
+	heard                // At least one endpoint answers, or is served without being probed.
 )
 
 func (c *candidates) reach() (r reach) {
@@ -103,11 +108,12 @@ func (c *candidates) reach() (r reach) {
 	return r
 }
 
-// few is how many candidates are given their places one by one.
+// maxIncrementalChanges is the largest number of changed candidates that are inserted and removed one by one. With
+// more, the whole list is sorted again.
 const few = 16
 
-// keep makes ranked of what is not stale and what is new, and gives each candidate its
-// ruling.
+// refresh removes the stale candidates from ranked, inserts the pending ones, and attaches the current overrides to
+// each candidate.
 func (c *candidates) keep(overrides []override.Override, selected []selection) {
 	ruled := c.rulings.update(overrides)
 	if !slices.EqualFunc(c.rulings.selected, selected, selection.same) {
@@ -138,6 +144,7 @@ func (c *candidates) keep(overrides []override.Override, selected []selection) {
 	c.fresh, c.stale, c.by = nil, nil, c.mode
 }
 
+// updateCounts adds cand to the service's counters if n is 1, and removes it if n is -1.
 func (c *candidates) count(cand *candidate, n int) {
 	c.routed.count(cand, n)
 	if cand.proposal.reason.against() {
@@ -145,7 +152,7 @@ func (c *candidates) count(cand *candidate, n int) {
 	}
 }
 
-// replace takes the stale ones from their places and gives the fresh ones theirs.
+// mergeIncrementally removes the stale candidates from ranked and inserts the pending ones, one at a time.
 func (c *candidates) replace() {
 	for _, cand := range c.stale {
 		i, _ := c.search(cand)
@@ -162,12 +169,13 @@ func (c *candidates) replace() {
 	}
 }
 
-// search finds the place of cand.
+// search returns the position in ranked at which cand sorts.
 func (c *candidates) search(cand *candidate) (int, bool) {
 	return slices.BinarySearchFunc(c.ranked, cand, func(c contender, cand *candidate) int { return compareContenders(c.candidate, cand) })
 }
 
-// sort does what replace does where many have changed.
+// mergeBySorting has the same effect on the order as mergeIncrementally, but is faster when many candidates have
+// changed.
 func (c *candidates) sort() {
 	c.ranked = slices.DeleteFunc(c.ranked, func(c contender) bool { return c.candidate.stale })
 	for _, cand := range c.fresh {
@@ -185,7 +193,8 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 	}
 }
 
-// manualCandidate is served without a question unless the operator wants it probed.
+// manualCandidate returns the candidate for an endpoint on a manual list. It is served unconditionally unless the
+// operator asked for it to be probed.
 func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
 	c := &candidate{key: probe.Key{Addr: h.Addr}, proposal: proposal{state: StateUnprobed}}
 	if h.Probe {
@@ -199,7 +208,7 @@ func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.K
 	return c
 }
 
-// health is the state of c by its own facts.
+// health returns the state of c before the guard, damping and overrides are applied.
 func (c *candidate) health() string {
 	if c.witness != nil {
 		return c.witness.shown.State
@@ -207,12 +216,12 @@ func (c *candidate) health() string {
 	return c.shown.State
 }
 
-// unasked reports whether an operator wants c served whatever happens to it.
+// isUnprobedManual reports whether an operator listed c without a probe, so that it is served regardless of its health.
 func (c *candidate) unasked() bool { return c.shown.Source == Manual && !c.shown.Probe }
 
-// rank brings together the contenders for each address, of which the first counts, and
-// notes who is outranked, for those from one place to before another: it depends on
-// their neighbours. An override for an endpoint comes before the manual list.
+// rank works out which of the candidates in ranked[from:to] are excluded, forced or superseded. The result depends on a
+// candidate's neighbours, because only the first candidate for an address can be served. An override for a single
+// endpoint takes precedence over the manual list.
 func (c *candidates) rank(from, to int) {
 	for i := max(from, 0); i < min(to, len(c.ranked)); i++ {
 		cand := &c.ranked[i]
@@ -221,7 +230,7 @@ func (c *candidates) rank(from, to int) {
 		rules, witness := cand.own, (*candidate)(nil)
 		if cand.shown.Source == Manual && i+1 < len(c.ranked) && c.ranked[i+1].key.Addr == cand.key.Addr {
 			if own := c.ranked[i+1].own; own.sets() || !rules.sets() {
-				rules = own // a ruling for the process counts for its address in the list, too
+				rules = own // An override for the process also applies to the manual entry at its address.
 			}
 			if cand.unasked() {
 				witness = c.ranked[i+1].candidate
@@ -237,23 +246,24 @@ func (c *candidates) rank(from, to int) {
 	}
 }
 
-// outcome is what is decided for one endpoint.
+// outcome is the decision for one endpoint.
 type outcome struct {
 	served, held bool
 	lying        bool
-	basis        basis     // of an endpoint that lies
-	light        bool      // it gets few requests
-	since, until time.Time // of an endpoint that is damped or lies
+	basis        basis     // The basis of StateLying. It is only used if lying is set.
+	light        bool      // The endpoint is an outlier on trial, and gets a reduced weight.
+	since, until time.Time // The start and end of the state, for a damped or lying endpoint.
 }
 
-// made reports whether h is what o made of its candidate.
+// matches reports whether h already reflects o.
 func (o outcome) made(h *Endpoint) bool {
 	lying := h.State == StateLying
 	return h.Served == o.served && h.Held == o.held && lying == o.lying && (!lying || h.basis == o.basis) &&
 		h.Until.Equal(o.until) && (!lying && o.until.IsZero() || h.Since.Equal(o.since))
 }
 
-// show makes the endpoint of o: the same value where nothing changed.
+// applyOutcome sets c.endpoint to reflect o. It keeps the existing pointer if nothing changed, because readers compare
+// Snapshots by pointer.
 func (c *contender) show(o outcome) {
 	c.served, c.hidden, c.light = o.served, c.proposal.hidden, o.light
 	if c.endpoint != nil && o.made(c.endpoint) {
@@ -282,14 +292,19 @@ func (c *contender) show(o outcome) {
 	c.endpoint = &h
 }
 
-// compareContenders puts the manual contender for an address first, then the process that
-// started last. One that is not shown, because gossip lost it before any probe reached
-// it, takes no address from one that is. Its predecessor at that address has ended, even where gossip has not
-// noticed yet; if clocks say otherwise, it is put last once it is known to have ended.
-// A process that registered itself decides for itself. Of those that others
-// registered, one that is draining or unhealthy yields to one that is not: it may be
-// about its registrar alone. Where no process is left that could say more, the one that
-// was registered last decides, even if it says that the endpoint leaves.
+// compareCandidates orders candidates by address, and then by their right to that address. The rules apply in this
+// order:
+//   - A manual endpoint comes first.
+//   - A member that gossip lost before any probe reached it comes last, so that it cannot take the address from a
+//     visible one.
+//   - A finished process comes after a running one. Among finished processes, the latest registration wins, even if it
+//     says that the endpoint is leaving.
+//   - A member that gossip reports as alive comes before one that it does not.
+//   - A process that registered itself comes before a registrar, which registers on behalf of another process.
+//   - A registrar that reports draining or unhealthy comes after one that does not, because the report may only concern
+//     the registrar.
+//   - The process that started last wins, because its predecessor at the address must have exited, even if gossip has
+//     not noticed yet. If clock skew gives the wrong order, the predecessor moves back once it is known to have exited.
 func compareContenders(a, b *candidate) int {
 	if c := a.key.Addr.Compare(b.key.Addr); c != 0 {
 		return c
@@ -313,17 +328,18 @@ func compareContenders(a, b *candidate) int {
 	)
 }
 
-// past reports whether c's process will send nothing more: it has ended, or it
-// registered another one, and neither gossip nor a stream reaches it.
+// isFinished reports whether c's process will send no more updates. Either it has exited, or it is a registrar that
+// neither gossip nor a health stream reaches.
 func (c *candidate) past() bool {
 	return c.gone() || c.onBehalf && !c.alive && !c.evidence.Verified
 }
 
-// unseen reports whether c is not shown although its process may come back.
+// isHiddenButMayReturn reports whether c is left out of the Snapshot although its process may come back.
 func (c *candidate) unseen() bool { return c.proposal.hidden && !c.gone() }
 
-// yields reports whether another contender for the address may overrule what c says.
+// isDecliningRegistrar reports whether c is a registrar that says that its endpoint should not be served. Another
+// candidate for the same address may overrule it.
 func (c *candidate) yields() bool { return c.onBehalf && c.declines }
 
-// gone reports whether the process is known not to return.
+// isGone reports whether the process is known not to come back.
 func (c *candidate) gone() bool { return c.proposal.hidden && !c.proposal.reason.silent() }

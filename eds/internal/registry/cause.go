@@ -9,24 +9,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// basis is what the state of an endpoint rests on, where its name does not say so.
+// stateBasis records why an endpoint is in its state, for states that can have several causes.
 type basis uint8
 
 const (
-	observed    basis = iota // what its probes saw, or its member announced
-	announced                // unhealthy: it says so itself
-	gossiped                 // silent: gossip has lost it, and no probe says otherwise
-	ended                    // dead or silent: its program has registered it by a request, which counts no more
-	over                     // dead: the agent of its machine says so
-	replaced                 // dead: another process answers at its address
-	disbelieved              // lying: out of service since clients are believed
-	tried                    // lying: in service again, to see whether requests succeed
-	common                   // lying: in service, as too many of its service are
+	observed    basis = iota // The default: the state follows from probes or from the member's metadata.
+	announced                // Unhealthy or hanging: the member reports this itself.
+	gossiped                 // Silent: gossip has lost the member, and no probe contradicts that.
+	ended                    // Dead or silent: the endpoint's HTTP registration is no longer valid.
+	over                     // Dead: the agent on the endpoint's machine reports this.
+	replaced                 // Dead: another process answers at the endpoint's address.
+	disbelieved              // Lying: ejected because of the failures that clients report.
+	tried                    // Lying: back in service to test whether requests succeed.
+	common                   // Lying: kept in service because too many of the service's endpoints fail.
 )
 
-// Cause says in one sentence why the endpoint h of s is in its state, and why it is served
-// or not: which override, probe, guard or other process decided. It depends on nothing but
-// the Snapshot.
+// Cause explains in one sentence why the endpoint h of s is in its state and why it is or is not served. It names the
+// override, probe result, guard or competing process that decided. The result depends only on the Snapshot.
 func (s Service) Cause(h *Endpoint) string {
 	o := h.Override
 	switch {
@@ -55,14 +54,14 @@ func (s Service) Cause(h *Endpoint) string {
 	}
 }
 
-// WhyNot says why the endpoint of m is not in service.
+// WhyNotServed explains why the endpoint of m is not in service.
 func (snap *Snapshot) WhyNot(m *fleet.Member) string {
 	_, cause := snap.Became(m.Service, &Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: Gossip})
 	return cause
 }
 
-// Became says what became of the endpoint was, which an earlier Snapshot served under this service: its
-// state now, and the cause.
+// CurrentState returns the present state and cause of prev, an endpoint that an earlier Snapshot served under the given
+// service.
 func (snap *Snapshot) Became(service string, was *Endpoint) (state, cause string) {
 	s, _ := snap.Find(service)
 	if is := s.Again(was); is != nil {
@@ -80,7 +79,7 @@ func (snap *Snapshot) Became(service string, was *Endpoint) (state, cause string
 	return "unknown", "gossip does not know it any more"
 }
 
-// has reports whether h has its address, as far as any endpoint does.
+// ownsAddress reports whether h is the first candidate for its address, or no endpoint of s has that address.
 func (s Service) has(h *Endpoint) bool {
 	at := s.At(h.Addr)
 	return len(at) == 0 || at[0].ID == h.ID && at[0].Source == h.Source
@@ -88,7 +87,7 @@ func (s Service) has(h *Endpoint) bool {
 
 const registerAgain = "its registration has ended: its program has to send PUT /register again"
 
-// finding says what was seen of h.
+// describeState describes what was observed about h.
 func (h *Endpoint) finding() string {
 	switch h.State {
 	case StateHealthy:
@@ -143,13 +142,13 @@ func (h *Endpoint) finding() string {
 	}
 }
 
-// Down reports whether h cannot serve though it should: it does not answer, or is unhealthy.
+// IsDown reports whether h should be serving but cannot, because it does not answer or is unhealthy.
 func (h *Endpoint) Down() bool {
 	switch h.State {
 	case StateHealthy, StateUnprobed, StateDraining:
 		return false
 	case StateLeft:
-		return h.Served // an operator keeps it in service, and requests to it fail
+		return h.Served // An operator keeps the endpoint in service, so requests to it fail.
 	case StateLying:
 		return !h.Served
 	default:
@@ -157,7 +156,7 @@ func (h *Endpoint) Down() bool {
 	}
 }
 
-// Planned reports whether h is out of service by order: an operator's, or that of its own process, which leaves.
+// IsOutOnPurpose reports whether h is out of service because an operator took it out or its process is shutting down.
 func (s Service) Planned(h *Endpoint) bool {
 	switch o := h.Override; {
 	case h.Served:
@@ -171,7 +170,7 @@ func (s Service) Planned(h *Endpoint) bool {
 	}
 }
 
-// told says by whom an override was made, until when, and why.
+// attribution returns a suffix that says who made the override, when it expires and why it was made.
 func told(o *override.Override) string {
 	if o == nil {
 		return ""
@@ -194,14 +193,15 @@ func told(o *override.Override) string {
 
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// Refusal is how many living members of a service are quarantined, and why one of them is.
+// Refusal summarizes the live members of a service that are quarantined. Reason is that of the member that joined
+// first.
 type Refusal struct {
 	Members int
 	Reason  string
-	Since   time.Time // when the first of them joined
+	Since   time.Time // When the first of these members joined.
 }
 
-// Refusals returns the members that are refused an endpoint, by service.
+// Refusals summarizes, by service, the members whose endpoints were not admitted.
 func (s *Snapshot) Refusals() map[string]Refusal {
 	refusals := make(map[string]Refusal)
 	for _, m := range s.Members {
@@ -217,7 +217,7 @@ func (s *Snapshot) Refusals() map[string]Refusal {
 	return refusals
 }
 
-// Count returns how many addresses of s are in service, and how many are known.
+// Count returns the number of addresses of s that are in service, and the number that are known.
 func (s Service) Count() (served, known int) {
 	for i, h := range s.Endpoints {
 		if i == 0 || s.Endpoints[i-1].Addr != h.Addr {

@@ -7,25 +7,26 @@ import (
 )
 
 const (
-	dampWindow = time.Minute // removals that follow each other within this count up
-	dampFirst  = time.Second // the wait after the second of them
-	dampMost   = time.Minute // the longest wait
+	dampWindow = time.Minute // Removals that follow each other within this time count as flapping.
+	dampFirst  = time.Second // The delay after the second removal.
+	dampMost   = time.Minute // The limit of the exponential backoff.
 )
 
-// damped is what came and went lately, by address: what flaps there is damped
-// together, whichever process it is.
+// dampingTable holds the flap damping state of a service's recently removed endpoints. It is keyed by address, so that
+// a process in a crash loop is damped even though each restart has a new ID.
 type damped map[netip.AddrPort]*damping
 
-// damping makes an endpoint that changes often wait, longer each time.
+// dampingState implements flap damping for one address. An endpoint that is removed repeatedly must stay healthy for an
+// exponentially growing delay before it is served again.
 type damping struct {
-	removals int       // that followed each other
-	last     time.Time // of them
-	before   time.Time // the one before that
-	back     time.Time // since when it could be served again; zero while it could not
-	waited   bool      // it is in service again
+	removals int       // Number of consecutive removals.
+	last     time.Time // Time of the latest removal.
+	before   time.Time // Time of the removal before the latest.
+	back     time.Time // When the endpoint became fit to serve again. Zero while it is not.
+	waited   bool      // The delay has passed or was waived, and the endpoint is back in service.
 }
 
-// removed notes that the endpoint at addr was removed without having asked.
+// recordRemoval records an involuntary removal of the endpoint at addr.
 func (ds *damped) removed(now time.Time, addr netip.AddrPort) {
 	if *ds == nil {
 		*ds = make(damped)
@@ -38,8 +39,8 @@ func (ds *damped) removed(now time.Time, addr netip.AddrPort) {
 	*d = damping{removals: d.removals + 1, last: now, before: d.last}
 }
 
-// takeBack forgets the last removal of the endpoint at addr, which is in service again: it
-// was a mistake.
+// undoRemoval forgets the latest removal of the endpoint at addr, because it was a mistake and the endpoint is back in
+// service.
 func (ds damped) takeBack(addr netip.AddrPort) {
 	if d := ds[addr]; d != nil && d.removals > 1 {
 		*d = damping{removals: d.removals - 1, last: d.before, waited: true}
@@ -48,17 +49,17 @@ func (ds damped) takeBack(addr netip.AddrPort) {
 	}
 }
 
-// bad notes that the endpoint at addr cannot be served.
+// markUnhealthy records that the endpoint at addr is not fit to serve, which restarts its delay.
 func (ds damped) bad(addr netip.AddrPort) {
 	if d := ds[addr]; d != nil {
 		d.back = time.Time{}
 	}
 }
 
-// spare lets endpoints of c serve at once that would have to wait, those first whose wait is
-// shortest: at most the given share of those that could serve waits, and never all of them.
-// What is held since nothing is heard of it may not be able to serve, nor may what an
-// operator has served whatever happens to it.
+// waiveExcess ends the delay early for some endpoints of c, so that at most the given share of the usable endpoints is
+// damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
+// service because the guard holds it or an operator forces it does not count as usable, because it may be unable to
+// serve.
 func (ds damped) spare(now time.Time, c *candidates, share float64) {
 	if len(ds) == 0 {
 		return
@@ -87,7 +88,8 @@ func (ds damped) spare(now time.Time, c *candidates, share float64) {
 	}
 }
 
-// waits reports whether the endpoint, which could be served, has not waited enough.
+// mustWait reports whether the endpoint, which is fit to serve, is still within its delay. It starts the delay if
+// necessary.
 func (d *damping) waits(now time.Time) bool {
 	if d.back.IsZero() {
 		d.back = now
@@ -96,8 +98,8 @@ func (d *damping) waits(now time.Time) bool {
 	return !d.waited
 }
 
-// apply serves an endpoint that could be served, or makes it wait. How long it is good
-// without a break is what counts.
+// apply returns the outcome for an endpoint that is fit to serve: it is either served or damped. The endpoint must stay
+// healthy for the whole delay without interruption.
 func (ds damped) apply(now time.Time, addr netip.AddrPort, due *soonest) outcome {
 	d := ds[addr]
 	if d == nil {
@@ -110,7 +112,7 @@ func (ds damped) apply(now time.Time, addr netip.AddrPort, due *soonest) outcome
 	return outcome{since: d.back, until: d.until()}
 }
 
-// forget drops what no longer matters.
+// prune drops the entries that no longer affect any decision.
 func (ds damped) forget(now time.Time) {
 	for addr, d := range ds {
 		if d.spent(now) {
@@ -119,8 +121,8 @@ func (ds damped) forget(now time.Time) {
 	}
 }
 
-// wait is how long the endpoint has to be good before it is served: nothing after one
-// removal, 1 s after the second, then twice as long each time, a minute at most.
+// delay returns how long the endpoint must stay healthy before it is served. There is no delay after the first removal.
+// It is 1 s after the second, and then doubles up to one minute.
 func (d *damping) wait() time.Duration {
 	if d.removals < 2 {
 		return 0
@@ -128,7 +130,7 @@ func (d *damping) wait() time.Duration {
 	return min(dampFirst<<min(d.removals-2, 6), dampMost)
 }
 
-// until is when an endpoint that is good now has waited enough.
+// delayEnd returns when the endpoint can be served again if it stays healthy.
 func (d *damping) until() time.Time {
 	if forgiven := d.forgiven(); forgiven.Before(d.back.Add(d.wait())) {
 		return forgiven
@@ -136,8 +138,8 @@ func (d *damping) until() time.Time {
 	return d.back.Add(d.wait())
 }
 
-// forgiven is when the removals are forgotten. A wait that was imposed is no time
-// in which the endpoint did well.
+// expiry returns when the removals are forgotten. The delay is added to the window, because time spent out of service
+// does not show that the endpoint is stable.
 func (d *damping) forgiven() time.Time { return d.last.Add(dampWindow + d.wait()) }
 
 func (d *damping) spent(now time.Time) bool { return !now.Before(d.forgiven()) }

@@ -1,24 +1,28 @@
-// Package registry decides which endpoints serve: from what gossip reports, what operators set and
-// what the probes saw, to an immutable Snapshot. It reads no clock, starts no goroutine and does no
-// I/O, so that every rule can be tested as a table of events. What it remembers of endpoints, for
-// the guard and the damping above all, is its only state, and the time is a part of its Input. A
-// Snapshot is sorted and depends on nothing else: EDS servers that have found the same endpoints
-// healthy serve the same.
+// Package registry decides which endpoints get traffic. It turns gossip state, operators' overrides, probe results and
+// clients' load reports into an immutable Snapshot. Package decide calls it from its loop, and the rest of the EDS
+// server reads the Snapshots.
 //
-// # What comes first
+// The package reads no clock, starts no goroutine and does no I/O, so every rule can be tested with a table of events.
+// The time is part of Input. The only state is what the Registry remembers about endpoints, mainly for flap damping,
+// outlier detection and the guard, which keeps endpoints in service when most of a service stops answering at once.
+// Snapshots are sorted and deterministic, so EDS servers that find the same endpoints healthy serve the same
+// configuration.
 //
-// What operators set for one endpoint comes before a manual list, and that before gossip. It names
-// a process (its uuid) or an address; where an endpoint has both, the later counts in each field.
-// The ruling that this makes is kept with the endpoint, so that 10,000 overrides add nothing to the
-// cost of a member's change, and a changed override costs what it changes (ruling.go).
+// # Precedence
 //
-// Where several members have one address, the process that started last is believed. One that
-// registered itself comes before those that register on behalf of it (rollcall register, rollcall
-// run), and of these, one that is draining or unhealthy yields to one that is not (candidates.go).
+// An override for a single endpoint takes precedence over a manual list of endpoints, and a manual list takes
+// precedence over gossip. An override targets either a process, by its UUID, or an address. If both kinds match an
+// endpoint, the later one wins in each field. The merged result is cached with the endpoint (see overrides.go), so
+// 10,000 overrides add nothing to the cost of a member's update, and changing an override only costs work for what it
+// affects.
 //
-// # Lists share what stays as it was
+// If several members have the same address, the process that started last wins. A process that registered itself takes
+// precedence over registrars such as "rollcall register" and "rollcall run". Among registrars, a healthy one takes
+// precedence over one that is draining or unhealthy (see candidates.go).
 //
-// A list of members or endpoints has pointers to values that never change, from gossip to the
-// streams. A comparison looks at the pointers, and reads only what is behind those that differ
-// (package pairs): an update of one member of 10,000 costs the Loop 1 ms.
+// # Structural sharing
+//
+// All the way from gossip to the xDS streams, lists of members and endpoints hold pointers to immutable values.
+// Comparing two lists compares the pointers, and only reads the values where they differ (see package slicediff). As a
+// result, updating one member out of 10,000 takes the loop about 1 ms.
 package registry

@@ -13,37 +13,41 @@ import (
 )
 
 const (
-	doubtFirst = 30 * time.Second // the first time out of service; twice as long each time that follows
+	doubtFirst = 30 * time.Second // Length of the first ejection. Each further one is twice as long.
 	doubtMost  = 16 * time.Minute
-	doubtLasts = 30 * time.Second // after the last report, and as long as a trial without requests
+	// How long suspicion lasts after the last failure report, and how long a trial lasts without requests.
+	doubtLasts = 30 * time.Second
 )
 
-// Doubt says that the requests of clients to an endpoint fail although its health check passes.
+// Outlier is an endpoint that passes its health check although clients' requests to it fail.
 type Doubt struct {
 	Addr netip.AddrPort
-	Zone fleet.Locality // whose clients alone do not reach it; zero for all clients
-	Out  bool           // it is not in service for these clients, or the last one that they use
+	Zone fleet.Locality // The zone whose clients cannot reach the endpoint. Zero if all clients are affected.
+	// The endpoint is ejected. If Zone is set, that zone's clients only use it as a last resort.
+	Out bool
 }
 
-// phase is how far a doubt is.
+// outlierPhase is the stage that an endpoint has reached in outlier detection.
 type phase uint8
 
 const (
-	cleared   phase = iota // remembered for a while, so that the next time out is longer
-	suspected              // in service
-	removed                // out, since no request reaches it, until a trial
-	trial                  // in service again with few requests
+	// No longer an outlier, but remembered for a while so that the next ejection lasts longer.
+	cleared   phase = iota
+	suspected       // Reported as failing, but still in service.
+	removed         // Out of service. It gets no requests, so only a trial can show that it has recovered.
+	trial           // Back in service with a reduced weight.
 )
 
-// doubt is what is remembered of an endpoint that clients speak against.
+// outlierState is the outlier detection state of one endpoint, either for the clients of one zone or, if zone is zero,
+// for all clients.
 type doubt struct {
 	zone  fleet.Locality
 	phase phase
-	since time.Time // of what clients say
-	until time.Time // when the phase ends; zero while clients say that requests fail
-	times int       // that it was removed
-	light bool      // it has few requests, since it is on trial
-	kept  bool      // in service, since too many of its service are like it
+	since time.Time // When clients began to report failures.
+	until time.Time // When the phase ends. Zero while clients keep reporting failures.
+	times int       // Number of times that the endpoint has been ejected.
+	light bool      // The endpoint is on trial, and gets a reduced weight.
+	kept  bool      // The endpoint stays in service because too many of the service's endpoints are outliers.
 }
 
 func (d doubt) wait() time.Duration {
@@ -53,16 +57,16 @@ func (d doubt) wait() time.Duration {
 	return min(doubtFirst<<min(d.times-1, 5), doubtMost)
 }
 
-// ended reports whether the time of d's phase is over.
+// isPhaseOver reports whether the current phase has run its time.
 func (d doubt) ended(now time.Time) bool { return !d.until.IsZero() && !now.Before(d.until) }
 
-// charge is what clients say of an endpoint at a moment.
+// clientReport is what clients currently report about an endpoint.
 type charge struct {
-	fails, works bool // neither: nothing
-	firm         bool // enough of them say that it fails
+	fails, works bool // Both are false if there is no report.
+	firm         bool // Enough clients report failures to justify an ejection.
 }
 
-// counts reports whether an endpoint is among those that clients do not reach.
+// countsAsFailing reports whether the endpoint counts towards the limit on how much of a service may be ejected.
 func (d doubt) counts(now time.Time, said charge) bool {
 	switch {
 	case said.works:
@@ -74,8 +78,8 @@ func (d doubt) counts(now time.Time, said charge) bool {
 	}
 }
 
-// next returns d after what clients say now; may is whether the endpoint may be out. A second call with
-// the same changes nothing.
+// next returns the state that follows d, given the current report. It is idempotent: a second call with the same
+// arguments changes nothing.
 func (d doubt) next(now time.Time, said charge, may bool) doubt {
 	switch {
 	case d.phase == cleared && said.fails:
@@ -101,7 +105,7 @@ func (d doubt) next(now time.Time, said charge, may bool) doubt {
 	return d
 }
 
-// outcome is what d does to an endpoint that could serve.
+// outcome returns the effect of d on an endpoint that is otherwise fit to serve.
 func (d doubt) outcome() outcome {
 	o := outcome{served: d.phase != removed, lying: d.phase != cleared, light: d.light, since: d.since}
 	switch {
@@ -115,7 +119,7 @@ func (d doubt) outcome() outcome {
 	return o
 }
 
-// scope is which endpoints clients of c prefer.
+// zoneScope returns the service's setting for zone-aware routing, or the fleet's default if it has none.
 func (c *candidates) scope(fleet zoneaware.Scope) zoneaware.Scope {
 	if s := c.rulings.settings; s != nil {
 		return cmp.Or(s.Near, fleet)
@@ -123,16 +127,16 @@ func (c *candidates) scope(fleet zoneaware.Scope) zoneaware.Scope {
 	return fleet
 }
 
-// accused is a candidate with what clients say of it.
+// suspect combines a candidate with its outlier state and the current report for one zone.
 type accused struct {
 	*contender
 	doubt
 	said charge
 }
 
-// doubt weighs what clients say of the endpoints of a service. Those on which all clients fail are taken
-// out if clients are believed, unless they are more of the service than its guard allows, or none would
-// be left: then it is rather what they share that is broken.
+// detectOutliers updates the outlier state of a service's endpoints from clients' load reports. If ejection is enabled,
+// an endpoint that fails for all clients is taken out of service. Nothing is ejected if that would remove more of the
+// service than the guard allows, or all of it, because a shared dependency is then the more likely cause.
 func (r *Registry) doubt(in *Input, c *candidates, due *soonest) {
 	reports, m := in.Reports[c.name], r.memories[c.name]
 	accusation := func(v loadstats.Verdict) bool { return v.Fails }
@@ -169,8 +173,8 @@ func (r *Registry) doubt(in *Input, c *candidates, due *soonest) {
 	}
 }
 
-// accused returns the endpoints that are healthy and of which clients say something, or did so lately. It
-// counts those that could serve, and those of them that wait since they came and went too often.
+// findSuspects returns the healthy endpoints for which clients report failures, or recently did. It also counts the
+// endpoints that are fit to serve, and how many of those are damped.
 func (m *memory) accused(now time.Time, c *candidates, said func(*contender) []loadstats.Verdict) (list []accused, able, waiting int) {
 	for i := range c.ranked {
 		cand := &c.ranked[i]
@@ -189,8 +193,9 @@ func (m *memory) accused(now time.Time, c *candidates, said func(*contender) []l
 	return list, able, waiting
 }
 
-// heed returns what reports say of an endpoint. At first that may be about the process that was at its address
-// before, or about requests that failed while it was out of service.
+// trustedReports returns the reports about an endpoint. It ignores them for Options.ReportWindow after the endpoint
+// entered its state, because they may describe the previous process at the address, or requests that failed while the
+// endpoint was out of service.
 func (r *Registry) heed(now time.Time, m *memory, cand *contender, reports []loadstats.Verdict, due *soonest) []loadstats.Verdict {
 	said, from := of(reports, cand.key.Addr), cand.shown.Since.Add(r.opts.Reach)
 	if len(said) == 0 || len(m.doubts[cand.key]) > 0 || !now.Before(from) {
@@ -200,7 +205,7 @@ func (r *Registry) heed(now time.Time, m *memory, cand *contender, reports []loa
 	return nil
 }
 
-// of returns what reports, which are by address, say of an endpoint.
+// reportsFor returns the reports about addr. The reports must be sorted by address.
 func of(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Verdict {
 	from, _ := slices.BinarySearchFunc(reports, addr, func(v loadstats.Verdict, a netip.AddrPort) int { return v.Addr.Compare(a) })
 	to := from
@@ -210,7 +215,8 @@ func of(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Verdict {
 	return reports[from:to]
 }
 
-// accuse brings together what is remembered of an endpoint and what clients say now, by zone.
+// matchReports pairs an endpoint's outlier states with the current reports by zone. It adds a state for each zone that
+// newly reports failures.
 func accuse(cand *contender, doubts []doubt, said []loadstats.Verdict) (list []accused) {
 	doubts = slices.Clip(doubts)
 	for _, v := range said {
@@ -230,7 +236,8 @@ func accuse(cand *contender, doubts []doubt, said []loadstats.Verdict) (list []a
 	return list
 }
 
-// doubtOf returns what is remembered of an endpoint for all clients.
+// globalOutlierState returns the endpoint's outlier state for all clients, as opposed to those of one zone. m may be
+// nil.
 func (m *memory) doubtOf(key probe.Key) (d doubt) {
 	if m == nil {
 		return doubt{}
@@ -243,7 +250,7 @@ func (m *memory) doubtOf(key probe.Key) (d doubt) {
 	return doubt{}
 }
 
-// doubts returns what clients say against endpoints of c, by address.
+// listOutliers returns the service's current outliers, sorted by address.
 func (c *candidates) doubts(m *memory) (list []Doubt) {
 	if m == nil || len(m.doubts) == 0 {
 		return nil

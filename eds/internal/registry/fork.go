@@ -2,9 +2,9 @@ package registry
 
 import "maps"
 
-// Fork returns a copy that decides as r would, given the same Input, and that another
-// goroutine may own. It has what r remembers but no index: the first Decide makes that from
-// its Input, so that r's owner does not wait for it.
+// Fork returns a copy of r that makes the same decisions for the same Input and may be used by another goroutine. The
+// copy has r's state but not its index. Its first Decide rebuilds the index, so that r's goroutine does not pay for
+// copying it.
 func (r *Registry) Fork() *Registry {
 	f := *r
 	f.index, f.memories = newIndex(), make(map[string]*memory, len(r.memories))
@@ -15,7 +15,7 @@ func (r *Registry) Fork() *Registry {
 }
 
 func (ds damped) clone() damped {
-	values := make([]damping, 0, len(ds)) // one allocation for all
+	values := make([]damping, 0, len(ds)) // One allocation holds all the values.
 	copied := maps.Clone(ds)
 	for addr, d := range ds {
 		values = append(values, *d)

@@ -7,24 +7,25 @@ import (
 )
 
 const (
-	guardLeast  = 3                // endpoints that a service has at least for the guard to mind it
-	guardWindow = 30 * time.Second // silences that belong together
-	guardCalm   = 5 * time.Second  // without a majority missing, before the guard ends
+	guardLeast  = 3                // The guard ignores services with fewer endpoints than this.
+	guardWindow = 30 * time.Second // Endpoints that stop answering within this time count as one incident.
+	guardCalm   = 5 * time.Second  // The guard ends once too few endpoints have been missing for this long.
 )
 
-// Guard is the refusal to take most of a service out because nothing is heard of it.
+// Guard describes a service's active guard. When most of a service stops answering at once, a network fault is more
+// likely than many crashes, so the guard holds those endpoints in service.
 type Guard struct {
 	Since time.Time
-	Until time.Time // when it ends in any case; zero while this server hears no endpoint
-	Held  int       // endpoints that are served although they are silent, or contradicted
+	Until time.Time // When the guard ends at the latest. Zero while this server reaches no endpoint.
+	Held  int       // Number of endpoints that are served although they are silent or contradicted.
 
-	// Contradicted is how many of Held are alive by a fresh answer, although connections to
-	// them fail. They are held however few they are, for as long as they answer.
+	// Contradicted is how many of the held endpoints have recently proved that they are alive, although connections to
+	// them fail. They are held for as long as they answer, even if they are a minority.
 	Contradicted int
 }
 
-// count adds an endpoint that is held. Where the guard itself does not hold, g is as old as the
-// first contradiction.
+// addHeld counts a held endpoint. If only contradicted endpoints are held, Since is the time of the earliest
+// contradiction.
 func (g *Guard) count(c *candidate) {
 	g.Held++
 	if c.silent.contradicted {
@@ -35,20 +36,22 @@ func (g *Guard) count(c *candidate) {
 	}
 }
 
-// Silent reports whether g holds endpoints of which nothing is heard.
+// HoldsSilent reports whether g holds endpoints that do not answer at all. g may be nil.
 func (g *Guard) Silent() bool { return g != nil && g.Held > g.Contradicted }
 
-// silent is what is remembered of an endpoint while silence, or refusals that prove
-// nothing, would remove it.
+// silenceState tracks an endpoint that would be removed on inconclusive evidence: timeouts, or refused connections that
+// do not prove that its process has exited.
 type silent struct {
-	contradicted bool      // held since it is alive by a fresh answer, not by the guard
-	went         time.Time // when it was removed, unless it is held; zero: it does not count
-	held         bool      // it is in service nevertheless
-	final        bool      // not held again before it answers
-	released     bool      // by an operator: nor for what others say of it
+	contradicted bool // Held because the process recently proved that it is alive, and not by the guard.
+	// When the endpoint was removed, if it is not held. Zero means that the guard does not count it.
+	went     time.Time
+	held     bool // The endpoint is kept in service despite the evidence.
+	final    bool // The endpoint cannot be held again until it has answered.
+	released bool // An operator released the endpoint, so not even a contradiction holds it again.
 }
 
-// newSilent is for an endpoint that falls silent now. One that was out of service stays out.
+// newSilenceState returns the state for an endpoint that has just stopped answering. If it was out of service, it stays
+// out.
 func newSilent(inService bool) *silent {
 	if !inService {
 		return &silent{final: true}
@@ -56,10 +59,10 @@ func newSilent(inService bool) *silent {
 	return &silent{held: true}
 }
 
-// hang is for an endpoint whose port alone is silent. That proves that it hangs where another
-// endpoint of its service is heard. Where none is, a firewall may drop what is sent to
-// their ports: it stays unchanged, and if none is left at all, is served again if it was only
-// just removed.
+// updateHanging handles an endpoint whose serving port times out while its gossip port answers. If another endpoint of
+// the service answers, that proves that this one hangs, and it is removed. Otherwise a firewall may be dropping packets
+// to all of their ports, so the endpoint stays as it is. If the service has no usable endpoint at all, a recently
+// removed endpoint returns to service.
 func (m *silent) hang(now time.Time, others reach) {
 	switch others {
 	case heard:
@@ -77,14 +80,14 @@ func (m *silent) isHeld() bool { return m != nil && m.held }
 
 func (m *silent) isReleased() bool { return m != nil && m.released }
 
-// recent reports whether m was removed so recently that its silence and one of now count
-// together.
+// wasRemovedRecently reports whether m was removed within guardWindow, so that it belongs to the same incident as an
+// endpoint that stops answering now.
 func (m *silent) recent(now time.Time) bool { return now.Sub(m.went) < guardWindow }
 
-// holdable reports whether m would be in service if it were held.
+// canHold reports whether hold would leave m in service.
 func (m *silent) holdable(now time.Time) bool { return m.held || (!m.final && m.recent(now)) }
 
-// hold keeps m in service, or returns it to service if it was removed just now.
+// hold keeps m in service, or returns it to service if it was removed recently.
 func (m *silent) hold(now time.Time) { m.held = m.holdable(now) }
 
 // release removes m from service.
@@ -94,24 +97,24 @@ func (m *silent) release(now time.Time) {
 	}
 }
 
-// guard is the state of one service's guard.
+// guardState is the state machine of one service's guard.
 type guard struct {
 	on    bool
 	since time.Time
-	until time.Time // zero while suspended
-	calm  time.Time // since when less than a majority is missing; zero while more is
+	until time.Time // Zero while the guard is suspended.
+	calm  time.Time // Since when too few endpoints are missing to justify the guard. Zero while enough are.
 }
 
-// tally is what the guard judges by.
+// guardTally holds the counts on which the guard bases its decision.
 type tally struct {
-	serving int       // endpoints that nothing speaks against
-	late    int       // of these, whose last probe timed out
-	silents []*silent // who is held or not
+	serving int       // Number of endpoints with no evidence against them.
+	late    int       // How many of the serving endpoints timed out on their last probe.
+	silents []*silent // The silent endpoints, whether they are held or not.
 }
 
-// decide says who of the silent is held. Those whose last probe timed out are
-// counted with them, since silences that begin together are judged together; else
-// half of them would be removed before there was a majority.
+// update turns the guard on or off, and holds or releases the silent endpoints accordingly. Endpoints whose last probe
+// timed out count as silent, so that failures that begin together are judged together. Otherwise half of them would be
+// removed before they formed a majority.
 func (g *guard) decide(now time.Time, opts Options, t tally) {
 	gone, held, holdable := t.count(now)
 	all := t.serving + gone
@@ -158,8 +161,8 @@ func (t tally) count(now time.Time) (gone, held, holdable int) {
 	return gone, held, holdable
 }
 
-// release removes those that are held from service, for good. They count as removed at
-// the given time.
+// release turns the guard off and removes the held endpoints until they answer again. They count as removed at the
+// given time.
 func (g *guard) release(at time.Time, silents []*silent) {
 	g.on = false
 	for _, m := range silents {
@@ -169,8 +172,8 @@ func (g *guard) release(at time.Time, silents []*silent) {
 	}
 }
 
-// confirm ends the guard at an operator's request. It reports whether any endpoint was
-// held. Endpoints known to be dead do not count as silent ones.
+// confirm ends the guard because an operator has confirmed that the held endpoints are dead. It reports whether any
+// endpoint was held. Confirmed endpoints no longer count as silent.
 func (g *guard) confirm(silents map[probe.Key]*silent) bool {
 	g.on = false
 	any := false
@@ -183,11 +186,10 @@ func (g *guard) confirm(silents map[probe.Key]*silent) bool {
 	return any
 }
 
-// suspend freezes the guard while no endpoint is judged.
+// suspend stops the guard's timers while this server does not trust its own timeouts.
 func (g *guard) suspend() { g.until, g.calm = time.Time{}, time.Time{} }
 
-// due is when decide would answer differently though nothing else changes; zero
-// for never.
+// nextDeadline returns when update would decide differently even if nothing else changes, or zero if it never would.
 func (g *guard) due(now time.Time, t tally) time.Time {
 	if !g.on {
 		return time.Time{}
@@ -200,7 +202,7 @@ func (g *guard) due(now time.Time, t tally) time.Time {
 	}
 	for _, m := range t.silents {
 		if !m.held {
-			due.add(m.went.Add(guardWindow)) // it counts no more
+			due.add(m.went.Add(guardWindow)) // The endpoint stops counting as missing then.
 		}
 	}
 	return due.at

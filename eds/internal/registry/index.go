@@ -11,34 +11,36 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// index holds the candidates of every service from one Snapshot to the next, and
-// finds out what changed between two.
+// index keeps the candidates of every service from one Snapshot to the next. It compares each Input with the previous
+// one, and marks the services that have changed.
 type index struct {
 	services map[string]*candidates
-	sorted   []*candidates // by name
-	resort   bool          // services is not what sorted is
+	sorted   []*candidates // The values of services, sorted by name.
+	resort   bool          // A service was added or removed since sorted was built.
 
-	members  []*fleet.Member // that were there last, by id
-	found    []*candidate    // of each; nil for one that is no candidate
-	evidence uint64          // the revision that was looked at last
+	members  []*fleet.Member // The members of the previous update, sorted by ID.
+	found    []*candidate    // The candidate for each entry of members. Nil for a member that provides no endpoint.
+	evidence uint64          // Input.EvidenceRevision of the previous update.
 
-	listed map[*candidates][]override.Endpoint // the manual lists, in the order of their candidates
+	// Each service's manual list, in the same order as its manual candidates.
+	listed map[*candidates][]override.Endpoint
 
-	overrides []override.Override            // that were there last
-	ofHosts   map[string][]override.Override // of these, for endpoints, by service
-	selecting []override.Override            // of these, for endpoints of all services
-	selected  []selection                    // made of selecting
-	operator  []route.Rule                   // routes that operators set, by key
-	rerouted  bool                           // sorted has other services, or operator changed, since the routes were decided last
+	overrides []override.Override            // All overrides of the previous update.
+	ofHosts   map[string][]override.Override // The overrides for endpoints, settings and splits, by service.
+	selecting []override.Override            // The overrides that select endpoints across all services.
+	selected  []selection                    // The parsed form of selectionOverrides.
+	operator  []route.Rule                   // Routes that operators have set, sorted by key.
+	// The set of services or operatorRoutes has changed since the routes were last resolved.
+	rerouted bool
 }
 
 func newIndex() index { return index{services: make(map[string]*candidates), rerouted: true} }
 
-// update brings the candidates to what in says. The members are by id.
+// update brings the candidates up to date with in. The members must be sorted by ID.
 func (x *index) update(in *Input, members []*fleet.Member, before continued) {
 	looked := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidence
 	found := make([]*candidate, len(members))
-	next := 0 // of the members that were there last
+	next := 0 // The position in x.members, which is merged with the new list.
 	for i, m := range members {
 		for next < len(x.members) && fleet.CompareIDs(x.members[next], m) < 0 {
 			x.drop(x.found[next])
@@ -59,7 +61,7 @@ func (x *index) update(in *Input, members []*fleet.Member, before continued) {
 		x.drop(gone)
 	}
 	x.members, x.found, x.evidence = members, found, in.EvidenceRevision
-	// A store that has nothing new hands over what it did before.
+	// The override store returns the same slice for as long as nothing has changed.
 	decided := len(in.Overrides) != len(x.overrides) || len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
 	if decided {
 		x.list(in, before)
@@ -71,7 +73,7 @@ func (x *index) update(in *Input, members []*fleet.Member, before continued) {
 	x.rank()
 }
 
-// decide finds the services whose endpoints have other overrides than before.
+// updateOverrides stores the new overrides and marks the services that they change.
 func (x *index) decide(overrides []override.Override) {
 	before := x.ofHosts
 	x.overrides = overrides
@@ -92,7 +94,7 @@ func (x *index) decide(overrides []override.Override) {
 	}
 }
 
-// cut returns the first overrides that are of a kind, and the others.
+// cutPrefix splits overrides after the leading entries that match.
 func cut(overrides []override.Override, is func(override.Override) bool) (first, rest []override.Override) {
 	n := 0
 	for n < len(overrides) && is(overrides[n]) {
@@ -101,7 +103,7 @@ func cut(overrides []override.Override, is func(override.Override) bool) (first,
 	return overrides[:n], overrides[n:]
 }
 
-// choose brings in the overrides for endpoints of all services.
+// updateSelections stores the overrides that select endpoints across all services.
 func (x *index) choose(overrides []override.Override) {
 	if alike(x.selecting, overrides) {
 		return
@@ -112,7 +114,7 @@ func (x *index) choose(overrides []override.Override) {
 	}
 }
 
-// route brings in the routes that operators set.
+// updateOperatorRoutes stores the routes that operators have set.
 func (x *index) route(overrides []override.Override) {
 	if slices.EqualFunc(x.operator, overrides, func(r route.Rule, o override.Override) bool {
 		return r.Override.Key == o.Key && r.Override.Stamp == o.Stamp
@@ -121,17 +123,18 @@ func (x *index) route(overrides []override.Override) {
 	}
 	x.operator, x.rerouted = make([]route.Rule, len(overrides)), true
 	for i := range overrides {
-		x.operator[i] = route.OfOperator(new(overrides[i])) // not at its place in a list that would be kept for it
+		// Copy the override, because a pointer into the slice would keep the whole slice alive.
+		x.operator[i] = route.OfOperator(new(overrides[i]))
 	}
 }
 
-// still reports whether a candidate, or that there is none, is what m and the
-// evidence make of it. Evidence that was not looked up counts as unchanged.
+// isCurrent reports whether c, which may be nil, still reflects m and its probe results. The probe results are only
+// compared if evidenceChanged is set.
 func (c *candidate) still(m, was *fleet.Member, in *Input, looked bool) bool {
 	return m.Equal(was) && (c == nil || !looked || in.Evidence[c.key] == c.evidence || c.ended && in.evidence(m, c.key) == c.evidence)
 }
 
-// add makes a candidate of m, if it may be one.
+// add creates a candidate for m. It returns nil if m is not an upstream or is quarantined.
 func (x *index) add(m *fleet.Member, in *Input, before continued) *candidate {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 		return nil
@@ -164,7 +167,7 @@ func (x *index) get(name string) *candidates {
 	return c
 }
 
-// list brings in the manual lists. One whose endpoints are the same slice as before keeps its candidates.
+// updateManualLists applies the manual lists. A list whose endpoints are the same slice as before keeps its candidates.
 func (x *index) list(in *Input, before continued) {
 	was := x.listed
 	x.listed = make(map[*candidates][]override.Endpoint, len(was))
@@ -200,7 +203,7 @@ func (x *index) unlist(c *candidates) {
 	c.manual = nil
 }
 
-// probedManual brings in what the probes say of the endpoints of manual lists.
+// updateManualEvidence replaces the candidates of manual endpoints whose probe results have changed.
 func (x *index) probedManual(in *Input, before continued) {
 	for c, endpoints := range x.listed {
 		for i := range endpoints {
@@ -212,7 +215,7 @@ func (x *index) probedManual(in *Input, before continued) {
 	}
 }
 
-// addManual makes a candidate of an endpoint of the list.
+// addManual creates a candidate for an endpoint on the manual list.
 func (c *candidates) addManual(h *override.Endpoint, in *Input, before continued) *candidate {
 	cand := manualCandidate(c.list.Since, h, in.Evidence)
 	cand.of, cand.well = c, before.well[cand.key].at
@@ -220,7 +223,7 @@ func (c *candidates) addManual(h *override.Endpoint, in *Input, before continued
 	return cand
 }
 
-// rank brings the services that changed in order, and forgets those that are empty.
+// rank ranks the candidates of the changed services again, and removes empty services.
 func (x *index) rank() {
 	for name, c := range x.services {
 		if !c.changed {

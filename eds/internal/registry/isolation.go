@@ -1,8 +1,8 @@
 package registry
 
-// listen notes whether any endpoint is heard. A server that reaches no endpoint, was
-// itself paused, or hears again only now, believes no silence before each endpoint
-// had a chance to be heard: over a probe, and then over gossip.
+// updateIsolation records whether this server reaches any endpoint. While it reaches none, and just after a pause or
+// the end of an isolation, the fault may be its own. It then removes no endpoint for silence until each one has had
+// time to answer a probe, and distrusts gossip until gossip has had time to recover.
 func (r *Registry) listen(in Input, services []*candidates) {
 	was := r.isolated
 	r.isolated = isolated(in, services)
@@ -21,9 +21,9 @@ func (r *Registry) listen(in Input, services []*candidates) {
 	}
 }
 
-// isolated reports whether an endpoint has fallen silent and none is heard. What
-// gossip says of those that are not probed counts only where none is probed: gossip
-// takes long to notice that all have died.
+// isIsolated reports whether at least one endpoint has stopped answering and no endpoint answers. Gossip's view of
+// unprobed endpoints is only used if no endpoint is probed, because gossip is slow to notice that all members are
+// unreachable.
 func isolated(in Input, services []*candidates) bool {
 	silent, probed, talking := 0, 0, 0
 	for _, c := range services {
@@ -31,10 +31,10 @@ func isolated(in Input, services []*candidates) bool {
 			switch w := &cand.proposal; {
 			case w.heard:
 				return false
-			case w.reason == hanging: // its gossip is heard
+			case w.reason == hanging: // Its gossip port still answers.
 			case cand.silent != nil:
 				if !cand.silent.holdable(in.Now) {
-					continue // it had been removed before
+					continue // The endpoint was removed before this incident.
 				}
 				silent++
 				if w.tried {

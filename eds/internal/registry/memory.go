@@ -6,15 +6,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
-// memory is what is remembered of one service.
+// serviceState is the guard, damping and outlier state of one service. The guard keeps silent endpoints in service when
+// most of a service stops answering at once (see guard.go).
 type memory struct {
 	guard   guard
-	silents map[probe.Key]*silent // made by each Decide, and not written to afterwards
+	silents map[probe.Key]*silent // Rebuilt by each Decide and never modified afterwards, so forks can share it.
 	damped  damped
-	doubts  map[probe.Key][]doubt // made by each Decide, and not written to afterwards
+	doubts  map[probe.Key][]doubt // Rebuilt by each Decide and never modified afterwards, so forks can share it.
 }
 
-// memory returns what is remembered of a service, to add to it.
+// ensureState returns the state of a service, creating it if necessary.
 func (r *Registry) memory(service string) *memory {
 	m := r.memories[service]
 	if m == nil {
@@ -38,9 +39,9 @@ func (r *Registry) forget(now time.Time) {
 	}
 }
 
-// silentOf is what is remembered of an endpoint that is silent now. To be held by the guard, it must
-// have been in service when it fell silent. One that is alive by a fresh answer is served
-// even if it was taken out before the answer came, and that removal does not count.
+// nextSilenceState returns the state for an endpoint that is currently silent. The guard can only hold an endpoint that
+// was in service when it stopped answering. An endpoint whose process has just proved that it is alive is served even
+// if it was removed before the proof arrived, and damping does not count that removal.
 func (m *memory) silentOf(cand *candidate, inService func() bool) *silent {
 	was := m.silents[cand.key]
 	if was.isReleased() {
@@ -63,14 +64,14 @@ func (m *memory) silentOf(cand *candidate, inService func() bool) *silent {
 	return new(*was)
 }
 
-// wasInService reports whether an endpoint that falls silent was in service until now. What fell
-// silent while this server restarted was if it was in service before.
+// wasInService reports whether an endpoint that has just stopped answering was in service until now. If it stopped
+// while this server was restarting, its state before the restart applies.
 func (r *Registry) wasInService(service string, key probe.Key) bool {
 	_, inService := r.last.endpoint(service, key)
 	return inService || r.before.served(key.ID)
 }
 
-// findSilent notes who of a service is silent, and since when.
+// updateSilences rebuilds the silence state of a service's endpoints.
 func (r *Registry) findSilent(c *candidates) {
 	m := r.memories[c.name]
 	if c.bad == 0 && m == nil {
@@ -80,7 +81,8 @@ func (r *Registry) findSilent(c *candidates) {
 	for _, cand := range c.ranked {
 		if cand.silent = nil; !cand.proposal.reason.silent() {
 			if cand.proposal.reason.against() && m != nil && m.silents[cand.key].isReleased() {
-				silents[cand.key] = m.silents[cand.key] // also while it counts as dead
+				// An operator's release also lasts while the endpoint is dead.
+				silents[cand.key] = m.silents[cand.key]
 			}
 			continue
 		}
@@ -99,7 +101,7 @@ func (r *Registry) findSilent(c *candidates) {
 	}
 }
 
-// hold decides which of a service's silent endpoints stay in service.
+// applyGuard decides which of a service's silent endpoints stay in service.
 func (r *Registry) hold(now time.Time, c *candidates, due *soonest) {
 	m := r.memories[c.name]
 	if m == nil {
@@ -112,7 +114,7 @@ func (r *Registry) hold(now time.Time, c *candidates, due *soonest) {
 			cand.silent.hang(now, others)
 		}
 		distrusted := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
-		early := cand.evidence.Early && others != heard // none can take over yet
+		early := cand.evidence.Early && others != heard // No other endpoint can take over yet.
 		switch {
 		case cand.silent != nil && (cand.silent.contradicted || cand.proposal.reason == hanging) && !cand.outranked:
 			if cand.silent.held {
@@ -120,11 +122,12 @@ func (r *Registry) hold(now time.Time, c *candidates, due *soonest) {
 			}
 		case cand.silent != nil && r.isolated:
 			cand.silent.hold(now)
-		case cand.silent != nil && (deaf || cand.outranked): // unchanged
-		case cand.silent != nil && (distrusted || early): // unchanged
+		case cand.silent != nil && (deaf || cand.outranked): // Leave the endpoint as it is.
+		case cand.silent != nil && (distrusted || early): // Leave the endpoint as it is.
 			due.add(r.distrustGossipUntil)
 			if !cand.silent.held {
-				t.silents = append(t.silents, &silent{went: cand.silent.went, final: true}) // it counts
+				// It still counts as missing.
+				t.silents = append(t.silents, &silent{went: cand.silent.went, final: true})
 			}
 		case cand.silent != nil:
 			t.silents = append(t.silents, cand.silent)

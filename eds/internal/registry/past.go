@@ -9,26 +9,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
-// Past is in which state endpoints were before this server restarted, by member.
+// PriorStates holds the states that endpoints had before this server restarted, by member ID.
 type Past map[uuid.UUID]Was
 
-// Was is a state, and since when an endpoint was in it.
+// PriorState is the state of one endpoint before a restart, and when that state began.
 type Was struct {
 	State  string
 	Since  time.Time
 	Served bool
 }
 
-// continued is what lasts over a restart of this server.
+// history holds what the Registry knows about endpoints' earlier states. It is kept outside the index, which can be
+// rebuilt at any time.
 type continued struct {
 	past    Past
-	settled time.Time // when this server knew the pool again; zero before that
+	settled time.Time // When this server's view of the gossip pool settled after its start. Zero until then.
 
-	well map[probe.Key]recovery // endpoints that have failed all requests; replaced, never modified
+	// Endpoints that have recovered from being outliers. The map is replaced, never modified.
+	well map[probe.Key]recovery
 }
 
-// Recall takes since when endpoints are in their states as another EDS server has it, which did not restart. What has
-// changed since this one knows the pool, it knows itself.
+// AdoptPriorStates takes the start times of endpoints' states from another EDS server that did not restart. They do not
+// apply to changes that this server has seen since its own view of the gossip pool settled.
 func (r *Registry) Recall(states Past) {
 	past := maps.Clone(r.before.past)
 	if past == nil {
@@ -38,11 +40,11 @@ func (r *Registry) Recall(states Past) {
 		was.Served = past[id].Served
 		past[id] = was
 	}
-	r.before.past, r.index = past, newIndex() // which the next Decide makes again
+	r.before.past, r.index = past, newIndex() // The next Decide rebuilds the index.
 }
 
-// since returns when the state of an endpoint began, given when this server first saw it. One
-// that it saw before it knew the pool again is the one from before the restart.
+// stateSince returns when an endpoint's state began, given when this server first saw it. If the server saw it before
+// it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
 func (c continued) since(id uuid.UUID, state string, seen time.Time) time.Time {
 	was, known := c.past[id]
 	if !known || was.State != state || !was.Since.Before(seen) || !c.settled.IsZero() && seen.After(c.settled) {
@@ -51,17 +53,17 @@ func (c continued) since(id uuid.UUID, state string, seen time.Time) time.Time {
 	return was.Since
 }
 
-// served reports whether an endpoint of which this server has known nothing since its restart was
-// in service before that.
+// wasServed reports whether the endpoint was in service before the restart. It returns false once the server has
+// settled.
 func (c continued) served(id uuid.UUID) bool { return c.settled.IsZero() && c.past[id].Served }
 
-// recovery says since when requests to an endpoint of a service succeed again.
+// recovery records when requests to a former outlier began to succeed again.
 type recovery struct {
 	service string
 	at      time.Time
 }
 
-// recovers notes that requests to an endpoint succeed again.
+// recordRecovery records that requests to an endpoint succeed again.
 func (r *Registry) recovers(service string, cand *candidate, now time.Time) {
 	cand.well = now
 	well := make(map[probe.Key]recovery, len(r.before.well)+1)
@@ -70,7 +72,7 @@ func (r *Registry) recovers(service string, cand *candidate, now time.Time) {
 	r.before.well = well
 }
 
-// forgetWell forgets endpoints that are gone.
+// pruneRecoveries forgets the recoveries of endpoints that no longer exist.
 func (r *Registry) forgetWell() {
 	gone := func(k probe.Key, w recovery) bool {
 		h, _ := r.last.endpoint(w.service, k)

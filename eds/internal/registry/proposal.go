@@ -10,59 +10,62 @@ import (
 // The states of an endpoint, as the API shows them.
 const (
 	StateHealthy   = "healthy"
-	StateUnhealthy = "unhealthy" // it says so itself, or its answers do
-	StateDraining  = "draining"  // it is about to leave
-	StateLeft      = "left"      // it has left as it should
-	StateDead      = "dead"      // its ports refuse connections
-	StateRefusing  = "refusing"  // its port refuses, its process may still run
-	StateHanging   = "hanging"   // its port is silent while its gossip answers, and others are heard
-	StateSilent    = "silent"    // nothing of it answers
-	StateDamped    = "damped"    // it serves again, but has changed too often
-	StateUnprobed  = "unprobed"  // nothing checks it: an operator listed it, and it has no member
-	StateRefused   = "refused"   // its member is quarantined, so that its service does not have it
+	StateUnhealthy = "unhealthy" // The endpoint reports that it is unhealthy, or fails its health check.
+	StateDraining  = "draining"  // The process is shutting down.
+	StateLeft      = "left"      // The process has shut down normally.
+	StateDead      = "dead"      // Both the serving port and the gossip port refuse connections.
+	StateRefusing  = "refusing"  // The serving port refuses connections, but the process may still be running.
+	StateHanging   = "hanging"   // The serving port times out, while the gossip port and other endpoints answer.
+	StateSilent    = "silent"    // Neither port answers.
+	StateDamped    = "damped"    // The endpoint is healthy again, but must wait because it has been flapping.
+	// Nothing checks the endpoint: an operator listed it, and no member has its address.
+	StateUnprobed = "unprobed"
+	StateRefused  = "refused" // The member is quarantined, so the endpoint is not part of its service.
 
-	// StateLying is of an endpoint whose health check passes while all requests of clients to it fail.
+	// StateLying means that the health check passes while all client requests to the endpoint fail.
 	StateLying = "lying"
 
-	// StateContradicted is of an endpoint whose ports refuse connections, or lose them, while its
-	// process answers: something between this server and the endpoint does so.
+	// StateContradicted means that connections to the endpoint are refused or lost although its process answers, so the
+	// fault is in the network between this server and the endpoint.
 	StateContradicted = "contradicted"
 )
 
-// reason says why an endpoint would be removed; it decides which rules may keep it.
+// removalReason says why an endpoint would be removed, which determines the rules that may keep it in service. The
+// order of the values matters to isInvoluntary and isInconclusive.
 type reason int
 
 const (
 	none         reason = iota
-	graceful            // it asked for it
-	proven              // by its own report, its answers, or a refusal
-	silence             // nothing was heard, which proves nothing
-	refusing            // its port refuses, its process may still run
-	contradicted        // what speaks against it is contradicted by a fresh answer
-	hanging             // its port is silent while its gossip answers
+	graceful            // The endpoint asked to be removed.
+	proven              // The endpoint's own report, its responses or a refused connection prove a failure.
+	silence             // Nothing answers, which proves nothing.
+	refusing            // The serving port refuses connections, but the process may still be running.
+	contradicted        // Connections fail, but the process has recently proved that it is alive.
+	hanging             // The serving port times out while the gossip port answers.
 )
 
-// against reports whether the endpoint would be removed without having asked for it.
+// isInvoluntary reports whether the endpoint would be removed without having asked for it.
 func (r reason) against() bool { return r > graceful }
 
-// silent reports whether the endpoint may be held.
+// isInconclusive reports whether the evidence is weak enough that the endpoint may be held in service.
 func (r reason) silent() bool { return r >= silence }
 
-// proposal is what one endpoint's own facts ask for, before guard, damping and overrides.
+// proposal is what should happen to an endpoint according to its gossip state and probe results. The guard, damping and
+// overrides are applied afterwards, and may overrule it.
 type proposal struct {
 	state      string
-	reason     reason // none: serve it
+	reason     reason // reasonNone means that the endpoint should be served.
 	since      time.Time
-	hidden     bool // not worth showing unless it is served
-	gossipOnly bool // only gossip says that it is dead
+	hidden     bool // The endpoint is left out of Service.Endpoints unless it is served.
+	gossipOnly bool // Gossip is the only evidence that the member is dead.
 	basis      basis
 
-	tried bool // some probe had an outcome
-	late  bool // its last probe timed out
-	heard bool // its last probe was answered, possibly with a refusal, or its process answers others
+	tried bool // At least one probe has completed.
+	late  bool // The last probe timed out.
+	heard bool // The last probe got a response, even a refusal, or the process answers other members.
 }
 
-// probed is what the probes ask for.
+// proposalFromProbes returns the proposal that follows from the probe results only.
 func probed(e probe.Evidence) proposal {
 	w := proposal{state: StateHealthy, since: e.Since, tried: e.Tried, late: e.Late}
 	w.heard = e.Tried && !e.Late && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
@@ -86,16 +89,16 @@ func probed(e probe.Evidence) proposal {
 	return w
 }
 
-// proposalOf weighs what a member says, what gossip says of it and what its probes
-// saw. Its own request to leave comes first. An answer with its uuid outranks gossip:
-// that it cannot be heard of does not mean that it does not serve. So does a program
-// that outlives the process that reported for it, or that registered it.
+// proposalForMember combines a member's own report, its gossip state and its probe results. A request to leave takes
+// precedence over everything else. A probe response that carries the member's UUID takes precedence over gossip,
+// because a member that gossip cannot reach may still be serving. The same goes for an application that outlives its
+// wrapper or registrar.
 func proposalOf(m *fleet.Member, e probe.Evidence) proposal {
 	w := probed(e)
 	lost := m.Liveness == fleet.Dead
 	says := m.Endpoint.Health
 	if lost && m.Registered.Watched && e.Verdict == probe.Good && e.Since.After(m.Since) {
-		says = fleet.Healthy // its agent would say so by now
+		says = fleet.Healthy // The agent is gone, or it would have reported the recovery by now.
 	}
 	switch {
 	case m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining:
@@ -115,8 +118,10 @@ func proposalOf(m *fleet.Member, e probe.Evidence) proposal {
 	case says == fleet.Hanging:
 		w.state, w.reason, w.since, w.hidden, w.basis, w.heard = StateHanging, hanging, m.Since, lost, announced, false
 	case w.reason != none:
-	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Tried: // nobody has looked at it yet
-	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlives(m, e)): // its last good answer may be older than that
+	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Tried:
+		// The endpoint has not been probed yet.
+	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlives(m, e)):
+		// The last good probe may predate the loss of the machine.
 		w.state, w.reason, w.since, w.gossipOnly, w.hidden, w.basis = StateSilent, silence, m.Since, !m.Registered.Vanished, !e.Tried, gossiped
 		switch {
 		case m.Registered.Vanished:
@@ -124,16 +129,16 @@ func proposalOf(m *fleet.Member, e probe.Evidence) proposal {
 		case m.Registered.By != "" && !m.Registered.Watched:
 			w.basis = ended
 		}
-	case !lost && m.Since.After(w.since): // that gossip lost it changes nothing about its answers
+	case !lost && m.Since.After(w.since): // A member that only gossip has lost keeps the time from its probes.
 		w.since = m.Since
 	}
 	return w
 }
 
-// outlives reports whether probes show that the endpoint of lost member m serves. A program
-// that m registered, or that ran under it, has no uuid: it counts for as long as its answers
-// have been good since before m was lost. Afterwards another process may be at its address. One that
-// was registered by a request counts whenever it answers, since its port has not refused.
+// outlivesMember reports whether probes show that the endpoint still serves although gossip has lost its member m. An
+// application that m registered or wrapped has no UUID of its own. It is only trusted if its probes have succeeded
+// without interruption since before m was lost, because after a failure another process may have taken its address. An
+// endpoint that was registered over HTTP is trusted whenever it answers, because its port has not refused a connection.
 func outlives(m *fleet.Member, e probe.Evidence) bool {
 	checked := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
 	unbroken := (e.Alone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})

@@ -13,55 +13,55 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The defaults of Options. A probe that is lost just before the network heals
-// costs its time-out, which is longest then, and the wait for the next tick: with
-// probes each second, a round of two would be too short by a little.
+// Defaults for Options. A probe that is lost just before the network heals costs its timeout, which is at its longest
+// then, plus the wait for the next tick. With one probe per second, a round of two seconds would be slightly too short.
 const (
 	DefaultGuard     = 0.5
 	DefaultGuardHold = 10 * time.Minute
 	DefaultRound     = 3 * time.Second
 )
 
-// rejoin is how long gossip takes to see all members again after this server could not.
+// gossipRecoveryTime is how long gossip needs to find all members again after this server was cut off.
 const rejoin = 15 * time.Second
 
-// Options says when the registry refuses to believe.
+// Options configures how cautious the Registry is about removing endpoints.
 type Options struct {
-	// Guard is the share of a service's endpoints that may go by silence within
-	// 30 s; more than that are held. 0 turns the guard off.
+	// Guard is the share of a service's endpoints that may be removed for silence within 30 s. If more stop answering,
+	// the guard holds them in service. Zero turns the guard off.
 	Guard     float64
-	GuardHold time.Duration   // the longest that the guard holds
-	Round     time.Duration   // in which every endpoint that can be heard is heard
-	Past      Past            // from before a restart; nil for none
-	Near      zoneaware.Scope // which endpoints clients prefer, unless an operator says otherwise for a service
-	Believe   bool            // take out endpoints on which the requests of all clients fail
-	Reach     time.Duration   // how long ago the requests were that clients speak of, at most
+	GuardHold time.Duration   // The longest time for which the guard holds endpoints.
+	Round     time.Duration   // The time within which every reachable endpoint answers a probe.
+	Past      Past            // Endpoint states from before a restart. May be nil.
+	Near      zoneaware.Scope // The default scope of zone-aware routing. A service's settings can override it.
+	Believe   bool            // Whether to eject endpoints on which the requests of all clients fail.
+	Reach     time.Duration   // The maximum age of the requests that a load report covers.
 }
 
-// Input is what Decide decides from. Decide keeps Members, and the values in the
-// rest: callers must not modify them afterwards.
+// Input holds everything that a decision is based on. Decide retains Members and the values in the other fields, so
+// callers must not modify them afterwards.
 type Input struct {
-	Now       time.Time // never before that of the last call
+	Now       time.Time // Must not be earlier than in the previous call.
 	Settled   bool
-	Paused    bool   // see Snapshot
-	Revision  uint64 // of Overrides
+	Paused    bool   // See Snapshot.Paused.
+	Revision  uint64 // The revision of Overrides.
 	Members   []*fleet.Member
-	Overrides []override.Override // sorted by key, each key once
+	Overrides []override.Override // Sorted by key, without duplicates.
 	Evidence  map[probe.Key]probe.Evidence
-	// Ended is what was proven of lost members that are no longer probed.
+	// FinalEvidence holds the last probe results of lost members that are no longer probed.
 	Ended map[probe.Key]probe.Evidence
-	// EvidenceRevision is another one after each change of Evidence or Ended; 0 says that
-	// it is not known.
+	// EvidenceRevision changes whenever Evidence or FinalEvidence does. Zero means unknown, and forces a full
+	// comparison.
 	EvidenceRevision uint64
-	Woke             time.Time // when this process last came back from a pause
+	Woke             time.Time // When this process last resumed after a pause.
 
-	Reports map[string][]loadstats.Verdict // what clients say of endpoints, by service and then address
+	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 
-	Rights *route.Rights       // another one when something about it has changed
-	Claims []override.Override // who has contested routes; see override.Store.Claims
+	// Which service may claim which route. The pointer changes whenever the content does.
+	Rights *route.Rights
+	Claims []override.Override // The holders of contested routes. See override.Store.Claims.
 }
 
-// evidence returns what probes say about the endpoint of m.
+// evidence returns the probe results for the endpoint of m.
 func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 	e, probed := in.Evidence[key]
 	if !probed && m.Liveness != fleet.Alive {
@@ -70,33 +70,38 @@ func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 	return e
 }
 
-// Registry decides which endpoints serve. It is a deterministic machine: its only
-// clock is Input.Now, and it does no I/O. One goroutine owns it.
+// Registry decides which endpoints get traffic. It is a deterministic state machine: its only clock is Input.Now, and
+// it does no I/O. It must be used by one goroutine at a time.
+//
+// Three mechanisms depend on its state. The guard keeps endpoints in service when most of a service stops answering at
+// once. Damping delays the return of an endpoint that flaps. Outlier detection ejects an endpoint on which clients'
+// requests fail.
 type Registry struct {
 	opts Options
 
-	last     *Snapshot          // the last one
-	index    index              // what the last one was made from
-	memories map[string]*memory // of the services of which more than that matters
+	last     *Snapshot          // The most recent Snapshot.
+	index    index              // The candidates from which last was built.
+	memories map[string]*memory // Guard, damping and outlier state by service. Services without any are absent.
 
-	rights   *route.Rights       // that the last routes were decided by
-	claims   []override.Override // likewise
-	holders  []route.Holder      // made of claims
-	recalled *route.Table        // the first one: of members from before a restart
+	rights  *route.Rights       // Input.Rights when the routes were last resolved.
+	claims  []override.Override // Input.Claims when the routes were last resolved.
+	holders []route.Holder      // The parsed form of claims.
+	// The first route table, which was resolved from the members remembered from before a restart.
+	recalled *route.Table
 
 	before              continued
 	isolated            bool
-	deafUntil           time.Time // until then what is not heard is held
-	distrustGossipUntil time.Time // until then a member that only gossip calls dead is not removed
+	deafUntil           time.Time // Until this time, no endpoint is removed for silence.
+	distrustGossipUntil time.Time // Until this time, a member is not removed on the evidence of gossip only.
 }
 
-// New returns a Registry that has seen nothing.
+// New returns an empty Registry.
 func New(opts Options) *Registry {
 	return &Registry{opts: opts, before: continued{past: opts.Past}, last: &Snapshot{}, index: newIndex(), memories: make(map[string]*memory)}
 }
 
-// Confirm says that an operator knows the silent endpoints of a service to be dead:
-// those that are held now go at the next Decide. It reports whether there are any.
+// Confirm records that an operator knows the silent endpoints of a service to be dead. The next Decide removes the
+// endpoints that are currently held. Confirm reports whether there are any.
 func (r *Registry) Confirm(service string) bool {
 	m := r.memories[service]
 	if m == nil {
@@ -110,10 +115,11 @@ func (r *Registry) Confirm(service string) bool {
 	return m.guard.confirm(silents)
 }
 
-// Decide makes the Snapshot for this moment, and says when it is to be called
-// again even if nothing changes; zero for never. A member that gossip has forgotten is
-// dropped with the Snapshot that removes it: the rest is decided without it, so that
-// nothing depends on how often Decide is called.
+// Decide returns the Snapshot for in.Now, and the time at which it must be called again even if nothing changes, or
+// zero if there is none.
+//
+// When a Snapshot removes the endpoint of a member that gossip has forgotten, Decide repeats the decision without that
+// member. This keeps the result independent of how often Decide is called.
 func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
 	snap, due := r.decide(in)
 	for len(snap.Members) > len(in.Members) && len(r.keepServed(in.Members)) < len(snap.Members) {
@@ -147,9 +153,9 @@ func (r *Registry) decide(in Input) (*Snapshot, time.Time) {
 	return snap, due.at
 }
 
-// keepServed sorts the members, and adds those that gossip gave up so long ago
-// that it has forgotten them, but that are still served: because they answer, or
-// because this server has heard no endpoint for longer than gossip remembers.
+// withForgottenMembers returns the members sorted by ID, plus those that gossip has forgotten but that are still
+// served. That happens if their endpoints still answer, or if this server has been isolated for longer than gossip
+// remembers dead members.
 func (r *Registry) keepServed(members []*fleet.Member) []*fleet.Member {
 	if !sorted(members, r.last.Members) {
 		members = slices.Clone(members)
@@ -166,8 +172,8 @@ func (r *Registry) keepServed(members []*fleet.Member) []*fleet.Member {
 	return members
 }
 
-// sorted reports whether members are by id. Those that stand where they stood in was,
-// which is sorted, are not looked at.
+// isSortedByID reports whether members is sorted by ID. It skips pairs that have the same position in prev, which is
+// known to be sorted.
 func sorted(members, was []*fleet.Member) bool {
 	for i := 1; i < len(members); i++ {
 		stayed := i < len(was) && members[i] == was[i] && members[i-1] == was[i-1]
@@ -178,7 +184,7 @@ func sorted(members, was []*fleet.Member) bool {
 	return true
 }
 
-// missing returns those of was that are not among now; both are by id.
+// missingMembers returns the members of prev that are not in current. Both must be sorted by ID.
 func missing(was, now []*fleet.Member) (gone []*fleet.Member) {
 	for _, m := range was {
 		for len(now) > 0 && fleet.CompareIDs(now[0], m) < 0 {
@@ -193,8 +199,9 @@ func missing(was, now []*fleet.Member) (gone []*fleet.Member) {
 	return gone
 }
 
-// countRemovals reports to damping which endpoints are removed now without having asked. One that is alive by a fresh
-// answer does not flap: another process at its address, or an operator, takes it out.
+// countRemovals records for damping which endpoints this decision removes involuntarily. A contradicted endpoint is not
+// counted, because its process is alive. It is only removed by an operator or by another process at its address, and
+// that is not flapping.
 func (r *Registry) countRemovals(now time.Time, c *candidates) {
 	if c.bad == 0 {
 		return
@@ -209,8 +216,8 @@ func (r *Registry) countRemovals(now time.Time, c *candidates) {
 	}
 }
 
-// dampShare is which part of a service damping may keep waiting: what the guard allows to
-// go.
+// maxExcludedShare returns the share of a service that damping and outlier detection may keep out of service. It is the
+// share that the guard allows to be removed.
 func (r *Registry) dampShare() float64 {
 	if r.opts.Guard > 0 {
 		return r.opts.Guard
@@ -218,8 +225,8 @@ func (r *Registry) dampShare() float64 {
 	return DefaultGuard
 }
 
-// serve puts together what is shown of a service, and what of it is served. It is
-// what it was where neither the candidates nor a memory ask for something else.
+// buildService returns the Snapshot's entry for a service. It reuses the previous entry if the candidates are
+// unchanged, the service has no state and no warm-up step is due.
 func (r *Registry) serve(in *Input, c *candidates, due *soonest) Service {
 	now := in.Now
 	if m := r.memories[c.name]; m != nil {
@@ -235,8 +242,8 @@ func (r *Registry) serve(in *Input, c *candidates, due *soonest) Service {
 	return c.shown
 }
 
-// decide judges each candidate. What is remembered of the service may be nil: those
-// that were judged without, and have not changed, are not judged again.
+// evaluate decides which candidates are served and assembles the Service. If m is nil, as it was the last time,
+// unchanged candidates are not evaluated again.
 func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope zoneaware.Scope) Service {
 	s := Service{Name: c.name, Mode: c.mode, List: c.list, Protocol: c.protocol()}
 	s.configure(c.rulings.settings)
@@ -273,8 +280,8 @@ func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope zoneaw
 	return s
 }
 
-// judge says whether c is served. Damping continues to count for one that is forced,
-// for the time when it is no longer forced.
+// decideOutcome decides whether c is served. Damping keeps tracking a forced endpoint, so that its state is correct
+// when the override ends.
 func (c *candidate) judge(now time.Time, m *memory, due *soonest) outcome {
 	if c.outranked {
 		return outcome{}
@@ -301,7 +308,7 @@ func (c *candidate) judge(now time.Time, m *memory, due *soonest) outcome {
 	return o
 }
 
-// soonest keeps the earliest of the moments after now that are added to it.
+// earliestDeadline tracks the earliest of the times that are added to it, ignoring those that are not after now.
 type soonest struct{ now, at time.Time }
 
 func (s *soonest) add(t time.Time) {

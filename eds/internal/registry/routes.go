@@ -11,24 +11,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// routed is what the members of a service say of its routes. It is counted, so that a member that
-// says what others say costs nothing.
+// routeCounts aggregates the routes and protocols that a service's members announce. It uses reference counts, so that
+// a member that announces the same as the others does not cause the routes to be resolved again.
 type routed struct {
-	alive   int // members
-	able    int // of those, the ones that can serve
-	h2      int // of those, the ones that speak HTTP/2
+	alive   int // Number of live members.
+	able    int // Number of live members that report themselves healthy.
+	h2      int // Number of healthy members that use HTTP/2.
 	claims  map[fleet.Route]claimants
-	changed bool // what routes returns, since it was asked last
-	present bool // the service had members then, or an endpoint in service
+	changed bool // The result of routes has changed since the routes were last resolved.
+	present bool // At that time, the service had a live member or an endpoint in service.
 }
 
-// claimants is how many members claim a route.
+// claimants counts the members that claim a route.
 type claimants struct{ alive, all int }
 
-// mostClaims bounds the routes of a service that are counted. Resolve names those above its limit.
+// maxRouteClaims limits how many routes are counted for a service. It is above route.Resolve's own limit, so that
+// Resolve can report the excess.
 const mostClaims = 2 * route.MaxOfService
 
-// count adds a member, or takes it away where n is -1.
+// count adds a member to the counts if n is 1, and removes it if n is -1.
 func (r *routed) count(cand *candidate, n int) {
 	if cand.shown.Source != Gossip {
 		return
@@ -60,15 +61,14 @@ func (r *routed) count(cand *candidate, n int) {
 	}
 }
 
-// routes returns what members that are alive claim; without any, what was claimed by all that are
-// known.
+// routes returns the routes that live members claim. If no member is alive, it returns those of all known members.
 func (r *routed) routes() []fleet.Route {
 	list := slices.SortedFunc(maps.Keys(r.claims), fleet.Route.Compare)
 	return slices.DeleteFunc(list, func(route fleet.Route) bool { return r.alive > 0 && r.claims[route].alive == 0 })
 }
 
-// protocol returns what the members that can serve speak: admission refuses those that differ.
-// Without any it is what the last one spoke.
+// protocol returns the protocol of the service's healthy members. They agree, because admission rejects members that
+// differ. If none is healthy, it returns the protocol of the member that started last.
 func (c *candidates) protocol() string {
 	switch {
 	case c.routed.h2 > 0:
@@ -85,7 +85,8 @@ func (c *candidates) protocol() string {
 	return protocol
 }
 
-// routes returns who answers what: the last table unless something about it has changed.
+// resolveRoutes returns the table that maps hosts and paths to services. It returns the previous table if none of its
+// inputs has changed.
 func (r *Registry) routes(in *Input) *route.Table {
 	stale := r.claimed(in.Claims) || r.last.Routes == nil || r.index.rerouted || in.Rights != r.rights
 	for _, c := range r.index.sorted {
@@ -102,7 +103,7 @@ func (r *Registry) routes(in *Input) *route.Table {
 		services[i] = route.Service{Name: c.name, Alive: c.routed.present, Routes: c.routed.routes()}
 	}
 	before := r.last.Routes
-	if !r.last.Settled { // in which order members were heard of says nothing
+	if !r.last.Settled { // The order in which members are discovered at startup must not decide who gets a route.
 		before = r.recalled
 	}
 	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operator, Rights: in.Rights, Holders: r.holders, Before: before})
@@ -112,8 +113,8 @@ func (r *Registry) routes(in *Input) *route.Table {
 	return table
 }
 
-// claimed takes in who has contested routes. It reports whether that is news: a store that has
-// nothing new hands over what it did before.
+// updateClaims stores the holders of contested routes, and reports whether they have changed. The override store
+// returns the same slice for as long as nothing has changed.
 func (r *Registry) claimed(claims []override.Override) bool {
 	if slicediff.Same(r.claims, claims) {
 		return false

@@ -9,9 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// Rules returns what led to the state of the endpoint h of s, and to whether it is served, in the
-// order in which it counted: what comes later has overruled what was before. What had nothing to
-// say is left out.
+// Rules lists the steps that determined the state of the endpoint h of s and whether it is served. They are in the
+// order in which they applied, so a later rule overrules an earlier one. Rules that had no bearing on h are omitted.
 func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	add := func(rule, result string) { rules = append(rules, client.Rule{Rule: rule, Result: result}) }
 	switch h.State {
@@ -57,7 +56,7 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	return rules
 }
 
-// listed says what the manual list of s, which has one, does to h.
+// describeListEffect describes how the manual list of s affects h. s must have a manual list.
 func (s Service) listed(h *Endpoint) string {
 	switch {
 	case h.Source == Manual:

@@ -14,24 +14,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// ruling is what operators set for one endpoint. An override may name the process by
-// its uuid and another one its address: where both say something the later counts.
+// mergedOverride is the combined effect of the operators' overrides on one endpoint. One override may target the
+// process by its UUID, and another its address. If both set a field, the later one wins.
 type ruling struct {
 	state  override.State
 	weight uint32
 	tags   map[string]string
-	by     *override.Override // the one that set state; without a state the latest
+	by     *override.Override // The override that set state, or the latest override if none did.
 
 	made parts
 }
 
-// parts is what a ruling was made of. Each may be nil.
+// overrideSources holds the overrides from which a mergedOverride was built. Each may be nil.
 type parts struct {
-	addr, id *override.Override // about its address, and its process
-	selected *override.Override // about endpoints of all services like this one
+	addr, id *override.Override // The overrides that target the endpoint's address and its process.
+	selected *override.Override // The latest override that selects the endpoint across all services.
 }
 
-// ruling makes one ruling, or nil.
+// merge combines the sources. It returns nil if there are none.
 func (m parts) ruling() *ruling {
 	r := m.own()
 	if m.selected != nil && !r.sets() {
@@ -46,7 +46,7 @@ func (m parts) ruling() *ruling {
 	return r
 }
 
-// own makes a ruling of what is about one endpoint alone, which comes first.
+// mergeDirect combines the overrides that target only this endpoint. They take precedence over a selection.
 func (m parts) own() *ruling {
 	a, b := m.addr, m.id
 	switch {
@@ -70,18 +70,18 @@ func (m parts) own() *ruling {
 	return r
 }
 
-// sets reports whether r sets a state; r may be nil.
+// setsState reports whether r sets a state. r may be nil.
 func (r *ruling) sets() bool { return r != nil && r.state != "" }
 
-// out reports whether the endpoint is not to be served; r may be nil.
+// takesOut reports whether r keeps the endpoint out of service. r may be nil.
 func (r *ruling) out() bool {
 	return r != nil && (r.state == override.Drain || r.state == override.Exclude)
 }
 
-// force reports whether the endpoint is to be served in any case; r may be nil.
+// forces reports whether r forces the endpoint into service. r may be nil.
 func (r *ruling) force() bool { return r != nil && r.state == override.Force }
 
-// apply replaces fields of h by what r sets; r may be nil.
+// apply returns h with the weight and tags that r sets. r may be nil.
 func (r *ruling) apply(h Endpoint) Endpoint {
 	if r == nil {
 		return h
@@ -96,7 +96,8 @@ func (r *ruling) apply(h Endpoint) Endpoint {
 	return h
 }
 
-// retag sets tags by the names that the API has for them.
+// withTags returns e with the given tags set. As in the HTTP API, the tags "az", "region" and "canary" stand for fields
+// of e.
 func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
 	further := make(map[string]string)
 	for name, value := range decided {
@@ -106,7 +107,7 @@ func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
 		case "region":
 			e.Locality.Region = value
 		case "canary":
-			e.Canary, _ = strconv.ParseBool(value) // override.Check has read it
+			e.Canary, _ = strconv.ParseBool(value) // The value was validated when the override was written.
 		default:
 			further[name] = value
 		}
@@ -115,7 +116,8 @@ func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
 		return e
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Tags)) {
-		if _, ok := further[name]; !ok && len(further) < fleet.MaxTags { // Envoy is given no more
+		// Envoy never receives more tags than this.
+		if _, ok := further[name]; !ok && len(further) < fleet.MaxTags {
 			further[name] = e.Tags[name]
 		}
 	}
@@ -123,19 +125,19 @@ func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
 	return e
 }
 
-// rulings finds the overrides about the endpoints of one service, its settings and its split. The zero
-// value has none.
+// serviceOverrides indexes the overrides for one service's endpoints, settings and traffic split. The zero value is
+// empty.
 type rulings struct {
 	settings *override.Override
 	split    *override.Override
-	selected []selection         // of all services
-	made     []override.Override // of what: those with an endpoint, sorted by it
+	selected []selection         // The overrides that select endpoints across all services.
+	made     []override.Override // The overrides from which the index was built, sorted by their Endpoint field.
 	byID     map[uuid.UUID]*override.Override
 	byAddr   map[netip.AddrPort]*override.Override
 }
 
-// update takes in which overrides changed. What did not change stays at its
-// place in memory, so that a ruling made of it need not be made again. It reports whether there was any.
+// update replaces the indexed overrides, and reports whether any have changed. An unchanged override keeps its pointer,
+// so that the mergedOverrides built from it stay valid.
 func (r *rulings) update(overrides []override.Override) bool {
 	if r.same(overrides) {
 		return false
@@ -165,8 +167,8 @@ func (r *rulings) update(overrides []override.Override) bool {
 	return true
 }
 
-// set notes the override about an endpoint, which is named by its member's uuid or its
-// address, or about the settings or the split; nil if there is none now.
+// set indexes o under endpoint, which is a member's UUID, an address, override.Settings or override.Split. A nil o
+// removes the entry.
 func (r *rulings) set(endpoint string, o *override.Override) {
 	if endpoint == override.Settings {
 		r.settings = o
@@ -189,8 +191,8 @@ func put[K comparable](m map[K]*override.Override, k K, o *override.Override) {
 	}
 }
 
-// of returns the ruling for cand alone, or nil: what it has, where that
-// still holds.
+// mergedFor returns the merged overrides for cand, or nil if there are none. It ignores other candidates at the same
+// address, and reuses cand's cached result if the sources are unchanged.
 func (r *rulings) of(cand *candidate) *ruling {
 	m := parts{addr: r.byAddr[cand.key.Addr], id: r.byID[cand.key.ID]}
 	if len(r.selected) > 0 {
@@ -202,7 +204,7 @@ func (r *rulings) of(cand *candidate) *ruling {
 	return m.ruling()
 }
 
-// selection is an override for endpoints of all services.
+// selection is an override that selects endpoints across all services, with its conditions parsed.
 type selection struct {
 	*override.Override
 	conditions override.Selection
@@ -213,12 +215,13 @@ func (s selection) same(o selection) bool { return s.Override == o.Override }
 func selectionsOf(overrides []override.Override) []selection {
 	list := make([]selection, len(overrides))
 	for i := range overrides {
-		list[i] = selection{new(overrides[i]), overrides[i].Selection()} // not at its place in a list that would be kept for it
+		// Copy the override, because a pointer into the slice would keep the whole slice alive.
+		list[i] = selection{new(overrides[i]), overrides[i].Selection()}
 	}
 	return list
 }
 
-// latestOf returns the latest override that selects h, or nil.
+// latestMatching returns the latest override that selects h, or nil.
 func latestOf(selections []selection, h Endpoint) (latest *override.Override) {
 	for _, s := range selections {
 		if s.conditions.Has(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
@@ -228,18 +231,18 @@ func latestOf(selections []selection, h Endpoint) (latest *override.Override) {
 	return latest
 }
 
-// same reports whether r was made of these overrides.
+// isBuiltFrom reports whether r already indexes exactly these overrides.
 func (r *rulings) same(overrides []override.Override) bool { return alike(r.made, overrides) }
 
-// alike reports whether two lists about the same service are the same.
+// sameOverrides reports whether two lists of overrides for the same service are equal.
 func alike(a, b []override.Override) bool {
 	return slicediff.Same(a, b) || slices.EqualFunc(a, b, func(a, b override.Override) bool {
 		return a.Endpoint == b.Endpoint && a.Stamp == b.Stamp && a.Step == b.Step
 	})
 }
 
-// byService parts the overrides for endpoints by service. They are sorted by service,
-// lists before endpoints.
+// groupByService groups the overrides by service, leaving out manual lists. The input must be sorted by service, with
+// each service's manual list first.
 func byService(all []override.Override) map[string][]override.Override {
 	parts := make(map[string][]override.Override)
 	for len(all) > 0 {

@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// Source says who put an endpoint on the list.
+// Source says whether an endpoint comes from a registration or from an operator's manual list.
 type Source string
 
 // The sources of an endpoint.
@@ -29,61 +29,61 @@ const (
 	Manual Source = "manual"
 )
 
-// Snapshot is everything this EDS server holds true at one moment. It is
-// immutable: any goroutine may read it for as long as it likes.
+// Snapshot is this EDS server's view of all services at one moment. It is immutable, so any goroutine may read it for
+// as long as it likes.
 type Snapshot struct {
-	// Settled is false while gossip may still know less than the truth; until then
-	// nothing in Services may be handed to an Envoy.
+	// Settled is false after startup while gossip may not have found all members yet. Until it is true, Services must
+	// not be sent to clients.
 	Settled bool
 
-	// Paused is true after this process was paused, until it has heard what it missed.
+	// Paused is true after this process was suspended, until it has caught up on what it missed.
 	Paused bool
 
-	// Revision is the override store's revision that went in.
+	// Revision is the revision of the override store that the Snapshot reflects.
 	Revision uint64
 
-	// Isolated is true while an endpoint has fallen silent and none is heard:
-	// everything stays as it was, without limit.
+	// Isolated is true while endpoints have stopped answering and this server reaches none at all. No endpoint is
+	// removed for silence during that time, however long it lasts.
 	Isolated bool
 
-	Services []Service       // sorted by name
-	Members  []*fleet.Member // sorted by id, including quarantined and departed ones
+	Services []Service       // Sorted by name.
+	Members  []*fleet.Member // Sorted by ID. Includes quarantined and departed members.
 
-	// Routes says which service answers which host and path. It is the same from one Snapshot to
-	// the next while nothing about it changes.
+	// Routes maps hosts and paths to services. The pointer stays the same from one Snapshot to the next unless the
+	// table changes.
 	Routes *route.Table
 }
 
-// Ready reports whether clients may be given what is in s.
+// Ready reports whether s may be sent to clients.
 func (s *Snapshot) Ready() bool { return s.Settled && !s.Paused }
 
-// Service is one EDS resource: what is served under a name, and what is not and why.
+// Service corresponds to one EDS resource. It lists the endpoints under a name, whether each one is served, and why.
 type Service struct {
 	Name      string
 	Mode      override.Mode
 	List      *override.Override // the manual list, without its endpoints; nil with override.Auto
-	Protocol  string             // that its endpoints speak: "" for HTTP/1.1, or fleet.ProtocolH2
-	Settings  *override.Override // an operator's, for it as a whole; may be nil
-	Split     *Split             // an operator's; may be nil
-	Endpoints []*Endpoint        // sorted by address, the one that has the address first
-	Guard     *Guard             // nil unless it holds
-	Doubts    []Doubt            // what clients say against endpoints, by address
+	Protocol  string             // The endpoints' protocol: "" for HTTP/1.1, or fleet.ProtocolH2.
+	Settings  *override.Override // The override that holds the service's settings. May be nil.
+	Split     *Split             // The traffic split that an operator has set. May be nil.
+	Endpoints []*Endpoint        // Sorted by address. If several share an address, its owner comes first.
+	Guard     *Guard             // Nil unless endpoints are being held in service.
+	Doubts    []Doubt            // Endpoints on which clients' requests fail, sorted by address.
 
-	// ServiceSettings are what Settings has. Its Protocol is the operator's; that of s is the one that counts.
+	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
+	// the effective one.
 	override.ServiceSettings
 
-	// Last is the endpoint that left service last, and Out since when it is not served.
-	// They are set while none is served. Last may be one that Endpoints do not have, since
-	// it has left.
+	// Last is the endpoint that was the last to leave service, and OutSince is when it did. They are only set while no
+	// endpoint is served. Last may be missing from Endpoints if its process has left.
 	Last *Endpoint
 	Out  time.Time
 
-	// Departed are the endpoints that are not shown, since they left, died, or were lost by
-	// gossip: one for each address that no other endpoint has. Sorted by address.
+	// Departed lists the endpoints that are omitted from Endpoints because they left, died or were lost by gossip. It
+	// has one entry for each address that no other endpoint owns, and is sorted by address.
 	Departed []*Endpoint
 }
 
-// configure applies what an operator set for s as a whole; o may be nil.
+// applySettings applies the operator's settings for the whole service. o may be nil.
 func (s *Service) configure(o *override.Override) {
 	if o == nil {
 		return
@@ -97,36 +97,36 @@ func (s *Service) configure(o *override.Override) {
 	}
 }
 
-// Endpoint is one endpoint of a service as the registry sees it. One that stays as it
-// was is the same from one Snapshot to the next.
+// Endpoint is one endpoint of a service as the registry sees it. An unchanged endpoint keeps its pointer from one
+// Snapshot to the next.
 type Endpoint struct {
 	fleet.Endpoint
-	ID      uuid.UUID // of the member; uuid.Nil for a manual endpoint
+	ID      uuid.UUID // The member's ID, or uuid.Nil for a manual endpoint.
 	Source  Source
-	Probe   bool      // a manual endpoint that the operator wants probed
-	State   string    // StateHealthy and its like
-	Served  bool      // in the assignment
-	Held    bool      // served only because guard or isolation say so
-	Warmth  uint8     // tenths of its weight that it has while it warms up; 0 for all of it
-	Until   time.Time // with StateDamped, and StateLying while it is out: when it is served again
-	Since   time.Time // of State, by this server's clock
-	Started time.Time // of the member's process; zero for a manual endpoint
+	Probe   bool      // The operator asked for this manual endpoint to be probed.
+	State   string    // One of the State constants.
+	Served  bool      // The endpoint is sent to clients and gets traffic.
+	Held    bool      // The endpoint is only served because the guard holds it or this server is isolated.
+	Warmth  uint8     // Tenths of its weight that the endpoint gets during warm-up. Zero means the full weight.
+	Until   time.Time // When a damped or ejected endpoint returns to service.
+	Since   time.Time // When State began, by this server's clock.
+	Started time.Time // When the member's process started. Zero for a manual endpoint.
 
-	// Override is what an operator set for this endpoint; may be nil. Weight and
-	// tags are what it says, and State is the endpoint's own. With a Split of the service, Weight
-	// is what gives its group its share.
+	// Override is the operator's override for this endpoint, or nil. It is already applied to Weight and the tags, but
+	// does not affect State. If the service has a Split, Weight is further scaled to give the endpoint's group its
+	// share.
 	Override *override.Override
 
-	basis basis // of State
+	basis basis // Why the endpoint is in State.
 }
 
-// Alike reports whether clients receive the same of h as of o.
+// SameForClients reports whether h and o produce the same configuration for clients.
 func (h *Endpoint) Alike(o *Endpoint) bool {
 	return h == o || h.Addr == o.Addr && h.ID == o.ID && h.Weight == o.Weight &&
 		h.Canary == o.Canary && h.Locality == o.Locality && maps.Equal(h.Tags, o.Tags)
 }
 
-// IDText returns the id of h as answers of the API have it: "" for a manual endpoint.
+// IDText returns the ID of h as the HTTP API shows it, which is "" for a manual endpoint.
 func (h *Endpoint) IDText() string {
 	if h.ID == uuid.Nil {
 		return ""
@@ -143,7 +143,7 @@ func (s *Snapshot) Find(name string) (Service, bool) {
 	return s.Services[i], true
 }
 
-// Member returns the member of this id.
+// Member returns the member with the given ID.
 func (s *Snapshot) Member(id uuid.UUID) (*fleet.Member, bool) {
 	i, known := fleet.FindMember(s.Members, id)
 	if !known {
@@ -155,7 +155,7 @@ func (s *Snapshot) Member(id uuid.UUID) (*fleet.Member, bool) {
 // Serves reports whether the endpoint of a member is in service.
 func (s *Snapshot) Serves(m *fleet.Member) bool { return s.Serving(m) != nil }
 
-// Serving returns the endpoint of a member; nil unless it is in service.
+// ServedEndpoint returns the endpoint of a member, or nil if it is not in service.
 func (s *Snapshot) Serving(m *fleet.Member) *Endpoint {
 	svc, _ := s.Find(m.Service)
 	for _, h := range svc.At(m.Endpoint.Addr) {
@@ -166,7 +166,7 @@ func (s *Snapshot) Serving(m *fleet.Member) *Endpoint {
 	return nil
 }
 
-// InService returns the members with an endpoint in service.
+// InService returns the IDs of the members whose endpoints are in service.
 func (s *Snapshot) InService() map[uuid.UUID]bool {
 	ids := make(map[uuid.UUID]bool)
 	for _, svc := range s.Services {
@@ -179,8 +179,8 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 	return ids
 }
 
-// endpoint returns what s says of the endpoint that key names, or nothing, and whether
-// it was in service but for an operator who kept it out.
+// findEndpoint returns the endpoint with the given key, or the zero value. It also reports whether the endpoint is in
+// service, or would be if no override kept it out.
 func (s *Snapshot) endpoint(service string, key probe.Key) (h Endpoint, inService bool) {
 	svc, _ := s.Find(service)
 	superseded := false
@@ -193,15 +193,14 @@ func (s *Snapshot) endpoint(service string, key probe.Key) (h Endpoint, inServic
 	return Endpoint{}, false
 }
 
-// Same reports whether s and o are the same, taken over from one Snapshot to
-// the next since nothing asked for another. Two that are not the same may still
-// say the same.
+// Same reports whether s was carried over unchanged from o. It only compares pointers, so it can return false for two
+// services with equal content.
 func (s Service) Same(o Service) bool {
 	return len(s.Endpoints) > 0 && slicediff.Same(s.Endpoints, o.Endpoints) && s.Mode == o.Mode && s.Guard == o.Guard
 }
 
-// Changes calls f with each service that may not be the same in two Snapshots, by name: as it was, and as it is. One of the two is nil
-// where there is none.
+// ForEachChange calls f, in order of name, with the old and new version of each service that may differ between two
+// Snapshots. One of the arguments is nil if the service was added or removed.
 func Changes(was, now []Service, f func(was, now *Service)) {
 	byName := func(a, b *Service) int { return strings.Compare(a.Name, b.Name) }
 	slicediff.Sorted(was, now, byName, func(a, b *Service) {
@@ -211,18 +210,18 @@ func Changes(was, now []Service, f func(was, now *Service)) {
 	})
 }
 
-// Retired reports whether all endpoints of s have left as they should. Others are still shown.
+// IsRetired reports whether all endpoints of s have shut down normally. Endpoints that failed would still be listed.
 func (s Service) Retired() bool {
 	return len(s.Endpoints) == 0 && s.Last != nil && s.Last.State == StateLeft
 }
 
-// Served returns the endpoints of s that are in its assignment, in order, one for each
-// address. They are those of s: do not modify them.
+// Served returns the endpoints of s that get traffic, in order, with one for each address. The caller must not modify
+// the endpoints.
 func (s Service) Served() []*Endpoint {
 	return slices.AppendSeq(make([]*Endpoint, 0, len(s.Endpoints)), s.EachServed())
 }
 
-// EachServed walks over what Served returns.
+// EachServed iterates over the endpoints that Served returns.
 func (s Service) EachServed() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		var last *Endpoint
@@ -237,7 +236,7 @@ func (s Service) EachServed() iter.Seq[*Endpoint] {
 	}
 }
 
-// Each walks over all endpoints that are known of s: those that are shown, then Departed.
+// Each iterates over Endpoints and then over Departed.
 func (s Service) Each() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		for _, list := range [][]*Endpoint{s.Endpoints, s.Departed} {
@@ -250,7 +249,7 @@ func (s Service) Each() iter.Seq[*Endpoint] {
 	}
 }
 
-// Again returns what an earlier Snapshot had as was; nil if s does not know it any more.
+// FindCurrent returns the current version of prev, an endpoint from an earlier Snapshot, or nil if s no longer has it.
 func (s Service) Again(was *Endpoint) *Endpoint {
 	for _, list := range [][]*Endpoint{s.At(was.Addr), (Service{Endpoints: s.Departed}).At(was.Addr)} {
 		for _, h := range list {
@@ -262,7 +261,7 @@ func (s Service) Again(was *Endpoint) *Endpoint {
 	return nil
 }
 
-// Localities returns where the endpoints in service are, sorted.
+// Localities returns the number and total weight of the served endpoints in each locality, sorted by locality.
 func (s Service) Localities() []zoneaware.Group {
 	var groups []zoneaware.Group
 	for h := range s.EachServed() {
@@ -276,9 +275,9 @@ func (s Service) Localities() []zoneaware.Group {
 	return groups
 }
 
-// Known counts the endpoints of which this server knows what became of them: they are
-// served, or it knows why they are not. Silence is no reason, and an operator's pin
-// decides about all that there may be.
+// NumAccountedFor counts the endpoints that this server can account for: they are served, or it knows why they are not.
+// Silence is not a known reason. A pinned service returns math.MaxInt32, because the pin accounts for every endpoint
+// that may exist.
 func (s Service) Known() int {
 	if s.Mode == override.Pin {
 		return math.MaxInt32
@@ -289,7 +288,7 @@ func (s Service) Known() int {
 			n++
 		}
 	}
-	var last netip.AddrPort // counted
+	var last netip.AddrPort // The last address that was counted.
 	for _, h := range s.Endpoints {
 		if h.Addr != last && (h.Served || h.Override != nil || h.State != StateSilent) {
 			n, last = n+1, h.Addr
@@ -298,8 +297,7 @@ func (s Service) Known() int {
 	return n
 }
 
-// At returns the endpoints that contend for an address, the one that has it first. They are
-// those of s: do not modify them.
+// At returns the endpoints that have the given address, with its owner first. The caller must not modify the result.
 func (s Service) At(addr netip.AddrPort) []*Endpoint {
 	i := sort.Search(len(s.Endpoints), func(i int) bool { return s.Endpoints[i].Addr.Compare(addr) >= 0 })
 	end := i

@@ -11,15 +11,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-// Split is how an operator shares the requests of a service, and what came of it.
+// Split is a traffic split that an operator has set for a service, together with the shares that it actually achieves.
 type Split struct {
 	By           *override.Override
-	Served       []int // endpoints, by group
-	Uneven       bool  // some group is off, since clients use near endpoints first
-	split.Result       // without Weights, which the endpoints have
+	Served       []int // Number of served endpoints in each group.
+	Uneven       bool  // Zone-aware routing makes at least one group miss its share.
+	split.Result       // Result.Weights is nil, because the weights are stored in the endpoints.
 }
 
-// Trouble says which group does not get its share, and why; "" where all do. s may be nil.
+// Problem explains which group does not get its share and why. It returns "" if all do. s may be nil.
 func (s *Split) Trouble() string {
 	if s == nil {
 		return ""
@@ -47,7 +47,7 @@ func (s *Split) Trouble() string {
 	return off
 }
 
-// Dropped is the share of a service's requests that no endpoint may get: clients answer them with
+// Dropped returns the share of the service's requests that no endpoint may receive. Clients answer those requests with
 // an error.
 func (s Service) Dropped() split.Share {
 	if s.Split == nil {
@@ -56,10 +56,10 @@ func (s Service) Dropped() split.Share {
 	return s.Split.Dropped
 }
 
-// outside is the group of an endpoint that gets no requests of a split.
+// noGroup is the group of an endpoint that gets no requests under a split.
 const outside = -1
 
-// groupOf returns the group of cand; 0 without a split.
+// groupOf returns the index of cand's group in the split, or 0 if there is no split.
 func (c *candidates) groupOf(cand *contender) int {
 	if c.rulings.split == nil {
 		return 0
@@ -78,8 +78,8 @@ func (c *candidates) groupOf(cand *contender) int {
 	return outside
 }
 
-// weigh gives the endpoints in service the weights that a split and a warm-up ask for, or their own
-// again.
+// assignWeights adjusts the weights of the served endpoints for a split, warm-up or trial, and restores their base
+// weights once none applies. It returns nil if there is no split.
 func (c *candidates) weigh(now time.Time, scope zoneaware.Scope) *Split {
 	by := c.rulings.split
 	weighs := by != nil || c.trying || c.rulings.settings != nil && c.rulings.settings.Warmup > 0
@@ -116,7 +116,7 @@ func (c *candidates) weigh(now time.Time, scope zoneaware.Scope) *Split {
 	return s
 }
 
-// ownWeight is the weight of c without a split and a warm-up.
+// baseWeight returns the weight of c before a split or warm-up is applied.
 func (c *contender) ownWeight() uint32 {
 	if c.rules != nil {
 		return cmp.Or(c.rules.weight, c.shown.Weight)
@@ -124,7 +124,7 @@ func (c *contender) ownWeight() uint32 {
 	return c.shown.Weight
 }
 
-// setWeight leaves the endpoint as it is in earlier Snapshots.
+// setWeight copies the endpoint before changing it, because earlier Snapshots share it.
 func (c *contender) setWeight(w uint32, warmth uint8) {
 	if c.endpoint.Weight != w || c.endpoint.Warmth != warmth {
 		c.endpoint = new(*c.endpoint)
@@ -132,7 +132,7 @@ func (c *contender) setWeight(w uint32, warmth uint8) {
 	}
 }
 
-// starved reports whether h gets no requests because of the split of s.
+// isExcludedBySplit reports whether h gets no requests because of the split of s.
 func (s Service) starved(h *Endpoint) bool {
 	if s.Split == nil || h.Served {
 		return false
@@ -142,8 +142,7 @@ func (s Service) starved(h *Endpoint) bool {
 	return g < 0 || by.Groups[g].Share == 0
 }
 
-// share says which group of the split of s, which has one, h is in, what the group gets, and
-// who has set that.
+// describeShare describes h's group in the split, the group's share, and who set it. s must have a split.
 func (s Service) share(h *Endpoint) string {
 	by := s.Split.By.Split
 	said := by.Name(outside) + " gets no requests"

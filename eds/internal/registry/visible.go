@@ -7,9 +7,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-// visible returns what is shown of a service, and what is not, since it left or died, one
-// for each address. With all, endpoints that gossip has given up are shown, too: they are all
-// that there was. Those that left as they should are not expected back.
+// partitionVisible returns the values for Service.Endpoints and Service.Departed. If includeLost is set, endpoints that
+// died or were lost by gossip stay visible, because the service has no others. Endpoints that shut down normally are
+// not expected back, so they always count as departed.
 func (c *candidates) visible(all bool) (shown, departed []*Endpoint) {
 	shown = make([]*Endpoint, 0, len(c.ranked))
 	for i := range c.ranked {
@@ -29,18 +29,17 @@ func (c *candidates) visible(all bool) (shown, departed []*Endpoint) {
 	return shown, departed
 }
 
-// last returns the endpoint of a service without any in service that left it last, and since
-// when it is out; nil if there is none. Operators took the service out if they alone keep that
-// endpoint out.
+// lastToLeave returns the endpoint that was the last to leave a service with no served endpoints, and when it left. It
+// returns nil if there is none. If only an override keeps that endpoint out, an operator has caused the outage.
 func (c *candidates) last() (last *contender, since time.Time) {
 	withheld := slices.ContainsFunc(c.ranked, func(cand contender) bool { return cand.withheld() })
 	for i := range c.ranked {
 		cand := &c.ranked[i]
 		if i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr {
-			continue // it did not have its address
+			continue // Another candidate owns this address.
 		}
 		out := cand.endpoint.Since
-		if withheld { // otherwise none would be served without the operators either
+		if withheld { // Overrides only matter if an endpoint would be served without them.
 			out = c.out(cand)
 		}
 		if last == nil || out.After(since) || out.Equal(since) && cand.withheld() {
@@ -50,12 +49,12 @@ func (c *candidates) last() (last *contender, since time.Time) {
 	return last, since
 }
 
-// withheld reports whether c would be served if no operator kept it out.
+// isWithheld reports whether c would be served if no override kept it out.
 func (c *candidate) withheld() bool {
 	return c.outranked && !c.superseded && c.proposal.reason == none
 }
 
-// out is since when an endpoint that is not served is not: since the first of what keeps it out.
+// outSince returns when an unserved endpoint left service, which is the earliest start of anything that keeps it out.
 func (c *candidates) out(cand *contender) time.Time {
 	var since []time.Time
 	if !cand.withheld() {

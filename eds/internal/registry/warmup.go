@@ -6,21 +6,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// full is the weight of an endpoint that is warm, in tenths of its own.
+// fullWarmth is the weight of an endpoint that has finished warming up, in tenths of its base weight.
 const full = 10
 
-// warmth is how much of its weight an endpoint of this age has, in tenths: one at first, and all after
-// five steps. next is its age at the next step; 0 for none.
+// warmthAt returns how many tenths of its weight an endpoint of the given age gets. It starts with one tenth and
+// reaches the full weight in five steps. next is the age at the next step, or 0 if there is none.
 func warmth(age, warmup time.Duration) (tenths uint32, next time.Duration) {
 	const steps = 5
-	if age >= warmup { // it may be decades, of a machine without a clock
+	if age >= warmup { // The age can be decades if the machine's clock is not set, which would overflow below.
 		return full, 0
 	}
 	step := max(age, 0) * steps / warmup
 	return uint32(1 + 2*step), (step + 1) * warmup / steps
 }
 
-// began is when the process of c started. Its clock may be ahead.
+// warmupStart returns when c's process started. Its clock may be ahead, so the result is never later than the start of
+// its current state.
 func (c *candidate) began() time.Time {
 	if s := c.shown; s.Since.Before(s.Started) {
 		return s.Since
@@ -28,9 +29,9 @@ func (c *candidate) began() time.Time {
 	return c.shown.Started
 }
 
-// warm returns the weights of contenders that are in service, and how many tenths of its own each has: new
-// ones begin with one, and those on trial have one. Where most of them are new, all have their own, since
-// no one else could take their requests.
+// warmupWeights returns the weight of each served endpoint, and how many tenths of its base weight that is. New
+// endpoints start with one tenth, and outliers on trial get one tenth. If most endpoints are new, none is slowed down,
+// because no other endpoint could take their requests.
 func (c *candidates) warm(now time.Time, serving []*contender) (weights, tenths []uint32) {
 	weights, tenths = make([]uint32, len(serving)), make([]uint32, len(serving))
 	most := uint32(0)
@@ -58,7 +59,7 @@ func (c *candidates) warm(now time.Time, serving []*contender) (weights, tenths 
 	return weights, tenths
 }
 
-// heat sets the tenths that each contender has by its age, and returns when they change next.
+// applyWarmup sets each endpoint's entry in tenths according to its age, and returns when the next step is due.
 func heat(now time.Time, warmup time.Duration, serving []*contender, tenths []uint32) time.Time {
 	due, cold := soonest{now: now}, 0
 	for i, cand := range serving {

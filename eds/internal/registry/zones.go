@@ -6,19 +6,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// mostZones bounds the localities of which the share over the fleet is made: each is compared with all.
+// maxZones limits the number of localities for which adjustForZones does its work, because the cost is quadratic.
 const mostZones = 100
 
-// overZones fills in what the groups of a split get where clients use near endpoints first, if each zone has
-// as many requests. The weights are those of the whole service, so that a zone that has endpoints of a small group
-// alone is too weak to keep its requests.
+// adjustForZones computes the share that each group of a split gets when clients prefer endpoints in their own zone. It
+// assumes that all zones send the same number of requests. Weights are set for the whole service, so a zone that only
+// has endpoints of a small group has too little weight to keep its requests local.
 func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 	if !scope.Ranks() {
 		return
 	}
 	at := make(map[fleet.Locality]int)
 	var zones []zoneaware.Group
-	var parts [][]uint64 // of the weight of each zone, by group
+	var parts [][]uint64 // The weight of each zone, broken down by group.
 	for _, cand := range serving {
 		h := cand.endpoint
 		i, known := at[h.Locality]
@@ -39,7 +39,7 @@ func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 	shares := make([]float64, len(s.Served))
 	for _, zone := range zones {
 		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Places(zones)
-		first := uint64(0) // weight of the zones that this one's clients use
+		first := uint64(0) // Total weight of the zones that this zone's clients prefer.
 		for i := range zones {
 			first += weightAt(places, zones, i)
 		}
@@ -50,7 +50,7 @@ func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 			}
 		}
 	}
-	all := true // groups have endpoints, so that none has another one's requests
+	all := true // Every group has endpoints, so no group receives another group's requests.
 	for g, group := range s.By.Split.Groups {
 		all = all && (group.Share == 0 || s.Served[g] > 0)
 	}
@@ -62,8 +62,8 @@ func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 	}
 }
 
-// weightAt is the weight of a zone for clients with these places, which are nil where all are alike; 0 where
-// they use others first.
+// preferredWeight returns the weight that clients with the given placement give to zone i, or 0 if they prefer other
+// zones. A nil placement means that they have no preference.
 func weightAt(places []zoneaware.Place, zones []zoneaware.Group, i int) uint64 {
 	switch {
 	case places == nil:
