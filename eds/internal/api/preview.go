@@ -199,7 +199,7 @@ func changedHosts(was, will *registry.Service) []client.HostPreview {
 		if a != nil && b != nil {
 			same := *b
 			same.Weight = a.Weight
-			if a.Alike(&same) && (float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
+			if a.SameForClients(&same) && (float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
 				return
 			}
 		}

@@ -54,7 +54,7 @@ func (n *narrator) narrate(at time.Time, before, now *registry.Snapshot) (due ti
 		was, _ := before.Find(s.Name)
 		n.guard(at, was, s)
 		n.endpoints(now, was, s)
-		n.split(was.Split.Trouble(), s)
+		n.split(was.Split.Problem(), s)
 		n.doubts(was, s)
 	}
 	for _, s := range before.Services {
@@ -96,9 +96,9 @@ func (n *narrator) guard(at time.Time, was, now registry.Service) {
 		n.logger.Info("connections to endpoints and answers of their processes agree again", "service", now.Name)
 	}
 	switch {
-	case !was.Guard.Silent() && now.Guard.Silent():
+	case !was.Guard.HoldsSilent() && now.Guard.HoldsSilent():
 		n.guards[now.Name] = at.Add(n.round)
-	case was.Guard.Silent() && !now.Guard.Silent():
+	case was.Guard.HoldsSilent() && !now.Guard.HoldsSilent():
 		delete(n.guards, now.Name)
 		n.logger.Info("guard released", "service", now.Name, "kept", was.Guard.Held-was.Guard.Contradicted)
 	}
@@ -116,7 +116,7 @@ func (n *narrator) guard(at time.Time, was, now registry.Service) {
 
 // split logs when a group no longer gets its share, or gets it again.
 func (n *narrator) split(was string, now registry.Service) {
-	switch said := now.Split.Trouble(); {
+	switch said := now.Split.Problem(); {
 	case said == was:
 	case said == "":
 		n.logger.Info("requests are shared as the operator wants again", "service", now.Name)
@@ -159,7 +159,7 @@ func (n *narrator) endpoints(snap *registry.Snapshot, was, now registry.Service)
 		case a == nil:
 			n.logger.Info("endpoint added", "service", now.Name, "address", b.Addr, idOf(b), "source", b.Source, "cause", now.Cause(b))
 		case b == nil:
-			state, cause := snap.Became(now.Name, a)
+			state, cause := snap.CurrentState(now.Name, a)
 			n.logger.Info("endpoint removed", "service", now.Name, "address", a.Addr, idOf(a), "state", state, "cause", cause)
 		}
 	})
@@ -168,7 +168,7 @@ func (n *narrator) endpoints(snap *registry.Snapshot, was, now registry.Service)
 		if now.Last != nil {
 			last = now.Last
 		}
-		_, cause := snap.Became(now.Name, last)
+		_, cause := snap.CurrentState(now.Name, last)
 		n.logger.Warn("service has no endpoint left", "service", now.Name, "last", last.Addr, "cause", cause)
 	}
 }

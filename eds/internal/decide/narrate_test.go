@@ -125,13 +125,13 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 
 func TestEndpointsThatFailRequestsAreLogged(t *testing.T) {
 	n := newTold()
-	doubt := registry.Doubt{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Zone: fleet.Locality{Region: "eu", Zone: "b"}}
+	doubt := registry.Outlier{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Zone: fleet.Locality{Region: "eu", Zone: "b"}}
 	for _, tt := range []struct {
-		doubts []registry.Doubt
+		doubts []registry.Outlier
 		want   string
 	}{
-		{[]registry.Doubt{doubt}, `level=WARN msg="all requests to an endpoint fail while its health check passes: see rollcall status" service=web address=10.0.0.1:80 from_zone=eu/b` + "\n"},
-		{[]registry.Doubt{doubt, {}}, ""},
+		{[]registry.Outlier{doubt}, `level=WARN msg="all requests to an endpoint fail while its health check passes: see rollcall status" service=web address=10.0.0.1:80 from_zone=eu/b` + "\n"},
+		{[]registry.Outlier{doubt, {}}, ""},
 		{nil, `level=INFO msg="requests to healthy endpoints no longer fail" service=web` + "\n"},
 	} {
 		if log, _ := n.of(time.Unix(1e9, 0), registry.Service{Doubts: tt.doubts}); log != tt.want {

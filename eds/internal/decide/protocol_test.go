@@ -69,10 +69,10 @@ func (s *speakers) pass() *registry.Snapshot {
 
 // start starts the server, which remembers what it served.
 func (s *speakers) start(t *testing.T) {
-	past := registry.Past{}
+	past := registry.PriorStates{}
 	if s.loop != nil {
 		for id := range s.loop.Snapshot().InService() {
-			past[id] = registry.Was{State: registry.StateHealthy, Served: true}
+			past[id] = registry.PriorState{State: registry.StateHealthy, Served: true}
 		}
 	}
 	s.evidence = nil

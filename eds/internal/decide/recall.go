@@ -13,7 +13,7 @@ import (
 
 // Recall hands over since when endpoints are in their states, as another EDS server has it that did not restart. Any
 // goroutine may call it.
-func (l *Loop) Recall(ctx context.Context, states registry.Past) {
+func (l *Loop) Recall(ctx context.Context, states registry.PriorStates) {
 	select {
 	case l.states <- states:
 	case <-ctx.Done():

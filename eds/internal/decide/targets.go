@@ -103,7 +103,7 @@ func (t *targets) update(now time.Time, members []*fleet.Member, overrides []ove
 }
 
 // newTargets starts with the members that had left or died before a restart.
-func newTargets(self uuid.UUID, departed []*fleet.Member, past registry.Past) targets {
+func newTargets(self uuid.UUID, departed []*fleet.Member, past registry.PriorStates) targets {
 	t := targets{self: self, departed: make(map[*fleet.Member]bool), ended: make(map[probe.Key]probe.Evidence)}
 	for _, m := range departed {
 		t.departed[m] = true

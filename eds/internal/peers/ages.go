@@ -17,15 +17,15 @@ const maxAges = 50_000
 const agesWithin = time.Minute
 
 // statesOf returns the state of each endpoint that registered itself.
-func statesOf(snap *registry.Snapshot) registry.Past {
-	states := make(registry.Past)
+func statesOf(snap *registry.Snapshot) registry.PriorStates {
+	states := make(registry.PriorStates)
 	if !snap.Settled {
 		return states
 	}
 	for _, svc := range snap.Services {
 		for _, h := range svc.Endpoints {
 			if h.ID != uuid.Nil && len(states) < maxAges {
-				states[h.ID] = registry.Was{State: h.State, Since: h.Since}
+				states[h.ID] = registry.PriorState{State: h.State, Since: h.Since}
 			}
 		}
 	}
@@ -34,7 +34,7 @@ func statesOf(snap *registry.Snapshot) registry.Past {
 
 // Ages waits for another server that knows the fleet, and hands over since when endpoints are in their states. It is for
 // a server that has just started.
-func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.Past)) {
+func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.PriorStates)) {
 	ctx, cancel := context.WithTimeout(ctx, agesWithin)
 	defer cancel()
 	tick := time.NewTicker(again)
@@ -47,7 +47,7 @@ func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.
 			asked, cancel := context.WithTimeout(ctx, answerWithin)
 			b, err := p.Ask(asked, m, encode(question{Peer: "ages"}))
 			cancel()
-			var states registry.Past
+			var states registry.PriorStates
 			if err == nil && json.Unmarshal(b, &states) == nil && len(states) > 0 { // one of an earlier release has none
 				recall(ctx, states)
 				return

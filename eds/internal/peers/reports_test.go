@@ -88,12 +88,12 @@ func TestServerThatHasStartedTakesAgesFromAnother(t *testing.T) {
 		known := serving(80)
 		known.Services[0].Endpoints[0].ID, known.Services[0].Endpoints[0].State, known.Services[0].Endpoints[0].Since = uuid.UUID{9}, registry.StateHealthy, since
 		time.AfterFunc(3*time.Second, func() { p.snaps[1].Store(known) })
-		var got registry.Past
-		p.here.Ages(t.Context(), func(_ context.Context, states registry.Past) { got = states })
+		var got registry.PriorStates
+		p.here.Ages(t.Context(), func(_ context.Context, states registry.PriorStates) { got = states })
 		if was := got[uuid.UUID{9}]; len(got) != 1 || was.State != registry.StateHealthy || !was.Since.Equal(since) {
 			t.Errorf("%+v", got)
 		}
 		p.silent.Store(true) // it does not ask for ever
-		p.here.Ages(t.Context(), func(context.Context, registry.Past) { t.Error("a silent server has ages") })
+		p.here.Ages(t.Context(), func(context.Context, registry.PriorStates) { t.Error("a silent server has ages") })
 	})
 }

@@ -44,7 +44,7 @@ func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *te
 		if delete(evidence, probe.KeyOf(&lost)); c.evidence != (probe.Evidence{}) {
 			evidence[probe.KeyOf(&lost)] = c.evidence
 		}
-		woke := now.Add(-rejoin / 2) // gossip may not have seen all members since
+		woke := now.Add(-gossipRecoveryTime / 2) // gossip may not have seen all members since
 		snap, _ := r.Decide(Input{Now: now, Settled: true, Members: members, Evidence: evidence, Woke: woke})
 		if got := snap.InService()[lost.ID]; got != c.served {
 			t.Errorf("%s: it is served: %t", name, got)
@@ -58,7 +58,7 @@ func TestContainerRecoversWithoutItsAgent(t *testing.T) {
 	m.Liveness, m.Since, m.Endpoint.Health, m.Probe.OnBehalf = fleet.Dead, now, fleet.Unhealthy, true
 	m.Registered = fleet.Registered{By: "10.0.0.7", Watched: true}
 	for since, want := range map[time.Duration]string{-time.Minute: StateUnhealthy, time.Second: StateHealthy} { // it may have been ill behind an open port
-		if got := proposalOf(m, probe.Evidence{Verdict: probe.Good, Tried: true, Since: now.Add(since)}); got.state != want {
+		if got := proposalForMember(m, probe.Evidence{Verdict: probe.Good, Tried: true, Since: now.Add(since)}); got.state != want {
 			t.Errorf("it answers since %s after its agent was lost, and is %s", since, got.state)
 		}
 	}

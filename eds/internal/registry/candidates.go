@@ -15,94 +15,94 @@ import (
 // candidate is an endpoint that could be served, together with the proposal that follows from its own gossip state and
 // probe results. When either of those changes, a new candidate replaces it.
 type candidate struct {
-	key probe.Key
-	of  *candidates
+	key     probe.Key
+	service *serviceCandidates
 	// The endpoint before overrides are applied, with Served set. Most Snapshots share this pointer.
-	shown *Endpoint
-	own   *ruling // The merged overrides that target this candidate directly, or nil.
+	base        *Endpoint
+	ownOverride *mergedOverride // The merged overrides that target this candidate directly, or nil.
 	// The overrides that apply. A manual endpoint may take those of the member at its address.
-	rules    *ruling
-	routes   []fleet.Route  // Routes that the member claims. Nil if they would exceed maxRouteClaims.
-	protocol string         // The protocol that the member announces.
-	evidence probe.Evidence // The probe results from which proposal was computed.
-	proposal proposal
-	well     time.Time // When client requests to the endpoint began to succeed again. Zero if they never failed.
+	appliedOverride *mergedOverride
+	routes          []fleet.Route  // Routes that the member claims. Nil if they would exceed maxRouteClaims.
+	protocol        string         // The protocol that the member announces.
+	evidence        probe.Evidence // The probe results from which proposal was computed.
+	proposal        proposal
+	recoveredAt     time.Time // When client requests to the endpoint began to succeed again. Zero if they never failed.
 
-	alive    bool // Gossip reports the member as alive.
-	onBehalf bool // Another process registered the endpoint on its behalf.
-	declines bool // The member reports a health other than healthy.
-	ended    bool // The endpoint is no longer probed, so evidence holds its last results.
-	stale    bool // The inputs have changed, and a new candidate replaces this one.
+	alive            bool // Gossip reports the member as alive.
+	onBehalf         bool // Another process registered the endpoint on its behalf.
+	reportsUnhealthy bool // The member reports a health other than healthy.
+	evidenceIsFinal  bool // The endpoint is no longer probed, so evidence holds its last results.
+	stale            bool // The inputs have changed, and a new candidate replaces this one.
 
 	// The next three fields depend on the rest of the service. They are set by rank.
-	outranked  bool // An override keeps the endpoint out of service, or another candidate holds its address.
+	excluded   bool // An override keeps the endpoint out of service, or another candidate holds its address.
 	forced     bool // An override forces the endpoint into service regardless of its health.
 	superseded bool // A higher-ranked process has the same address.
 
-	silent *silent // Nil unless the proposal's reason is inconclusive.
+	silence *silenceState // Nil unless the proposal's reason is inconclusive.
 
 	// memberAtAddr is set for a manual endpoint that is not probed. It is the member at the same address, whose health
 	// is displayed for the manual endpoint, or nil if there is none.
-	witness *candidate
+	memberAtAddr *candidate
 }
 
 // rankedCandidate is an entry in a service's sorted list of candidates. It caches the result of evaluating the
 // candidate.
-type contender struct {
+type rankedCandidate struct {
 	*candidate
-	endpoint *Endpoint // The endpoint as it appears in the Snapshot. Nil until the candidate is evaluated.
-	judged   bool      // endpoint is up to date, provided that the service has no serviceState.
-	group    int       // Index of the endpoint's group in the service's traffic split.
+	endpoint  *Endpoint // The endpoint as it appears in the Snapshot. Nil until the candidate is evaluated.
+	evaluated bool      // endpoint is up to date, provided that the service has no serviceState.
+	group     int       // Index of the endpoint's group in the service's traffic split.
 
 	// served and hidden are copied here so that scanning thousands of candidates does not follow a pointer for each.
 	served, hidden bool
-	light          bool // The endpoint is an outlier on trial, and gets a reduced weight.
+	onTrial        bool // The endpoint is an outlier on trial, and gets a reduced weight.
 }
 
 // serviceCandidates holds all candidates of one service. It is kept from one Snapshot to the next, so that the cost of
 // a Snapshot is proportional to what changed.
-type candidates struct {
+type serviceCandidates struct {
 	name string
 	mode override.Mode
 	// The override that holds the manual list, with its Endpoints removed. Nil if the mode is override.Auto.
-	list   *override.Override
-	manual []*candidate
-	fresh  []*candidate  // New candidates that are not in ranked yet.
-	stale  []*candidate  // Outdated candidates that are still in ranked.
-	ranked []contender   // Sorted by address. Within an address, the best candidate comes first.
-	by     override.Mode // The value of mode when the candidates were last ranked.
-	bad    int           // Number of candidates whose proposal is an involuntary removal.
-	routed routed
+	list        *override.Override
+	manual      []*candidate
+	pending     []*candidate      // New candidates that are not in ranked yet.
+	stale       []*candidate      // Outdated candidates that are still in ranked.
+	ranked      []rankedCandidate // Sorted by address. Within an address, the best candidate comes first.
+	rankedMode  override.Mode     // The value of mode when the candidates were last ranked.
+	numFailing  int               // Number of candidates whose proposal is an involuntary removal.
+	routeCounts routeCounts
 
-	rulings rulings // The overrides for this service's endpoints, settings and traffic split.
+	overrides serviceOverrides // The overrides for this service's endpoints, settings and traffic split.
 
-	changed bool      // Something has changed since the last Snapshot.
-	plain   bool      // result was computed from the candidates only, without a serviceState.
-	weighed bool      // A split, warm-up or trial has adjusted the weights in result.
-	trying  bool      // At least one endpoint is an outlier on trial.
-	warmer  time.Time // When the warm-up next changes a weight. Zero if it never does.
-	shown   Service   // The service as it appears in the last Snapshot.
-	serving bool      // At least one endpoint is in service.
+	changed        bool      // Something has changed since the last Snapshot.
+	stateless      bool      // result was computed from the candidates only, without a serviceState.
+	reweighted     bool      // A split, warm-up or trial has adjusted the weights in result.
+	anyOnTrial     bool      // At least one endpoint is an outlier on trial.
+	nextWarmupStep time.Time // When the warm-up next changes a weight. Zero if it never does.
+	result         Service   // The service as it appears in the last Snapshot.
+	serving        bool      // At least one endpoint is in service.
 }
 
 // reachability says how well this server reaches the endpoints of a service. Hanging endpoints are ignored.
-type reach int
+type reachability int
 
 const (
-	nothing reach = iota // No endpoint is fit to serve.
-	unheard              // Some endpoints may be fit to serve, but none answered its last probe.
-	heard                // At least one endpoint answers, or is served without being probed.
+	noneUsable    reachability = iota // No endpoint is fit to serve.
+	noneAnswering                     // Some endpoints may be fit to serve, but none answered its last probe.
+	someAnswering                     // At least one endpoint answers, or is served without being probed.
 )
 
-func (c *candidates) reach() (r reach) {
+func (c *serviceCandidates) reachability() (r reachability) {
 	for _, cand := range c.ranked {
-		w := &cand.proposal
+		p := &cand.proposal
 		switch {
-		case w.reason != none || cand.outranked:
-		case w.heard || cand.unasked() || cand.evidence.Unable:
-			return heard
+		case p.reason != reasonNone || cand.excluded:
+		case p.answered || cand.isUnprobedManual() || cand.evidence.Unable:
+			return someAnswering
 		default:
-			r = unheard
+			r = noneAnswering
 		}
 	}
 	return r
@@ -110,50 +110,50 @@ func (c *candidates) reach() (r reach) {
 
 // maxIncrementalChanges is the largest number of changed candidates that are inserted and removed one by one. With
 // more, the whole list is sorted again.
-const few = 16
+const maxIncrementalChanges = 16
 
 // refresh removes the stale candidates from ranked, inserts the pending ones, and attaches the current overrides to
 // each candidate.
-func (c *candidates) keep(overrides []override.Override, selected []selection) {
-	ruled := c.rulings.update(overrides)
-	if !slices.EqualFunc(c.rulings.selected, selected, selection.same) {
-		c.rulings.selected, ruled = selected, true
+func (c *serviceCandidates) refresh(overrides []override.Override, selected []selection) {
+	overridesChanged := c.overrides.update(overrides)
+	if !slices.EqualFunc(c.overrides.selections, selected, selection.same) {
+		c.overrides.selections, overridesChanged = selected, true
 	}
-	for _, cand := range c.fresh {
-		cand.own = c.rulings.of(cand)
-		c.count(cand, 1)
+	for _, cand := range c.pending {
+		cand.ownOverride = c.overrides.mergedFor(cand)
+		c.updateCounts(cand, 1)
 	}
 	for _, cand := range c.stale {
-		c.count(cand, -1)
+		c.updateCounts(cand, -1)
 	}
-	all := ruled || c.mode != c.by
-	if len(c.fresh)+len(c.stale) <= few {
-		c.replace()
+	rankAll := overridesChanged || c.mode != c.rankedMode
+	if len(c.pending)+len(c.stale) <= maxIncrementalChanges {
+		c.mergeIncrementally()
 	} else {
-		c.sort()
-		all = true
+		c.mergeBySorting()
+		rankAll = true
 	}
-	if ruled {
+	if overridesChanged {
 		for i := range c.ranked {
-			c.ranked[i].own = c.rulings.of(c.ranked[i].candidate)
+			c.ranked[i].ownOverride = c.overrides.mergedFor(c.ranked[i].candidate)
 		}
 	}
-	if all {
+	if rankAll {
 		c.rank(0, len(c.ranked))
 	}
-	c.fresh, c.stale, c.by = nil, nil, c.mode
+	c.pending, c.stale, c.rankedMode = nil, nil, c.mode
 }
 
 // updateCounts adds cand to the service's counters if n is 1, and removes it if n is -1.
-func (c *candidates) count(cand *candidate, n int) {
-	c.routed.count(cand, n)
-	if cand.proposal.reason.against() {
-		c.bad += n
+func (c *serviceCandidates) updateCounts(cand *candidate, n int) {
+	c.routeCounts.count(cand, n)
+	if cand.proposal.reason.isInvoluntary() {
+		c.numFailing += n
 	}
 }
 
 // mergeIncrementally removes the stale candidates from ranked and inserts the pending ones, one at a time.
-func (c *candidates) replace() {
+func (c *serviceCandidates) mergeIncrementally() {
 	for _, cand := range c.stale {
 		i, _ := c.search(cand)
 		for c.ranked[i].candidate != cand {
@@ -162,34 +162,34 @@ func (c *candidates) replace() {
 		c.ranked = slices.Delete(c.ranked, i, i+1)
 		c.rank(i-1, i+1)
 	}
-	for _, cand := range c.fresh {
+	for _, cand := range c.pending {
 		i, _ := c.search(cand)
-		c.ranked = slices.Insert(c.ranked, i, contender{candidate: cand})
+		c.ranked = slices.Insert(c.ranked, i, rankedCandidate{candidate: cand})
 		c.rank(i-1, i+2)
 	}
 }
 
 // search returns the position in ranked at which cand sorts.
-func (c *candidates) search(cand *candidate) (int, bool) {
-	return slices.BinarySearchFunc(c.ranked, cand, func(c contender, cand *candidate) int { return compareContenders(c.candidate, cand) })
+func (c *serviceCandidates) search(cand *candidate) (int, bool) {
+	return slices.BinarySearchFunc(c.ranked, cand, func(c rankedCandidate, cand *candidate) int { return compareCandidates(c.candidate, cand) })
 }
 
 // mergeBySorting has the same effect on the order as mergeIncrementally, but is faster when many candidates have
 // changed.
-func (c *candidates) sort() {
-	c.ranked = slices.DeleteFunc(c.ranked, func(c contender) bool { return c.candidate.stale })
-	for _, cand := range c.fresh {
-		c.ranked = append(c.ranked, contender{candidate: cand})
+func (c *serviceCandidates) mergeBySorting() {
+	c.ranked = slices.DeleteFunc(c.ranked, func(c rankedCandidate) bool { return c.candidate.stale })
+	for _, cand := range c.pending {
+		c.ranked = append(c.ranked, rankedCandidate{candidate: cand})
 	}
-	slices.SortFunc(c.ranked, func(a, b contender) int { return compareContenders(a.candidate, b.candidate) })
+	slices.SortFunc(c.ranked, func(a, b rankedCandidate) int { return compareCandidates(a.candidate, b.candidate) })
 }
 
 func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidate {
-	w := proposalOf(m, e)
-	shown := &Endpoint{Endpoint: m.Endpoint, ID: key.ID, Source: Gossip, State: w.state, Served: true, Since: w.since, Started: m.Started, basis: w.basis}
+	p := proposalForMember(m, e)
+	base := &Endpoint{Endpoint: m.Endpoint, ID: key.ID, Source: Gossip, State: p.state, Served: true, Since: p.since, Started: m.Started, basis: p.basis}
 	return &candidate{
-		key: key, alive: m.Liveness == fleet.Alive, evidence: e, proposal: w, shown: shown,
-		routes: m.Routes, protocol: m.Protocol, onBehalf: m.Probe.OnBehalf, declines: m.Endpoint.Health != fleet.Healthy,
+		key: key, alive: m.Liveness == fleet.Alive, evidence: e, proposal: p, base: base,
+		routes: m.Routes, protocol: m.Protocol, onBehalf: m.Probe.OnBehalf, reportsUnhealthy: m.Endpoint.Health != fleet.Healthy,
 	}
 }
 
@@ -199,50 +199,50 @@ func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.K
 	c := &candidate{key: probe.Key{Addr: h.Addr}, proposal: proposal{state: StateUnprobed}}
 	if h.Probe {
 		c.evidence = evidence[c.key]
-		c.proposal = probed(c.evidence)
+		c.proposal = proposalFromProbes(c.evidence)
 	}
 	if since.After(c.proposal.since) {
 		c.proposal.since = since
 	}
-	c.shown = &Endpoint{Endpoint: h.Endpoint, Source: Manual, Probe: h.Probe, State: c.proposal.state, Served: true, Since: c.proposal.since}
+	c.base = &Endpoint{Endpoint: h.Endpoint, Source: Manual, Probe: h.Probe, State: c.proposal.state, Served: true, Since: c.proposal.since}
 	return c
 }
 
 // health returns the state of c before the guard, damping and overrides are applied.
 func (c *candidate) health() string {
-	if c.witness != nil {
-		return c.witness.shown.State
+	if c.memberAtAddr != nil {
+		return c.memberAtAddr.base.State
 	}
-	return c.shown.State
+	return c.base.State
 }
 
 // isUnprobedManual reports whether an operator listed c without a probe, so that it is served regardless of its health.
-func (c *candidate) unasked() bool { return c.shown.Source == Manual && !c.shown.Probe }
+func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && !c.base.Probe }
 
 // rank works out which of the candidates in ranked[from:to] are excluded, forced or superseded. The result depends on a
 // candidate's neighbours, because only the first candidate for an address can be served. An override for a single
 // endpoint takes precedence over the manual list.
-func (c *candidates) rank(from, to int) {
+func (c *serviceCandidates) rank(from, to int) {
 	for i := max(from, 0); i < min(to, len(c.ranked)); i++ {
 		cand := &c.ranked[i]
-		second := i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr
-		cand.superseded = second && c.ranked[i-1].shown.Source == Gossip
-		rules, witness := cand.own, (*candidate)(nil)
-		if cand.shown.Source == Manual && i+1 < len(c.ranked) && c.ranked[i+1].key.Addr == cand.key.Addr {
-			if own := c.ranked[i+1].own; own.sets() || !rules.sets() {
-				rules = own // An override for the process also applies to the manual entry at its address.
+		isDuplicate := i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr
+		cand.superseded = isDuplicate && c.ranked[i-1].base.Source == Gossip
+		applied, member := cand.ownOverride, (*candidate)(nil)
+		if cand.base.Source == Manual && i+1 < len(c.ranked) && c.ranked[i+1].key.Addr == cand.key.Addr {
+			if own := c.ranked[i+1].ownOverride; own.setsState() || !applied.setsState() {
+				applied = own // An override for the process also applies to the manual entry at its address.
 			}
-			if cand.unasked() {
-				witness = c.ranked[i+1].candidate
+			if cand.isUnprobedManual() {
+				member = c.ranked[i+1].candidate
 			}
 		}
-		if cand.rules != rules || cand.witness != witness {
-			cand.rules, cand.witness, cand.endpoint = rules, witness, nil
+		if cand.appliedOverride != applied || cand.memberAtAddr != member {
+			cand.appliedOverride, cand.memberAtAddr, cand.endpoint = applied, member, nil
 		}
 		cand.group = c.groupOf(cand)
-		cand.forced = !second && rules.force() && cand.group != outside
-		cand.outranked = second || rules.out() || cand.group == outside || (c.mode == override.Pin && cand.shown.Source == Gossip && !cand.forced)
-		cand.judged = false
+		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
+		cand.excluded = isDuplicate || applied.takesOut() || cand.group == noGroup || (c.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
+		cand.evaluated = false
 	}
 }
 
@@ -250,13 +250,13 @@ func (c *candidates) rank(from, to int) {
 type outcome struct {
 	served, held bool
 	lying        bool
-	basis        basis     // The basis of StateLying. It is only used if lying is set.
-	light        bool      // The endpoint is an outlier on trial, and gets a reduced weight.
-	since, until time.Time // The start and end of the state, for a damped or lying endpoint.
+	basis        stateBasis // The basis of StateLying. It is only used if lying is set.
+	onTrial      bool       // The endpoint is an outlier on trial, and gets a reduced weight.
+	since, until time.Time  // The start and end of the state, for a damped or lying endpoint.
 }
 
 // matches reports whether h already reflects o.
-func (o outcome) made(h *Endpoint) bool {
+func (o outcome) matches(h *Endpoint) bool {
 	lying := h.State == StateLying
 	return h.Served == o.served && h.Held == o.held && lying == o.lying && (!lying || h.basis == o.basis) &&
 		h.Until.Equal(o.until) && (!lying && o.until.IsZero() || h.Since.Equal(o.since))
@@ -264,21 +264,21 @@ func (o outcome) made(h *Endpoint) bool {
 
 // applyOutcome sets c.endpoint to reflect o. It keeps the existing pointer if nothing changed, because readers compare
 // Snapshots by pointer.
-func (c *contender) show(o outcome) {
-	c.served, c.hidden, c.light = o.served, c.proposal.hidden, o.light
-	if c.endpoint != nil && o.made(c.endpoint) {
+func (c *rankedCandidate) applyOutcome(o outcome) {
+	c.served, c.hidden, c.onTrial = o.served, c.proposal.hidden, o.onTrial
+	if c.endpoint != nil && o.matches(c.endpoint) {
 		return
 	}
-	if c.rules == nil && c.witness == nil && o.made(c.shown) && !c.well.After(c.shown.Since) {
-		c.endpoint = c.shown
+	if c.appliedOverride == nil && c.memberAtAddr == nil && o.matches(c.base) && !c.recoveredAt.After(c.base.Since) {
+		c.endpoint = c.base
 		return
 	}
-	h := c.rules.apply(*c.shown)
-	if w := c.witness; w != nil {
-		h.State, h.Since, h.Started, h.basis = w.shown.State, w.shown.Since, w.shown.Started, w.shown.basis
+	h := c.appliedOverride.apply(*c.base)
+	if w := c.memberAtAddr; w != nil {
+		h.State, h.Since, h.Started, h.basis = w.base.State, w.base.Since, w.base.Started, w.base.basis
 	}
 	h.Served, h.Held = o.served, o.held
-	if h.Held && c.proposal.reason == hanging {
+	if h.Held && c.proposal.reason == reasonHanging {
 		h.State = StateContradicted
 	}
 	switch {
@@ -286,8 +286,8 @@ func (c *contender) show(o outcome) {
 		h.State, h.Since, h.Until, h.basis = StateLying, o.since, o.until, o.basis
 	case !o.until.IsZero():
 		h.State, h.Since, h.Until = StateDamped, o.since, o.until
-	case h.State == StateHealthy && c.well.After(h.Since):
-		h.Since = c.well
+	case h.State == StateHealthy && c.recoveredAt.After(h.Since):
+		h.Since = c.recoveredAt
 	}
 	c.endpoint = &h
 }
@@ -305,41 +305,41 @@ func (c *contender) show(o outcome) {
 //     the registrar.
 //   - The process that started last wins, because its predecessor at the address must have exited, even if gossip has
 //     not noticed yet. If clock skew gives the wrong order, the predecessor moves back once it is known to have exited.
-func compareContenders(a, b *candidate) int {
+func compareCandidates(a, b *candidate) int {
 	if c := a.key.Addr.Compare(b.key.Addr); c != 0 {
 		return c
 	}
 	later := func() int {
-		return cmp.Or(b.shown.Started.Compare(a.shown.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
+		return cmp.Or(b.base.Started.Compare(a.base.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
 	}
 	class := cmp.Or(
-		cmpx.First(a.shown.Source == Manual, b.shown.Source == Manual),
-		cmpx.First(!a.unseen(), !b.unseen()),
-		cmpx.First(!a.past(), !b.past()),
+		cmpx.First(a.base.Source == Manual, b.base.Source == Manual),
+		cmpx.First(!a.isHiddenButMayReturn(), !b.isHiddenButMayReturn()),
+		cmpx.First(!a.isFinished(), !b.isFinished()),
 	)
-	if class != 0 || a.past() {
+	if class != 0 || a.isFinished() {
 		return cmp.Or(class, later())
 	}
 	return cmp.Or(
 		cmpx.First(a.alive, b.alive),
 		cmpx.First(!a.onBehalf, !b.onBehalf),
-		cmpx.First(!a.yields(), !b.yields()),
+		cmpx.First(!a.isDecliningRegistrar(), !b.isDecliningRegistrar()),
 		later(),
 	)
 }
 
 // isFinished reports whether c's process will send no more updates. Either it has exited, or it is a registrar that
 // neither gossip nor a health stream reaches.
-func (c *candidate) past() bool {
-	return c.gone() || c.onBehalf && !c.alive && !c.evidence.Verified
+func (c *candidate) isFinished() bool {
+	return c.isGone() || c.onBehalf && !c.alive && !c.evidence.Verified
 }
 
 // isHiddenButMayReturn reports whether c is left out of the Snapshot although its process may come back.
-func (c *candidate) unseen() bool { return c.proposal.hidden && !c.gone() }
+func (c *candidate) isHiddenButMayReturn() bool { return c.proposal.hidden && !c.isGone() }
 
 // isDecliningRegistrar reports whether c is a registrar that says that its endpoint should not be served. Another
 // candidate for the same address may overrule it.
-func (c *candidate) yields() bool { return c.onBehalf && c.declines }
+func (c *candidate) isDecliningRegistrar() bool { return c.onBehalf && c.reportsUnhealthy }
 
 // isGone reports whether the process is known not to come back.
-func (c *candidate) gone() bool { return c.proposal.hidden && !c.proposal.reason.silent() }
+func (c *candidate) isGone() bool { return c.proposal.hidden && !c.proposal.reason.isInconclusive() }

@@ -10,18 +10,18 @@ import (
 )
 
 // stateBasis records why an endpoint is in its state, for states that can have several causes.
-type basis uint8
+type stateBasis uint8
 
 const (
-	observed    basis = iota // The default: the state follows from probes or from the member's metadata.
-	announced                // Unhealthy or hanging: the member reports this itself.
-	gossiped                 // Silent: gossip has lost the member, and no probe contradicts that.
-	ended                    // Dead or silent: the endpoint's HTTP registration is no longer valid.
-	over                     // Dead: the agent on the endpoint's machine reports this.
-	replaced                 // Dead: another process answers at the endpoint's address.
-	disbelieved              // Lying: ejected because of the failures that clients report.
-	tried                    // Lying: back in service to test whether requests succeed.
-	common                   // Lying: kept in service because too many of the service's endpoints fail.
+	basisObserved          stateBasis = iota // The default: the state follows from probes or from the member's metadata.
+	basisSelfReported                        // Unhealthy or hanging: the member reports this itself.
+	basisLostByGossip                        // Silent: gossip has lost the member, and no probe contradicts that.
+	basisRegistrationEnded                   // Dead or silent: the endpoint's HTTP registration is no longer valid.
+	basisAgentReported                       // Dead: the agent on the endpoint's machine reports this.
+	basisReplaced                            // Dead: another process answers at the endpoint's address.
+	basisEjected                             // Lying: ejected because of the failures that clients report.
+	basisOnTrial                             // Lying: back in service to test whether requests succeed.
+	basisTooManyOutliers                     // Lying: kept in service because too many of the service's endpoints fail.
 )
 
 // Cause explains in one sentence why the endpoint h of s is in its state and why it is or is not served. It names the
@@ -29,71 +29,71 @@ const (
 func (s Service) Cause(h *Endpoint) string {
 	o := h.Override
 	switch {
-	case !s.has(h) && s.At(h.Addr)[0].Source == Manual:
-		return "its address is in the list " + map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + told(s.List)
-	case !s.has(h):
+	case !s.ownsAddress(h) && s.At(h.Addr)[0].Source == Manual:
+		return "its address is in the list " + map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
+	case !s.ownsAddress(h):
 		return "another process has its address"
 	case o != nil && o.State == override.Drain:
-		return "drained" + told(o)
+		return "drained" + attribution(o)
 	case o != nil && o.State == override.Exclude:
-		return "excluded" + told(o)
-	case s.starved(h) && !h.Down():
-		return s.share(h)
+		return "excluded" + attribution(o)
+	case s.isExcludedBySplit(h) && !h.IsDown():
+		return s.describeShare(h)
 	case o != nil && o.State == override.Force:
-		return "forced into service" + told(o) + "; " + h.finding()
+		return "forced into service" + attribution(o) + "; " + h.describeState()
 	case s.Mode == override.Pin && h.Source == Gossip:
-		return "not in the list pinned" + told(s.List)
+		return "not in the list pinned" + attribution(s.List)
 	case s.Mode == override.Pin:
-		return "pinned" + told(s.List) + "; " + h.finding()
+		return "pinned" + attribution(s.List) + "; " + h.describeState()
 	case h.Source == Manual:
-		return "added" + told(s.List) + "; " + h.finding()
+		return "added" + attribution(s.List) + "; " + h.describeState()
 	case h.Held && h.State != StateContradicted:
-		return h.finding() + "; kept in service by the guard"
+		return h.describeState() + "; kept in service by the guard"
 	default:
-		return h.finding()
+		return h.describeState()
 	}
 }
 
 // WhyNotServed explains why the endpoint of m is not in service.
-func (snap *Snapshot) WhyNot(m *fleet.Member) string {
-	_, cause := snap.Became(m.Service, &Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: Gossip})
+func (snap *Snapshot) WhyNotServed(m *fleet.Member) string {
+	_, cause := snap.CurrentState(m.Service, &Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: Gossip})
 	return cause
 }
 
 // CurrentState returns the present state and cause of prev, an endpoint that an earlier Snapshot served under the given
 // service.
-func (snap *Snapshot) Became(service string, was *Endpoint) (state, cause string) {
+func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause string) {
 	s, _ := snap.Find(service)
-	if is := s.Again(was); is != nil {
-		return is.State, s.Cause(is)
+	if current := s.FindCurrent(prev); current != nil {
+		return current.State, s.Cause(current)
 	}
-	m, known := snap.Member(was.ID)
+	m, known := snap.Member(prev.ID)
 	switch {
 	case known && m.Quarantine != "":
 		return StateRefused, m.Quarantine
-	case was.Source == Manual:
+	case prev.Source == Manual:
 		return "unknown", "no operator lists it any more"
-	case len(s.At(was.Addr)) > 0:
+	case len(s.At(prev.Addr)) > 0:
 		return "unknown", "another process has its address"
 	}
 	return "unknown", "gossip does not know it any more"
 }
 
 // ownsAddress reports whether h is the first candidate for its address, or no endpoint of s has that address.
-func (s Service) has(h *Endpoint) bool {
+func (s Service) ownsAddress(h *Endpoint) bool {
 	at := s.At(h.Addr)
 	return len(at) == 0 || at[0].ID == h.ID && at[0].Source == h.Source
 }
 
-const registerAgain = "its registration has ended: its program has to send PUT /register again"
+const registerAgainHint = "its registration has ended: its program has to send PUT /register again"
 
 // describeState describes what was observed about h.
-func (h *Endpoint) finding() string {
+func (h *Endpoint) describeState() string {
 	switch h.State {
 	case StateHealthy:
 		return "it answers"
 	case StateUnhealthy:
-		if h.basis == announced {
+		if h.basis == basisSelfReported {
 			return "it reports that it is unhealthy"
 		}
 		return "its health check fails"
@@ -103,38 +103,38 @@ func (h *Endpoint) finding() string {
 		return "it has left"
 	case StateDead:
 		switch h.basis {
-		case replaced:
+		case basisReplaced:
 			return "another process answers at its address"
-		case over:
+		case basisAgentReported:
 			return "its program has ended, or its port has refused connections"
-		case ended:
-			return registerAgain
+		case basisRegistrationEnded:
+			return registerAgainHint
 		}
 		return "its ports refuse connections"
 	case StateRefusing:
 		return "its port refuses connections, its process may still run"
 	case StateHanging:
-		if h.basis == announced {
+		if h.basis == basisSelfReported {
 			return "it reports that its program does not answer in time"
 		}
 		return "its port does not answer, its gossip does"
 	case StateSilent:
-		if h.basis == gossiped {
+		if h.basis == basisLostByGossip {
 			return "gossip has lost it, and no probe has reached it"
 		}
-		if h.basis == ended {
-			return registerAgain
+		if h.basis == basisRegistrationEnded {
+			return registerAgainHint
 		}
 		return "nothing of it answers"
 	case StateContradicted:
 		return "connections to it fail, but its process answers"
 	case StateLying:
-		return "all requests to it fail while its health check passes" + map[basis]string{
-			disbelieved: ": out of service, tried again at " + moment(h.Until), tried: ": in service again to see whether they still do",
-			common: ": kept in service, since too many endpoints of its service are like it",
+		return "all requests to it fail while its health check passes" + map[stateBasis]string{
+			basisEjected: ": out of service, tried again at " + formatTime(h.Until), basisOnTrial: ": in service again to see whether they still do",
+			basisTooManyOutliers: ": kept in service, since too many endpoints of its service are like it",
 		}[h.basis]
 	case StateDamped:
-		return "it came and went too often: back in service at " + moment(h.Until)
+		return "it came and went too often: back in service at " + formatTime(h.Until)
 	case StateUnprobed:
 		return "nothing checks it"
 	default:
@@ -143,7 +143,7 @@ func (h *Endpoint) finding() string {
 }
 
 // IsDown reports whether h should be serving but cannot, because it does not answer or is unhealthy.
-func (h *Endpoint) Down() bool {
+func (h *Endpoint) IsDown() bool {
 	switch h.State {
 	case StateHealthy, StateUnprobed, StateDraining:
 		return false
@@ -157,7 +157,7 @@ func (h *Endpoint) Down() bool {
 }
 
 // IsOutOnPurpose reports whether h is out of service because an operator took it out or its process is shutting down.
-func (s Service) Planned(h *Endpoint) bool {
+func (s Service) IsOutOnPurpose(h *Endpoint) bool {
 	switch o := h.Override; {
 	case h.Served:
 		return false
@@ -166,12 +166,12 @@ func (s Service) Planned(h *Endpoint) bool {
 	case o != nil && (o.State == override.Drain || o.State == override.Exclude):
 		return true
 	default:
-		return s.starved(h) || s.Mode == override.Pin && h.Source == Gossip
+		return s.isExcludedBySplit(h) || s.Mode == override.Pin && h.Source == Gossip
 	}
 }
 
 // attribution returns a suffix that says who made the override, when it expires and why it was made.
-func told(o *override.Override) string {
+func attribution(o *override.Override) string {
 	if o == nil {
 		return ""
 	}
@@ -183,7 +183,7 @@ func told(o *override.Override) string {
 		fmt.Fprintf(&b, " by %s", o.Actor)
 	}
 	if !o.Until.IsZero() {
-		fmt.Fprintf(&b, " until %s", moment(o.Until))
+		fmt.Fprintf(&b, " until %s", formatTime(o.Until))
 	}
 	if o.Reason != "" {
 		fmt.Fprintf(&b, ": %s", o.Reason)
@@ -191,7 +191,7 @@ func told(o *override.Override) string {
 	return b.String()
 }
 
-func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 // Refusal summarizes the live members of a service that are quarantined. Reason is that of the member that joined
 // first.

@@ -7,52 +7,52 @@ import (
 )
 
 const (
-	dampWindow = time.Minute // Removals that follow each other within this time count as flapping.
-	dampFirst  = time.Second // The delay after the second removal.
-	dampMost   = time.Minute // The limit of the exponential backoff.
+	dampingWindow       = time.Minute // Removals that follow each other within this time count as flapping.
+	initialDampingDelay = time.Second // The delay after the second removal.
+	maxDampingDelay     = time.Minute // The limit of the exponential backoff.
 )
 
 // dampingTable holds the flap damping state of a service's recently removed endpoints. It is keyed by address, so that
 // a process in a crash loop is damped even though each restart has a new ID.
-type damped map[netip.AddrPort]*damping
+type dampingTable map[netip.AddrPort]*dampingState
 
 // dampingState implements flap damping for one address. An endpoint that is removed repeatedly must stay healthy for an
 // exponentially growing delay before it is served again.
-type damping struct {
-	removals int       // Number of consecutive removals.
-	last     time.Time // Time of the latest removal.
-	before   time.Time // Time of the removal before the latest.
-	back     time.Time // When the endpoint became fit to serve again. Zero while it is not.
-	waited   bool      // The delay has passed or was waived, and the endpoint is back in service.
+type dampingState struct {
+	removals     int       // Number of consecutive removals.
+	lastRemoval  time.Time // Time of the latest removal.
+	prevRemoval  time.Time // Time of the removal before the latest.
+	healthySince time.Time // When the endpoint became fit to serve again. Zero while it is not.
+	delayOver    bool      // The delay has passed or was waived, and the endpoint is back in service.
 }
 
 // recordRemoval records an involuntary removal of the endpoint at addr.
-func (ds *damped) removed(now time.Time, addr netip.AddrPort) {
+func (ds *dampingTable) recordRemoval(now time.Time, addr netip.AddrPort) {
 	if *ds == nil {
-		*ds = make(damped)
+		*ds = make(dampingTable)
 	}
 	d := (*ds)[addr]
-	if d == nil || d.spent(now) {
-		d = &damping{}
+	if d == nil || d.isExpired(now) {
+		d = &dampingState{}
 		(*ds)[addr] = d
 	}
-	*d = damping{removals: d.removals + 1, last: now, before: d.last}
+	*d = dampingState{removals: d.removals + 1, lastRemoval: now, prevRemoval: d.lastRemoval}
 }
 
 // undoRemoval forgets the latest removal of the endpoint at addr, because it was a mistake and the endpoint is back in
 // service.
-func (ds damped) takeBack(addr netip.AddrPort) {
+func (ds dampingTable) undoRemoval(addr netip.AddrPort) {
 	if d := ds[addr]; d != nil && d.removals > 1 {
-		*d = damping{removals: d.removals - 1, last: d.before, waited: true}
+		*d = dampingState{removals: d.removals - 1, lastRemoval: d.prevRemoval, delayOver: true}
 	} else {
 		delete(ds, addr)
 	}
 }
 
 // markUnhealthy records that the endpoint at addr is not fit to serve, which restarts its delay.
-func (ds damped) bad(addr netip.AddrPort) {
+func (ds dampingTable) markUnhealthy(addr netip.AddrPort) {
 	if d := ds[addr]; d != nil {
-		d.back = time.Time{}
+		d.healthySince = time.Time{}
 	}
 }
 
@@ -60,62 +60,62 @@ func (ds damped) bad(addr netip.AddrPort) {
 // damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
 // service because the guard holds it or an operator forces it does not count as usable, because it may be unable to
 // serve.
-func (ds damped) spare(now time.Time, c *candidates, share float64) {
+func (ds dampingTable) waiveExcess(now time.Time, c *serviceCandidates, share float64) {
 	if len(ds) == 0 {
 		return
 	}
-	able := 0
-	var waiting []*damping
+	usable := 0
+	var waiting []*dampingState
 	for _, cand := range c.ranked {
 		switch {
-		case cand.outranked:
-		case cand.proposal.reason == contradicted && cand.silent.isHeld():
-			able++
-		case cand.proposal.reason == none:
-			able++
-			if d := ds[cand.key.Addr]; d != nil && !cand.forced && !cand.unasked() && d.waits(now) {
+		case cand.excluded:
+		case cand.proposal.reason == reasonContradicted && cand.silence.isHeld():
+			usable++
+		case cand.proposal.reason == reasonNone:
+			usable++
+			if d := ds[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.mustWait(now) {
 				waiting = append(waiting, d)
 			}
 		}
 	}
-	spared := len(waiting) - min(int(share*float64(able)), able-1)
-	if len(waiting) == 0 || spared <= 0 {
+	excess := len(waiting) - min(int(share*float64(usable)), usable-1)
+	if len(waiting) == 0 || excess <= 0 {
 		return
 	}
-	slices.SortStableFunc(waiting, func(a, b *damping) int { return a.until().Compare(b.until()) })
-	for _, d := range waiting[:spared] {
-		d.waited = true
+	slices.SortStableFunc(waiting, func(a, b *dampingState) int { return a.delayEnd().Compare(b.delayEnd()) })
+	for _, d := range waiting[:excess] {
+		d.delayOver = true
 	}
 }
 
 // mustWait reports whether the endpoint, which is fit to serve, is still within its delay. It starts the delay if
 // necessary.
-func (d *damping) waits(now time.Time) bool {
-	if d.back.IsZero() {
-		d.back = now
+func (d *dampingState) mustWait(now time.Time) bool {
+	if d.healthySince.IsZero() {
+		d.healthySince = now
 	}
-	d.waited = d.waited || !now.Before(d.until())
-	return !d.waited
+	d.delayOver = d.delayOver || !now.Before(d.delayEnd())
+	return !d.delayOver
 }
 
 // apply returns the outcome for an endpoint that is fit to serve: it is either served or damped. The endpoint must stay
 // healthy for the whole delay without interruption.
-func (ds damped) apply(now time.Time, addr netip.AddrPort, due *soonest) outcome {
+func (ds dampingTable) apply(now time.Time, addr netip.AddrPort, due *earliestDeadline) outcome {
 	d := ds[addr]
 	if d == nil {
 		return outcome{served: true}
 	}
-	if !d.waits(now) {
+	if !d.mustWait(now) {
 		return outcome{served: true}
 	}
-	due.add(d.until())
-	return outcome{since: d.back, until: d.until()}
+	due.add(d.delayEnd())
+	return outcome{since: d.healthySince, until: d.delayEnd()}
 }
 
 // prune drops the entries that no longer affect any decision.
-func (ds damped) forget(now time.Time) {
+func (ds dampingTable) prune(now time.Time) {
 	for addr, d := range ds {
-		if d.spent(now) {
+		if d.isExpired(now) {
 			delete(ds, addr)
 		}
 	}
@@ -123,23 +123,23 @@ func (ds damped) forget(now time.Time) {
 
 // delay returns how long the endpoint must stay healthy before it is served. There is no delay after the first removal.
 // It is 1 s after the second, and then doubles up to one minute.
-func (d *damping) wait() time.Duration {
+func (d *dampingState) delay() time.Duration {
 	if d.removals < 2 {
 		return 0
 	}
-	return min(dampFirst<<min(d.removals-2, 6), dampMost)
+	return min(initialDampingDelay<<min(d.removals-2, 6), maxDampingDelay)
 }
 
 // delayEnd returns when the endpoint can be served again if it stays healthy.
-func (d *damping) until() time.Time {
-	if forgiven := d.forgiven(); forgiven.Before(d.back.Add(d.wait())) {
-		return forgiven
+func (d *dampingState) delayEnd() time.Time {
+	if expiry := d.expiry(); expiry.Before(d.healthySince.Add(d.delay())) {
+		return expiry
 	}
-	return d.back.Add(d.wait())
+	return d.healthySince.Add(d.delay())
 }
 
 // expiry returns when the removals are forgotten. The delay is added to the window, because time spent out of service
 // does not show that the endpoint is stable.
-func (d *damping) forgiven() time.Time { return d.last.Add(dampWindow + d.wait()) }
+func (d *dampingState) expiry() time.Time { return d.lastRemoval.Add(dampingWindow + d.delay()) }
 
-func (d *damping) spent(now time.Time) bool { return !now.Before(d.forgiven()) }
+func (d *dampingState) isExpired(now time.Time) bool { return !now.Before(d.expiry()) }

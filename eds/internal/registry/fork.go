@@ -7,15 +7,15 @@ import "maps"
 // copying it.
 func (r *Registry) Fork() *Registry {
 	f := *r
-	f.index, f.memories = newIndex(), make(map[string]*memory, len(r.memories))
-	for service, m := range r.memories {
-		f.memories[service] = &memory{guard: m.guard, silents: m.silents, damped: m.damped.clone(), doubts: m.doubts}
+	f.index, f.states = newIndex(), make(map[string]*serviceState, len(r.states))
+	for service, m := range r.states {
+		f.states[service] = &serviceState{guard: m.guard, silences: m.silences, damping: m.damping.clone(), outliers: m.outliers}
 	}
 	return &f
 }
 
-func (ds damped) clone() damped {
-	values := make([]damping, 0, len(ds)) // One allocation holds all the values.
+func (ds dampingTable) clone() dampingTable {
+	values := make([]dampingState, 0, len(ds)) // One allocation holds all the values.
 	copied := maps.Clone(ds)
 	for addr, d := range ds {
 		values = append(values, *d)

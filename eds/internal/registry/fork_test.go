@@ -51,8 +51,8 @@ func silentFleet() (*Registry, Input) {
 
 func BenchmarkFork(b *testing.B) {
 	r, in := silentFleet()
-	if m := r.memories["myservice"]; len(m.silents) != 10_000 || len(m.damped) != 10_000 {
-		b.Fatalf("%d are silent, %d damped", len(m.silents), len(m.damped))
+	if m := r.states["myservice"]; len(m.silences) != 10_000 || len(m.damping) != 10_000 {
+		b.Fatalf("%d are silent, %d damped", len(m.silences), len(m.damping))
 	}
 	in.Overrides = []override.Override{{Key: override.Key{Service: "myservice", Endpoint: in.Members[0].ID.String()}, State: override.Drain}}
 	b.Run("copy", func(b *testing.B) {

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	guardLeast  = 3                // The guard ignores services with fewer endpoints than this.
-	guardWindow = 30 * time.Second // Endpoints that stop answering within this time count as one incident.
-	guardCalm   = 5 * time.Second  // The guard ends once too few endpoints have been missing for this long.
+	minGuardEndpoints = 3                // The guard ignores services with fewer endpoints than this.
+	guardWindow       = 30 * time.Second // Endpoints that stop answering within this time count as one incident.
+	guardCooldown     = 5 * time.Second  // The guard ends once too few endpoints have been missing for this long.
 )
 
 // Guard describes a service's active guard. When most of a service stops answering at once, a network fault is more
@@ -26,9 +26,9 @@ type Guard struct {
 
 // addHeld counts a held endpoint. If only contradicted endpoints are held, Since is the time of the earliest
 // contradiction.
-func (g *Guard) count(c *candidate) {
+func (g *Guard) addHeld(c *candidate) {
 	g.Held++
-	if c.silent.contradicted {
+	if c.silence.contradicted {
 		g.Contradicted++
 		if g.Since.IsZero() || c.proposal.since.Before(g.Since) {
 			g.Since = c.proposal.since
@@ -37,108 +37,112 @@ func (g *Guard) count(c *candidate) {
 }
 
 // HoldsSilent reports whether g holds endpoints that do not answer at all. g may be nil.
-func (g *Guard) Silent() bool { return g != nil && g.Held > g.Contradicted }
+func (g *Guard) HoldsSilent() bool { return g != nil && g.Held > g.Contradicted }
 
 // silenceState tracks an endpoint that would be removed on inconclusive evidence: timeouts, or refused connections that
 // do not prove that its process has exited.
-type silent struct {
+type silenceState struct {
 	contradicted bool // Held because the process recently proved that it is alive, and not by the guard.
 	// When the endpoint was removed, if it is not held. Zero means that the guard does not count it.
-	went     time.Time
-	held     bool // The endpoint is kept in service despite the evidence.
-	final    bool // The endpoint cannot be held again until it has answered.
-	released bool // An operator released the endpoint, so not even a contradiction holds it again.
+	removedAt  time.Time
+	held       bool // The endpoint is kept in service despite the evidence.
+	cannotHold bool // The endpoint cannot be held again until it has answered.
+	released   bool // An operator released the endpoint, so not even a contradiction holds it again.
 }
 
 // newSilenceState returns the state for an endpoint that has just stopped answering. If it was out of service, it stays
 // out.
-func newSilent(inService bool) *silent {
+func newSilenceState(inService bool) *silenceState {
 	if !inService {
-		return &silent{final: true}
+		return &silenceState{cannotHold: true}
 	}
-	return &silent{held: true}
+	return &silenceState{held: true}
 }
 
 // updateHanging handles an endpoint whose serving port times out while its gossip port answers. If another endpoint of
 // the service answers, that proves that this one hangs, and it is removed. Otherwise a firewall may be dropping packets
 // to all of their ports, so the endpoint stays as it is. If the service has no usable endpoint at all, a recently
 // removed endpoint returns to service.
-func (m *silent) hang(now time.Time, others reach) {
+func (m *silenceState) updateHanging(now time.Time, others reachability) {
 	switch others {
-	case heard:
+	case someAnswering:
 		m.contradicted = false
 		m.release(now)
 		return
-	case nothing:
+	case noneUsable:
 		m.hold(now)
-	case unheard:
+	case noneAnswering:
 	}
 	m.contradicted = m.contradicted || m.held
 }
 
-func (m *silent) isHeld() bool { return m != nil && m.held }
+func (m *silenceState) isHeld() bool { return m != nil && m.held }
 
-func (m *silent) isReleased() bool { return m != nil && m.released }
+func (m *silenceState) isReleased() bool { return m != nil && m.released }
 
 // wasRemovedRecently reports whether m was removed within guardWindow, so that it belongs to the same incident as an
 // endpoint that stops answering now.
-func (m *silent) recent(now time.Time) bool { return now.Sub(m.went) < guardWindow }
+func (m *silenceState) wasRemovedRecently(now time.Time) bool {
+	return now.Sub(m.removedAt) < guardWindow
+}
 
 // canHold reports whether hold would leave m in service.
-func (m *silent) holdable(now time.Time) bool { return m.held || (!m.final && m.recent(now)) }
+func (m *silenceState) canHold(now time.Time) bool {
+	return m.held || (!m.cannotHold && m.wasRemovedRecently(now))
+}
 
 // hold keeps m in service, or returns it to service if it was removed recently.
-func (m *silent) hold(now time.Time) { m.held = m.holdable(now) }
+func (m *silenceState) hold(now time.Time) { m.held = m.canHold(now) }
 
 // release removes m from service.
-func (m *silent) release(now time.Time) {
+func (m *silenceState) release(now time.Time) {
 	if m.held {
-		m.held, m.went = false, now
+		m.held, m.removedAt = false, now
 	}
 }
 
 // guardState is the state machine of one service's guard.
-type guard struct {
-	on    bool
-	since time.Time
-	until time.Time // Zero while the guard is suspended.
-	calm  time.Time // Since when too few endpoints are missing to justify the guard. Zero while enough are.
+type guardState struct {
+	active    bool
+	since     time.Time
+	until     time.Time // Zero while the guard is suspended.
+	calmSince time.Time // Since when too few endpoints are missing to justify the guard. Zero while enough are.
 }
 
 // guardTally holds the counts on which the guard bases its decision.
-type tally struct {
-	serving int       // Number of endpoints with no evidence against them.
-	late    int       // How many of the serving endpoints timed out on their last probe.
-	silents []*silent // The silent endpoints, whether they are held or not.
+type guardTally struct {
+	serving  int             // Number of endpoints with no evidence against them.
+	timedOut int             // How many of the serving endpoints timed out on their last probe.
+	silences []*silenceState // The silent endpoints, whether they are held or not.
 }
 
 // update turns the guard on or off, and holds or releases the silent endpoints accordingly. Endpoints whose last probe
 // timed out count as silent, so that failures that begin together are judged together. Otherwise half of them would be
 // removed before they formed a majority.
-func (g *guard) decide(now time.Time, opts Options, t tally) {
-	gone, held, holdable := t.count(now)
-	all := t.serving + gone
-	majority := opts.Guard > 0 && float64(gone+t.late) > opts.Guard*float64(all)
-	if g.on && g.until.IsZero() {
+func (g *guardState) update(now time.Time, opts Options, t guardTally) {
+	missing, held, holdable := t.count(now)
+	all := t.serving + missing
+	majority := opts.Guard > 0 && float64(missing+t.timedOut) > opts.Guard*float64(all)
+	if g.active && g.until.IsZero() {
 		g.until = now.Add(opts.GuardHold)
 	}
 	switch {
-	case !g.on && majority && holdable > 0 && all >= guardLeast:
-		*g = guard{on: true, since: now, until: now.Add(opts.GuardHold)}
-	case !g.on:
+	case !g.active && majority && holdable > 0 && all >= minGuardEndpoints:
+		*g = guardState{active: true, since: now, until: now.Add(opts.GuardHold)}
+	case !g.active:
 	case held == 0:
-		g.on = false
+		g.active = false
 	case !now.Before(g.until):
-		g.release(time.Time{}, t.silents)
+		g.release(time.Time{}, t.silences)
 	case majority:
-		g.calm = time.Time{}
-	case g.calm.IsZero():
-		g.calm = now
-	case now.Sub(g.calm) >= guardCalm:
-		g.release(now, t.silents)
+		g.calmSince = time.Time{}
+	case g.calmSince.IsZero():
+		g.calmSince = now
+	case now.Sub(g.calmSince) >= guardCooldown:
+		g.release(now, t.silences)
 	}
-	for _, m := range t.silents {
-		if g.on {
+	for _, m := range t.silences {
+		if g.active {
 			m.hold(now)
 		} else {
 			m.release(now)
@@ -146,63 +150,63 @@ func (g *guard) decide(now time.Time, opts Options, t tally) {
 	}
 }
 
-func (t tally) count(now time.Time) (gone, held, holdable int) {
-	for _, m := range t.silents {
+func (t guardTally) count(now time.Time) (missing, held, holdable int) {
+	for _, m := range t.silences {
 		if m.held {
 			held++
 		}
-		if m.holdable(now) {
+		if m.canHold(now) {
 			holdable++
 		}
-		if m.held || m.recent(now) {
-			gone++
+		if m.held || m.wasRemovedRecently(now) {
+			missing++
 		}
 	}
-	return gone, held, holdable
+	return missing, held, holdable
 }
 
 // release turns the guard off and removes the held endpoints until they answer again. They count as removed at the
 // given time.
-func (g *guard) release(at time.Time, silents []*silent) {
-	g.on = false
-	for _, m := range silents {
+func (g *guardState) release(at time.Time, silences []*silenceState) {
+	g.active = false
+	for _, m := range silences {
 		if m.held {
-			*m = silent{went: at, final: true}
+			*m = silenceState{removedAt: at, cannotHold: true}
 		}
 	}
 }
 
 // confirm ends the guard because an operator has confirmed that the held endpoints are dead. It reports whether any
 // endpoint was held. Confirmed endpoints no longer count as silent.
-func (g *guard) confirm(silents map[probe.Key]*silent) bool {
-	g.on = false
-	any := false
-	for _, m := range silents {
+func (g *guardState) confirm(silences map[probe.Key]*silenceState) bool {
+	g.active = false
+	anyHeld := false
+	for _, m := range silences {
 		if m.held {
-			any = true
-			*m = silent{contradicted: m.contradicted, final: true, released: true}
+			anyHeld = true
+			*m = silenceState{contradicted: m.contradicted, cannotHold: true, released: true}
 		}
 	}
-	return any
+	return anyHeld
 }
 
 // suspend stops the guard's timers while this server does not trust its own timeouts.
-func (g *guard) suspend() { g.until, g.calm = time.Time{}, time.Time{} }
+func (g *guardState) suspend() { g.until, g.calmSince = time.Time{}, time.Time{} }
 
 // nextDeadline returns when update would decide differently even if nothing else changes, or zero if it never would.
-func (g *guard) due(now time.Time, t tally) time.Time {
-	if !g.on {
+func (g *guardState) nextDeadline(now time.Time, t guardTally) time.Time {
+	if !g.active {
 		return time.Time{}
 	}
-	due := soonest{now: now}
+	due := earliestDeadline{now: now}
 	due.add(g.until)
-	if !g.calm.IsZero() {
-		due.add(g.calm.Add(guardCalm))
+	if !g.calmSince.IsZero() {
+		due.add(g.calmSince.Add(guardCooldown))
 		return due.at
 	}
-	for _, m := range t.silents {
+	for _, m := range t.silences {
 		if !m.held {
-			due.add(m.went.Add(guardWindow)) // The endpoint stops counting as missing then.
+			due.add(m.removedAt.Add(guardWindow)) // The endpoint stops counting as missing then.
 		}
 	}
 	return due.at

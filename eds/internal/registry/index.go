@@ -14,189 +14,189 @@ import (
 // index keeps the candidates of every service from one Snapshot to the next. It compares each Input with the previous
 // one, and marks the services that have changed.
 type index struct {
-	services map[string]*candidates
-	sorted   []*candidates // The values of services, sorted by name.
-	resort   bool          // A service was added or removed since sorted was built.
+	services  map[string]*serviceCandidates
+	sorted    []*serviceCandidates // The values of services, sorted by name.
+	needsSort bool                 // A service was added or removed since sorted was built.
 
-	members  []*fleet.Member // The members of the previous update, sorted by ID.
-	found    []*candidate    // The candidate for each entry of members. Nil for a member that provides no endpoint.
-	evidence uint64          // Input.EvidenceRevision of the previous update.
+	members          []*fleet.Member // The members of the previous update, sorted by ID.
+	memberCandidates []*candidate    // The candidate for each entry of members. Nil for a member that provides no endpoint.
+	evidenceRevision uint64          // Input.EvidenceRevision of the previous update.
 
 	// Each service's manual list, in the same order as its manual candidates.
-	listed map[*candidates][]override.Endpoint
+	manualLists map[*serviceCandidates][]override.Endpoint
 
-	overrides []override.Override            // All overrides of the previous update.
-	ofHosts   map[string][]override.Override // The overrides for endpoints, settings and splits, by service.
-	selecting []override.Override            // The overrides that select endpoints across all services.
-	selected  []selection                    // The parsed form of selectionOverrides.
-	operator  []route.Rule                   // Routes that operators have set, sorted by key.
+	overrides          []override.Override            // All overrides of the previous update.
+	overridesByService map[string][]override.Override // The overrides for endpoints, settings and splits, by service.
+	selectionOverrides []override.Override            // The overrides that select endpoints across all services.
+	selections         []selection                    // The parsed form of selectionOverrides.
+	operatorRoutes     []route.Rule                   // Routes that operators have set, sorted by key.
 	// The set of services or operatorRoutes has changed since the routes were last resolved.
-	rerouted bool
+	routesStale bool
 }
 
-func newIndex() index { return index{services: make(map[string]*candidates), rerouted: true} }
+func newIndex() index { return index{services: make(map[string]*serviceCandidates), routesStale: true} }
 
 // update brings the candidates up to date with in. The members must be sorted by ID.
-func (x *index) update(in *Input, members []*fleet.Member, before continued) {
-	looked := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidence
+func (x *index) update(in *Input, members []*fleet.Member, hist history) {
+	evidenceChanged := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidenceRevision
 	found := make([]*candidate, len(members))
 	next := 0 // The position in x.members, which is merged with the new list.
 	for i, m := range members {
 		for next < len(x.members) && fleet.CompareIDs(x.members[next], m) < 0 {
-			x.drop(x.found[next])
+			x.drop(x.memberCandidates[next])
 			next++
 		}
 		if next == len(x.members) || fleet.CompareIDs(x.members[next], m) > 0 {
-			found[i] = x.add(m, in, before)
+			found[i] = x.add(m, in, hist)
 			continue
 		}
-		found[i] = x.found[next]
-		if !found[i].still(m, x.members[next], in, looked) {
-			x.drop(x.found[next])
-			found[i] = x.add(m, in, before)
+		found[i] = x.memberCandidates[next]
+		if !found[i].isCurrent(m, x.members[next], in, evidenceChanged) {
+			x.drop(x.memberCandidates[next])
+			found[i] = x.add(m, in, hist)
 		}
 		next++
 	}
-	for _, gone := range x.found[next:] {
+	for _, gone := range x.memberCandidates[next:] {
 		x.drop(gone)
 	}
-	x.members, x.found, x.evidence = members, found, in.EvidenceRevision
+	x.members, x.memberCandidates, x.evidenceRevision = members, found, in.EvidenceRevision
 	// The override store returns the same slice for as long as nothing has changed.
-	decided := len(in.Overrides) != len(x.overrides) || len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
-	if decided {
-		x.list(in, before)
-		x.decide(in.Overrides)
+	overridesChanged := len(in.Overrides) != len(x.overrides) || len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
+	if overridesChanged {
+		x.updateManualLists(in, hist)
+		x.updateOverrides(in.Overrides)
 	}
-	if looked {
-		x.probedManual(in, before)
+	if evidenceChanged {
+		x.updateManualEvidence(in, hist)
 	}
 	x.rank()
 }
 
 // updateOverrides stores the new overrides and marks the services that they change.
-func (x *index) decide(overrides []override.Override) {
-	before := x.ofHosts
+func (x *index) updateOverrides(overrides []override.Override) {
+	before := x.overridesByService
 	x.overrides = overrides
-	routes, rest := cut(overrides, func(o override.Override) bool { return o.Kind() == override.OfRoute })
-	selecting, rest := cut(rest, func(o override.Override) bool { return o.Kind() == override.OfSelection })
-	x.route(routes)
-	x.choose(selecting)
-	x.ofHosts = byService(rest)
+	routes, rest := cutPrefix(overrides, func(o override.Override) bool { return o.Kind() == override.OfRoute })
+	selecting, rest := cutPrefix(rest, func(o override.Override) bool { return o.Kind() == override.OfSelection })
+	x.updateOperatorRoutes(routes)
+	x.updateSelections(selecting)
+	x.overridesByService = groupByService(rest)
 	for name := range before {
-		if c := x.services[name]; c != nil && !c.rulings.same(x.ofHosts[name]) {
+		if c := x.services[name]; c != nil && !c.overrides.isBuiltFrom(x.overridesByService[name]) {
 			c.changed = true
 		}
 	}
-	for name := range x.ofHosts {
-		if c := x.get(name); !c.rulings.same(x.ofHosts[name]) {
+	for name := range x.overridesByService {
+		if c := x.getOrCreate(name); !c.overrides.isBuiltFrom(x.overridesByService[name]) {
 			c.changed = true
 		}
 	}
 }
 
 // cutPrefix splits overrides after the leading entries that match.
-func cut(overrides []override.Override, is func(override.Override) bool) (first, rest []override.Override) {
+func cutPrefix(overrides []override.Override, matches func(override.Override) bool) (first, rest []override.Override) {
 	n := 0
-	for n < len(overrides) && is(overrides[n]) {
+	for n < len(overrides) && matches(overrides[n]) {
 		n++
 	}
 	return overrides[:n], overrides[n:]
 }
 
 // updateSelections stores the overrides that select endpoints across all services.
-func (x *index) choose(overrides []override.Override) {
-	if alike(x.selecting, overrides) {
+func (x *index) updateSelections(overrides []override.Override) {
+	if sameOverrides(x.selectionOverrides, overrides) {
 		return
 	}
-	x.selecting, x.selected = overrides, selectionsOf(overrides)
+	x.selectionOverrides, x.selections = overrides, parseSelections(overrides)
 	for _, c := range x.services {
 		c.changed = true
 	}
 }
 
 // updateOperatorRoutes stores the routes that operators have set.
-func (x *index) route(overrides []override.Override) {
-	if slices.EqualFunc(x.operator, overrides, func(r route.Rule, o override.Override) bool {
+func (x *index) updateOperatorRoutes(overrides []override.Override) {
+	if slices.EqualFunc(x.operatorRoutes, overrides, func(r route.Rule, o override.Override) bool {
 		return r.Override.Key == o.Key && r.Override.Stamp == o.Stamp
 	}) {
 		return
 	}
-	x.operator, x.rerouted = make([]route.Rule, len(overrides)), true
+	x.operatorRoutes, x.routesStale = make([]route.Rule, len(overrides)), true
 	for i := range overrides {
 		// Copy the override, because a pointer into the slice would keep the whole slice alive.
-		x.operator[i] = route.OfOperator(new(overrides[i]))
+		x.operatorRoutes[i] = route.OfOperator(new(overrides[i]))
 	}
 }
 
 // isCurrent reports whether c, which may be nil, still reflects m and its probe results. The probe results are only
 // compared if evidenceChanged is set.
-func (c *candidate) still(m, was *fleet.Member, in *Input, looked bool) bool {
-	return m.Equal(was) && (c == nil || !looked || in.Evidence[c.key] == c.evidence || c.ended && in.evidence(m, c.key) == c.evidence)
+func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
+	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence || c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
 }
 
 // add creates a candidate for m. It returns nil if m is not an upstream or is quarantined.
-func (x *index) add(m *fleet.Member, in *Input, before continued) *candidate {
+func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 		return nil
 	}
 	key := probe.KeyOf(m)
 	cand := memberCandidate(m, key, in.evidence(m, key))
 	_, probed := in.Evidence[key]
-	cand.ended = !probed && cand.evidence != (probe.Evidence{})
-	cand.shown.Since, cand.well = before.since(m.ID, cand.shown.State, cand.shown.Since), before.well[key].at
-	cand.of = x.get(m.Service)
-	cand.of.fresh = append(cand.of.fresh, cand)
-	cand.of.changed = true
+	cand.evidenceIsFinal = !probed && cand.evidence != (probe.Evidence{})
+	cand.base.Since, cand.recoveredAt = hist.stateSince(m.ID, cand.base.State, cand.base.Since), hist.recoveries[key].at
+	cand.service = x.getOrCreate(m.Service)
+	cand.service.pending = append(cand.service.pending, cand)
+	cand.service.changed = true
 	return cand
 }
 
 func (x *index) drop(cand *candidate) {
 	if cand != nil {
-		cand.stale, cand.of.changed = true, true
-		cand.of.stale = append(cand.of.stale, cand)
+		cand.stale, cand.service.changed = true, true
+		cand.service.stale = append(cand.service.stale, cand)
 	}
 }
 
-func (x *index) get(name string) *candidates {
+func (x *index) getOrCreate(name string) *serviceCandidates {
 	c := x.services[name]
 	if c == nil {
-		c = &candidates{name: name, mode: override.Auto}
+		c = &serviceCandidates{name: name, mode: override.Auto}
 		x.services[name] = c
-		x.resort = true
+		x.needsSort = true
 	}
 	return c
 }
 
 // updateManualLists applies the manual lists. A list whose endpoints are the same slice as before keeps its candidates.
-func (x *index) list(in *Input, before continued) {
-	was := x.listed
-	x.listed = make(map[*candidates][]override.Endpoint, len(was))
+func (x *index) updateManualLists(in *Input, hist history) {
+	prev := x.manualLists
+	x.manualLists = make(map[*serviceCandidates][]override.Endpoint, len(prev))
 	for i := range in.Overrides {
 		o := &in.Overrides[i]
 		if o.Kind() != override.OfList {
 			continue
 		}
-		c := x.get(o.Service)
-		same := c.list != nil && c.list.Since.Equal(o.Since) && slicediff.Same(was[c], o.Endpoints)
+		c := x.getOrCreate(o.Service)
+		same := c.list != nil && c.list.Since.Equal(o.Since) && slicediff.Same(prev[c], o.Endpoints)
 		c.mode, c.list, c.changed = o.Mode, new(*o), true
-		c.list.Endpoints, x.listed[c] = nil, o.Endpoints
+		c.list.Endpoints, x.manualLists[c] = nil, o.Endpoints
 		if same {
 			continue
 		}
-		x.unlist(c)
+		x.dropManual(c)
 		for i := range o.Endpoints {
-			c.manual = append(c.manual, c.addManual(&o.Endpoints[i], in, before))
+			c.manual = append(c.manual, c.addManual(&o.Endpoints[i], in, hist))
 		}
 	}
-	for c := range was {
-		if _, still := x.listed[c]; !still {
-			x.unlist(c)
+	for c := range prev {
+		if _, still := x.manualLists[c]; !still {
+			x.dropManual(c)
 			c.mode, c.list, c.changed = override.Auto, nil, true
 		}
 	}
 }
 
-func (x *index) unlist(c *candidates) {
+func (x *index) dropManual(c *serviceCandidates) {
 	for _, cand := range c.manual {
 		x.drop(cand)
 	}
@@ -204,22 +204,22 @@ func (x *index) unlist(c *candidates) {
 }
 
 // updateManualEvidence replaces the candidates of manual endpoints whose probe results have changed.
-func (x *index) probedManual(in *Input, before continued) {
-	for c, endpoints := range x.listed {
+func (x *index) updateManualEvidence(in *Input, hist history) {
+	for c, endpoints := range x.manualLists {
 		for i := range endpoints {
 			if h := &endpoints[i]; h.Probe && in.Evidence[c.manual[i].key] != c.manual[i].evidence {
 				x.drop(c.manual[i])
-				c.manual[i] = c.addManual(h, in, before)
+				c.manual[i] = c.addManual(h, in, hist)
 			}
 		}
 	}
 }
 
 // addManual creates a candidate for an endpoint on the manual list.
-func (c *candidates) addManual(h *override.Endpoint, in *Input, before continued) *candidate {
+func (c *serviceCandidates) addManual(h *override.Endpoint, in *Input, hist history) *candidate {
 	cand := manualCandidate(c.list.Since, h, in.Evidence)
-	cand.of, cand.well = c, before.well[cand.key].at
-	c.fresh = append(c.fresh, cand)
+	cand.service, cand.recoveredAt = c, hist.recoveries[cand.key].at
+	c.pending = append(c.pending, cand)
 	return cand
 }
 
@@ -229,18 +229,18 @@ func (x *index) rank() {
 		if !c.changed {
 			continue
 		}
-		c.keep(x.ofHosts[name], x.selected)
-		if len(c.ranked) == 0 && c.mode == override.Auto && len(x.ofHosts[name]) == 0 {
+		c.refresh(x.overridesByService[name], x.selections)
+		if len(c.ranked) == 0 && c.mode == override.Auto && len(x.overridesByService[name]) == 0 {
 			delete(x.services, name)
-			x.resort = true
+			x.needsSort = true
 		}
 	}
-	if !x.resort {
+	if !x.needsSort {
 		return
 	}
-	x.resort, x.sorted, x.rerouted = false, x.sorted[:0], true
+	x.needsSort, x.sorted, x.routesStale = false, x.sorted[:0], true
 	for _, c := range x.services {
 		x.sorted = append(x.sorted, c)
 	}
-	slices.SortFunc(x.sorted, func(a, b *candidates) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(x.sorted, func(a, b *serviceCandidates) int { return strings.Compare(a.name, b.name) })
 }

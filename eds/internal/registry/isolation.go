@@ -3,20 +3,20 @@ package registry
 // updateIsolation records whether this server reaches any endpoint. While it reaches none, and just after a pause or
 // the end of an isolation, the fault may be its own. It then removes no endpoint for silence until each one has had
 // time to answer a probe, and distrusts gossip until gossip has had time to recover.
-func (r *Registry) listen(in Input, services []*candidates) {
-	was := r.isolated
-	r.isolated = isolated(in, services)
+func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
+	wasIsolated := r.isolated
+	r.isolated = isIsolated(in, services)
 	since := in.Woke
-	if was && !r.isolated {
+	if wasIsolated && !r.isolated {
 		since = in.Now
 	}
 	if since.IsZero() {
 		return
 	}
-	if t := since.Add(r.opts.Round); t.After(r.deafUntil) {
-		r.deafUntil = t
+	if t := since.Add(r.opts.Round); t.After(r.distrustSilenceUntil) {
+		r.distrustSilenceUntil = t
 	}
-	if t := since.Add(rejoin); t.After(r.distrustGossipUntil) {
+	if t := since.Add(gossipRecoveryTime); t.After(r.distrustGossipUntil) {
 		r.distrustGossipUntil = t
 	}
 }
@@ -24,28 +24,28 @@ func (r *Registry) listen(in Input, services []*candidates) {
 // isIsolated reports whether at least one endpoint has stopped answering and no endpoint answers. Gossip's view of
 // unprobed endpoints is only used if no endpoint is probed, because gossip is slow to notice that all members are
 // unreachable.
-func isolated(in Input, services []*candidates) bool {
-	silent, probed, talking := 0, 0, 0
+func isIsolated(in Input, services []*serviceCandidates) bool {
+	silent, probed, aliveInGossip := 0, 0, 0
 	for _, c := range services {
 		for _, cand := range c.ranked {
-			switch w := &cand.proposal; {
-			case w.heard:
+			switch p := &cand.proposal; {
+			case p.answered:
 				return false
-			case w.reason == hanging: // Its gossip port still answers.
-			case cand.silent != nil:
-				if !cand.silent.holdable(in.Now) {
+			case p.reason == reasonHanging: // Its gossip port still answers.
+			case cand.silence != nil:
+				if !cand.silence.canHold(in.Now) {
 					continue // The endpoint was removed before this incident.
 				}
 				silent++
-				if w.tried {
+				if p.probed {
 					probed++
 				}
-			case w.reason == none && w.tried:
+			case p.reason == reasonNone && p.probed:
 				probed++
-			case w.reason == none && cand.alive:
-				talking++
+			case p.reason == reasonNone && cand.alive:
+				aliveInGossip++
 			}
 		}
 	}
-	return silent > 0 && (probed > 0 || talking == 0)
+	return silent > 0 && (probed > 0 || aliveInGossip == 0)
 }

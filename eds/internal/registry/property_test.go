@@ -71,7 +71,7 @@ var (
 )
 
 // all has every option that makes a difference.
-var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultRound, Near: zoneaware.Zone, Believe: true, Reach: 12 * time.Second}
+var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultProbeRound, Near: zoneaware.Zone, Believe: true, Reach: 12 * time.Second}
 
 // claims returns the endpoints of all services that may be served, by service.
 func (s *script) claims(svc Service) []*Endpoint {
@@ -90,7 +90,7 @@ func (s *script) outranked(h *Endpoint) bool {
 	for _, c := range s.registry.index.services {
 		for _, cand := range c.ranked {
 			if cand.endpoint == h {
-				return cand.outranked
+				return cand.excluded
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func TestHeldEndpointsKeepTheirState(t *testing.T) {
 			for _, svc := range before.Services {
 				for _, h := range svc.Endpoints {
 					key := probe.Key{ID: h.ID, Addr: h.Addr}
-					if _, was := before.endpoint(svc.Name, key); was {
+					if _, was := before.findEndpoint(svc.Name, key); was {
 						until[key] = s.in.Now
 					}
 				}
@@ -194,7 +194,7 @@ func TestSilenceRemovesNoMajority(t *testing.T) {
 				serving, gone, leaves := 0, 0, false
 				for _, h := range slices.DeleteFunc(s.claims(svc), s.outranked) {
 					key := probe.Key{ID: h.ID, Addr: h.Addr}
-					was, _ := before.endpoint(svc.Name, key)
+					was, _ := before.findEndpoint(svc.Name, key)
 					switch h.State {
 					case StateHealthy, StateDamped, StateContradicted:
 						serving++
@@ -208,7 +208,7 @@ func TestSilenceRemovesNoMajority(t *testing.T) {
 						}
 					}
 				}
-				if all := serving + gone; leaves && all >= guardLeast && gone*2 > all {
+				if all := serving + gone; leaves && all >= minGuardEndpoints && gone*2 > all {
 					t.Fatalf("%d of %d have gone\n%s", gone, all, s)
 				}
 			}
@@ -296,8 +296,8 @@ func TestEverythingIsForgottenEventually(t *testing.T) {
 		s.decide()
 		s.in.Now = s.in.Now.Add(3 * time.Minute)
 		s.decide()
-		if len(s.registry.memories) != 0 || len(s.snap.Services) != 0 || !s.due.IsZero() {
-			t.Fatalf("memories %v, due %v\n%s", s.registry.memories, s.due, s)
+		if len(s.registry.states) != 0 || len(s.snap.Services) != 0 || !s.due.IsZero() {
+			t.Fatalf("memories %v, due %v\n%s", s.registry.states, s.due, s)
 		}
 	})
 }

@@ -32,114 +32,114 @@ const (
 
 // removalReason says why an endpoint would be removed, which determines the rules that may keep it in service. The
 // order of the values matters to isInvoluntary and isInconclusive.
-type reason int
+type removalReason int
 
 const (
-	none         reason = iota
-	graceful            // The endpoint asked to be removed.
-	proven              // The endpoint's own report, its responses or a refused connection prove a failure.
-	silence             // Nothing answers, which proves nothing.
-	refusing            // The serving port refuses connections, but the process may still be running.
-	contradicted        // Connections fail, but the process has recently proved that it is alive.
-	hanging             // The serving port times out while the gossip port answers.
+	reasonNone         removalReason = iota
+	reasonGraceful                   // The endpoint asked to be removed.
+	reasonProven                     // The endpoint's own report, its responses or a refused connection prove a failure.
+	reasonSilent                     // Nothing answers, which proves nothing.
+	reasonRefusing                   // The serving port refuses connections, but the process may still be running.
+	reasonContradicted               // Connections fail, but the process has recently proved that it is alive.
+	reasonHanging                    // The serving port times out while the gossip port answers.
 )
 
 // isInvoluntary reports whether the endpoint would be removed without having asked for it.
-func (r reason) against() bool { return r > graceful }
+func (r removalReason) isInvoluntary() bool { return r > reasonGraceful }
 
 // isInconclusive reports whether the evidence is weak enough that the endpoint may be held in service.
-func (r reason) silent() bool { return r >= silence }
+func (r removalReason) isInconclusive() bool { return r >= reasonSilent }
 
 // proposal is what should happen to an endpoint according to its gossip state and probe results. The guard, damping and
 // overrides are applied afterwards, and may overrule it.
 type proposal struct {
 	state      string
-	reason     reason // reasonNone means that the endpoint should be served.
+	reason     removalReason // reasonNone means that the endpoint should be served.
 	since      time.Time
 	hidden     bool // The endpoint is left out of Service.Endpoints unless it is served.
 	gossipOnly bool // Gossip is the only evidence that the member is dead.
-	basis      basis
+	basis      stateBasis
 
-	tried bool // At least one probe has completed.
-	late  bool // The last probe timed out.
-	heard bool // The last probe got a response, even a refusal, or the process answers other members.
+	probed   bool // At least one probe has completed.
+	timedOut bool // The last probe timed out.
+	answered bool // The last probe got a response, even a refusal, or the process answers other members.
 }
 
 // proposalFromProbes returns the proposal that follows from the probe results only.
-func probed(e probe.Evidence) proposal {
-	w := proposal{state: StateHealthy, since: e.Since, tried: e.Tried, late: e.Late}
-	w.heard = e.Tried && !e.Late && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
+func proposalFromProbes(e probe.Evidence) proposal {
+	p := proposal{state: StateHealthy, since: e.Since, probed: e.Tried, timedOut: e.Late}
+	p.answered = e.Tried && !e.Late && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
 	switch e.Verdict {
 	case probe.Replaced:
-		w.state, w.reason, w.hidden, w.basis = StateDead, proven, true, replaced
+		p.state, p.reason, p.hidden, p.basis = StateDead, reasonProven, true, basisReplaced
 	case probe.Dead:
-		w.state, w.reason = StateDead, proven
+		p.state, p.reason = StateDead, reasonProven
 	case probe.Failing:
-		w.state, w.reason = StateUnhealthy, proven
+		p.state, p.reason = StateUnhealthy, reasonProven
 	case probe.Hanging:
-		w.state, w.reason = StateHanging, hanging
+		p.state, p.reason = StateHanging, reasonHanging
 	case probe.Silent:
-		w.state, w.reason = StateSilent, silence
+		p.state, p.reason = StateSilent, reasonSilent
 	case probe.Refused:
-		w.state, w.reason = StateRefusing, refusing
+		p.state, p.reason = StateRefusing, reasonRefusing
 	case probe.Contradicted:
-		w.state, w.reason = StateContradicted, contradicted
+		p.state, p.reason = StateContradicted, reasonContradicted
 	case probe.Good, probe.Unknown:
 	}
-	return w
+	return p
 }
 
 // proposalForMember combines a member's own report, its gossip state and its probe results. A request to leave takes
 // precedence over everything else. A probe response that carries the member's UUID takes precedence over gossip,
 // because a member that gossip cannot reach may still be serving. The same goes for an application that outlives its
 // wrapper or registrar.
-func proposalOf(m *fleet.Member, e probe.Evidence) proposal {
-	w := probed(e)
+func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
+	p := proposalFromProbes(e)
 	lost := m.Liveness == fleet.Dead
-	says := m.Endpoint.Health
+	reported := m.Endpoint.Health
 	if lost && m.Registered.Watched && e.Verdict == probe.Good && e.Since.After(m.Since) {
-		says = fleet.Healthy // The agent is gone, or it would have reported the recovery by now.
+		reported = fleet.Healthy // The agent is gone, or it would have reported the recovery by now.
 	}
 	switch {
 	case m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining:
-		w.state, w.reason, w.since, w.hidden = StateDraining, graceful, m.Since, m.Liveness != fleet.Alive
+		p.state, p.reason, p.since, p.hidden = StateDraining, reasonGraceful, m.Since, m.Liveness != fleet.Alive
 		if m.Liveness == fleet.Left {
-			w.state = StateLeft
+			p.state = StateLeft
 		}
 	case m.Registered.Refused:
-		w.state, w.reason, w.since, w.hidden, w.basis = StateDead, proven, m.Since, e.Verdict != probe.Good, ended
+		p.state, p.reason, p.since, p.hidden, p.basis = StateDead, reasonProven, m.Since, e.Verdict != probe.Good, basisRegistrationEnded
 		if m.Registered.Watched {
-			w.basis = over
+			p.basis = basisAgentReported
 		}
-	case w.state == StateDead:
-		w.hidden = w.hidden || lost
-	case says == fleet.Unhealthy:
-		w.state, w.reason, w.since, w.hidden, w.basis = StateUnhealthy, proven, m.Since, lost, announced
-	case says == fleet.Hanging:
-		w.state, w.reason, w.since, w.hidden, w.basis, w.heard = StateHanging, hanging, m.Since, lost, announced, false
-	case w.reason != none:
+	case p.state == StateDead:
+		p.hidden = p.hidden || lost
+	case reported == fleet.Unhealthy:
+		p.state, p.reason, p.since, p.hidden, p.basis = StateUnhealthy, reasonProven, m.Since, lost, basisSelfReported
+	case reported == fleet.Hanging:
+		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging, reasonHanging, m.Since, lost, basisSelfReported, false
+	case p.reason != reasonNone:
 	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Tried:
 		// The endpoint has not been probed yet.
-	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlives(m, e)):
+	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):
 		// The last good probe may predate the loss of the machine.
-		w.state, w.reason, w.since, w.gossipOnly, w.hidden, w.basis = StateSilent, silence, m.Since, !m.Registered.Vanished, !e.Tried, gossiped
+		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent, reasonSilent, m.Since, !m.Registered.Vanished, !e.Tried, basisLostByGossip
 		switch {
 		case m.Registered.Vanished:
-			w.basis = observed
+			p.basis = basisObserved
 		case m.Registered.By != "" && !m.Registered.Watched:
-			w.basis = ended
+			p.basis = basisRegistrationEnded
 		}
-	case !lost && m.Since.After(w.since): // A member that only gossip has lost keeps the time from its probes.
-		w.since = m.Since
+	case !lost && m.Since.After(p.since): // A member that only gossip has lost keeps the time from its probes.
+		p.since = m.Since
 	}
-	return w
+	return p
 }
 
 // outlivesMember reports whether probes show that the endpoint still serves although gossip has lost its member m. An
 // application that m registered or wrapped has no UUID of its own. It is only trusted if its probes have succeeded
 // without interruption since before m was lost, because after a failure another process may have taken its address. An
 // endpoint that was registered over HTTP is trusted whenever it answers, because its port has not refused a connection.
-func outlives(m *fleet.Member, e probe.Evidence) bool {
+func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
 	checked := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
 	unbroken := (e.Alone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})
 	return e.Verdict == probe.Good && (e.Verified || unbroken)

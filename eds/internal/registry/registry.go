@@ -16,13 +16,13 @@ import (
 // Defaults for Options. A probe that is lost just before the network heals costs its timeout, which is at its longest
 // then, plus the wait for the next tick. With one probe per second, a round of two seconds would be slightly too short.
 const (
-	DefaultGuard     = 0.5
-	DefaultGuardHold = 10 * time.Minute
-	DefaultRound     = 3 * time.Second
+	DefaultGuard      = 0.5
+	DefaultGuardHold  = 10 * time.Minute
+	DefaultProbeRound = 3 * time.Second
 )
 
 // gossipRecoveryTime is how long gossip needs to find all members again after this server was cut off.
-const rejoin = 15 * time.Second
+const gossipRecoveryTime = 15 * time.Second
 
 // Options configures how cautious the Registry is about removing endpoints.
 type Options struct {
@@ -31,7 +31,7 @@ type Options struct {
 	Guard     float64
 	GuardHold time.Duration   // The longest time for which the guard holds endpoints.
 	Round     time.Duration   // The time within which every reachable endpoint answers a probe.
-	Past      Past            // Endpoint states from before a restart. May be nil.
+	Past      PriorStates     // Endpoint states from before a restart. May be nil.
 	Near      zoneaware.Scope // The default scope of zone-aware routing. A service's settings can override it.
 	Believe   bool            // Whether to eject endpoints on which the requests of all clients fail.
 	Reach     time.Duration   // The maximum age of the requests that a load report covers.
@@ -79,40 +79,40 @@ func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 type Registry struct {
 	opts Options
 
-	last     *Snapshot          // The most recent Snapshot.
-	index    index              // The candidates from which last was built.
-	memories map[string]*memory // Guard, damping and outlier state by service. Services without any are absent.
+	last   *Snapshot                // The most recent Snapshot.
+	index  index                    // The candidates from which last was built.
+	states map[string]*serviceState // Guard, damping and outlier state by service. Services without any are absent.
 
 	rights  *route.Rights       // Input.Rights when the routes were last resolved.
 	claims  []override.Override // Input.Claims when the routes were last resolved.
 	holders []route.Holder      // The parsed form of claims.
 	// The first route table, which was resolved from the members remembered from before a restart.
-	recalled *route.Table
+	initialRoutes *route.Table
 
-	before              continued
-	isolated            bool
-	deafUntil           time.Time // Until this time, no endpoint is removed for silence.
-	distrustGossipUntil time.Time // Until this time, a member is not removed on the evidence of gossip only.
+	history              history
+	isolated             bool
+	distrustSilenceUntil time.Time // Until this time, no endpoint is removed for silence.
+	distrustGossipUntil  time.Time // Until this time, a member is not removed on the evidence of gossip only.
 }
 
 // New returns an empty Registry.
 func New(opts Options) *Registry {
-	return &Registry{opts: opts, before: continued{past: opts.Past}, last: &Snapshot{}, index: newIndex(), memories: make(map[string]*memory)}
+	return &Registry{opts: opts, history: history{prior: opts.Past}, last: &Snapshot{}, index: newIndex(), states: make(map[string]*serviceState)}
 }
 
 // Confirm records that an operator knows the silent endpoints of a service to be dead. The next Decide removes the
 // endpoints that are currently held. Confirm reports whether there are any.
 func (r *Registry) Confirm(service string) bool {
-	m := r.memories[service]
+	m := r.states[service]
 	if m == nil {
 		return false
 	}
-	silents := make(map[probe.Key]*silent, len(m.silents))
-	for key, s := range m.silents {
-		silents[key] = new(*s)
+	silences := make(map[probe.Key]*silenceState, len(m.silences))
+	for key, s := range m.silences {
+		silences[key] = new(*s)
 	}
-	m.silents = silents
-	return m.guard.confirm(silents)
+	m.silences = silences
+	return m.guard.confirm(silences)
 }
 
 // Decide returns the Snapshot for in.Now, and the time at which it must be called again even if nothing changes, or
@@ -121,48 +121,48 @@ func (r *Registry) Confirm(service string) bool {
 // When a Snapshot removes the endpoint of a member that gossip has forgotten, Decide repeats the decision without that
 // member. This keeps the result independent of how often Decide is called.
 func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
-	snap, due := r.decide(in)
-	for len(snap.Members) > len(in.Members) && len(r.keepServed(in.Members)) < len(snap.Members) {
-		snap, due = r.decide(in)
+	snap, due := r.decideOnce(in)
+	for len(snap.Members) > len(in.Members) && len(r.withForgottenMembers(in.Members)) < len(snap.Members) {
+		snap, due = r.decideOnce(in)
 	}
 	return snap, due
 }
 
-func (r *Registry) decide(in Input) (*Snapshot, time.Time) {
-	snap := &Snapshot{Settled: in.Settled, Paused: in.Paused, Revision: in.Revision, Members: r.keepServed(in.Members)}
-	if in.Settled && r.before.settled.IsZero() {
-		r.before.settled = in.Now
+func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
+	snap := &Snapshot{Settled: in.Settled, Paused: in.Paused, Revision: in.Revision, Members: r.withForgottenMembers(in.Members)}
+	if in.Settled && r.history.settledAt.IsZero() {
+		r.history.settledAt = in.Now
 	}
-	r.index.update(&in, snap.Members, r.before)
+	r.index.update(&in, snap.Members, r.history)
 	services := r.index.sorted
 	for _, c := range services {
-		r.findSilent(c)
+		r.updateSilences(c)
 	}
-	r.listen(in, services)
+	r.updateIsolation(in, services)
 	snap.Isolated = r.isolated
-	due := soonest{now: in.Now}
+	due := earliestDeadline{now: in.Now}
 	snap.Services = make([]Service, 0, len(services))
 	for _, c := range services {
-		r.hold(in.Now, c, &due)
+		r.applyGuard(in.Now, c, &due)
 		r.countRemovals(in.Now, c)
-		snap.Services = append(snap.Services, r.serve(&in, c, &due))
+		snap.Services = append(snap.Services, r.buildService(&in, c, &due))
 	}
-	snap.Routes = r.routes(&in)
+	snap.Routes = r.resolveRoutes(&in)
 	r.last = snap
-	r.forget(in.Now)
+	r.prune(in.Now)
 	return snap, due.at
 }
 
 // withForgottenMembers returns the members sorted by ID, plus those that gossip has forgotten but that are still
 // served. That happens if their endpoints still answer, or if this server has been isolated for longer than gossip
 // remembers dead members.
-func (r *Registry) keepServed(members []*fleet.Member) []*fleet.Member {
-	if !sorted(members, r.last.Members) {
+func (r *Registry) withForgottenMembers(members []*fleet.Member) []*fleet.Member {
+	if !isSortedByID(members, r.last.Members) {
 		members = slices.Clone(members)
 		fleet.SortMembers(members)
 	}
-	forgotten := slices.DeleteFunc(missing(r.last.Members, members), func(m *fleet.Member) bool {
-		h, _ := r.last.endpoint(m.Service, probe.KeyOf(m))
+	forgotten := slices.DeleteFunc(missingMembers(r.last.Members, members), func(m *fleet.Member) bool {
+		h, _ := r.last.findEndpoint(m.Service, probe.KeyOf(m))
 		return m.Liveness != fleet.Dead || !h.Served
 	})
 	if len(forgotten) > 0 {
@@ -174,9 +174,9 @@ func (r *Registry) keepServed(members []*fleet.Member) []*fleet.Member {
 
 // isSortedByID reports whether members is sorted by ID. It skips pairs that have the same position in prev, which is
 // known to be sorted.
-func sorted(members, was []*fleet.Member) bool {
+func isSortedByID(members, prev []*fleet.Member) bool {
 	for i := 1; i < len(members); i++ {
-		stayed := i < len(was) && members[i] == was[i] && members[i-1] == was[i-1]
+		stayed := i < len(prev) && members[i] == prev[i] && members[i-1] == prev[i-1]
 		if !stayed && fleet.CompareIDs(members[i-1], members[i]) > 0 {
 			return false
 		}
@@ -185,13 +185,13 @@ func sorted(members, was []*fleet.Member) bool {
 }
 
 // missingMembers returns the members of prev that are not in current. Both must be sorted by ID.
-func missing(was, now []*fleet.Member) (gone []*fleet.Member) {
-	for _, m := range was {
-		for len(now) > 0 && fleet.CompareIDs(now[0], m) < 0 {
-			now = now[1:]
+func missingMembers(prev, current []*fleet.Member) (gone []*fleet.Member) {
+	for _, m := range prev {
+		for len(current) > 0 && fleet.CompareIDs(current[0], m) < 0 {
+			current = current[1:]
 		}
-		if len(now) > 0 && fleet.CompareIDs(now[0], m) == 0 {
-			now = now[1:]
+		if len(current) > 0 && fleet.CompareIDs(current[0], m) == 0 {
+			current = current[1:]
 		} else {
 			gone = append(gone, m)
 		}
@@ -202,23 +202,23 @@ func missing(was, now []*fleet.Member) (gone []*fleet.Member) {
 // countRemovals records for damping which endpoints this decision removes involuntarily. A contradicted endpoint is not
 // counted, because its process is alive. It is only removed by an operator or by another process at its address, and
 // that is not flapping.
-func (r *Registry) countRemovals(now time.Time, c *candidates) {
-	if c.bad == 0 {
+func (r *Registry) countRemovals(now time.Time, c *serviceCandidates) {
+	if c.numFailing == 0 {
 		return
 	}
 	for _, cand := range c.ranked {
-		if !cand.proposal.reason.against() || cand.proposal.reason == contradicted || cand.silent.isHeld() || cand.forced || cand.yields() && cand.superseded {
+		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted || cand.silence.isHeld() || cand.forced || cand.isDecliningRegistrar() && cand.superseded {
 			continue
 		}
-		if was, _ := r.last.endpoint(c.name, cand.key); was.Served {
-			r.memory(c.name).damped.removed(now, was.Addr)
+		if prev, _ := r.last.findEndpoint(c.name, cand.key); prev.Served {
+			r.ensureState(c.name).damping.recordRemoval(now, prev.Addr)
 		}
 	}
 }
 
 // maxExcludedShare returns the share of a service that damping and outlier detection may keep out of service. It is the
 // share that the guard allows to be removed.
-func (r *Registry) dampShare() float64 {
+func (r *Registry) maxExcludedShare() float64 {
 	if r.opts.Guard > 0 {
 		return r.opts.Guard
 	}
@@ -227,54 +227,54 @@ func (r *Registry) dampShare() float64 {
 
 // buildService returns the Snapshot's entry for a service. It reuses the previous entry if the candidates are
 // unchanged, the service has no state and no warm-up step is due.
-func (r *Registry) serve(in *Input, c *candidates, due *soonest) Service {
+func (r *Registry) buildService(in *Input, c *serviceCandidates, due *earliestDeadline) Service {
 	now := in.Now
-	if m := r.memories[c.name]; m != nil {
-		m.damped.spare(now, c, r.dampShare())
+	if m := r.states[c.name]; m != nil {
+		m.damping.waiveExcess(now, c, r.maxExcludedShare())
 	}
-	r.doubt(in, c, due)
-	m := r.memories[c.name]
-	if c.changed || !c.plain || m != nil || !c.warmer.IsZero() && !now.Before(c.warmer) {
-		c.shown = c.decide(now, m, due, r.opts.Near)
-		c.changed, c.plain = false, m == nil
+	r.detectOutliers(in, c, due)
+	m := r.states[c.name]
+	if c.changed || !c.stateless || m != nil || !c.nextWarmupStep.IsZero() && !now.Before(c.nextWarmupStep) {
+		c.result = c.evaluate(now, m, due, r.opts.Near)
+		c.changed, c.stateless = false, m == nil
 	}
-	due.add(c.warmer)
-	return c.shown
+	due.add(c.nextWarmupStep)
+	return c.result
 }
 
 // evaluate decides which candidates are served and assembles the Service. If m is nil, as it was the last time,
 // unchanged candidates are not evaluated again.
-func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope zoneaware.Scope) Service {
+func (c *serviceCandidates) evaluate(now time.Time, m *serviceState, due *earliestDeadline, scope zoneaware.Scope) Service {
 	s := Service{Name: c.name, Mode: c.mode, List: c.list, Protocol: c.protocol()}
-	s.configure(c.rulings.settings)
+	s.applySettings(c.overrides.settings)
 	var kept Guard
 	served := false
-	c.trying = false
+	c.anyOnTrial = false
 	for i := range c.ranked {
 		cand := &c.ranked[i]
-		if m != nil || !c.plain || !cand.judged {
-			o := cand.judge(now, m, due)
-			cand.judged = true
-			cand.show(o)
+		if m != nil || !c.stateless || !cand.evaluated {
+			o := cand.decideOutcome(now, m, due)
+			cand.evaluated = true
+			cand.applyOutcome(o)
 			if o.held {
-				kept.count(cand.candidate)
+				kept.addHeld(cand.candidate)
 			}
 		}
-		served, c.trying = served || cand.served, c.trying || cand.light
+		served, c.anyOnTrial = served || cand.served, c.anyOnTrial || cand.onTrial
 	}
 	c.serving = served
-	s.Split, s.Doubts = c.weigh(now, cmp.Or(s.Near, scope)), c.doubts(m)
+	s.Split, s.Doubts = c.assignWeights(now, cmp.Or(s.Near, scope)), c.listOutliers(m)
 	withheld := false
 	if !served {
-		if last, out := c.last(); last != nil {
-			s.Last, s.Out, withheld = last.endpoint, out, last.withheld()
+		if last, out := c.lastToLeave(); last != nil {
+			s.Last, s.Out, withheld = last.endpoint, out, last.isWithheld()
 		}
 	}
-	s.Endpoints, s.Departed = c.visible(!served && !withheld)
-	if m != nil && m.guard.on {
+	s.Endpoints, s.Departed = c.partitionVisible(!served && !withheld)
+	if m != nil && m.guard.active {
 		kept.Since, kept.Until = m.guard.since, m.guard.until
 	}
-	if m != nil && (m.guard.on || kept.Contradicted > 0) {
+	if m != nil && (m.guard.active || kept.Contradicted > 0) {
 		s.Guard = &kept
 	}
 	return s
@@ -282,24 +282,24 @@ func (c *candidates) decide(now time.Time, m *memory, due *soonest, scope zoneaw
 
 // decideOutcome decides whether c is served. Damping keeps tracking a forced endpoint, so that its state is correct
 // when the override ends.
-func (c *candidate) judge(now time.Time, m *memory, due *soonest) outcome {
-	if c.outranked {
+func (c *candidate) decideOutcome(now time.Time, m *serviceState, due *earliestDeadline) outcome {
+	if c.excluded {
 		return outcome{}
 	}
 	o := outcome{served: true}
 	switch {
-	case c.proposal.reason == none && m != nil:
-		if !c.unasked() {
-			o = m.damped.apply(now, c.key.Addr, due)
+	case c.proposal.reason == reasonNone && m != nil:
+		if !c.isUnprobedManual() {
+			o = m.damping.apply(now, c.key.Addr, due)
 		}
-		if d := m.doubtOf(c.key); o.served && d.phase != cleared {
+		if d := m.globalOutlierState(c.key); o.served && d.phase != phaseCleared {
 			o = d.outcome()
 		}
-	case c.proposal.reason != none:
-		held := c.silent.isHeld()
+	case c.proposal.reason != reasonNone:
+		held := c.silence.isHeld()
 		o = outcome{served: held, held: held}
 		if m != nil {
-			m.damped.bad(c.key.Addr)
+			m.damping.markUnhealthy(c.key.Addr)
 		}
 	}
 	if c.forced {
@@ -309,9 +309,9 @@ func (c *candidate) judge(now time.Time, m *memory, due *soonest) outcome {
 }
 
 // earliestDeadline tracks the earliest of the times that are added to it, ignoring those that are not after now.
-type soonest struct{ now, at time.Time }
+type earliestDeadline struct{ now, at time.Time }
 
-func (s *soonest) add(t time.Time) {
+func (s *earliestDeadline) add(t time.Time) {
 	if t.After(s.now) && (s.at.IsZero() || t.Before(s.at)) {
 		s.at = t
 	}

@@ -13,9 +13,9 @@ import (
 
 // routeCounts aggregates the routes and protocols that a service's members announce. It uses reference counts, so that
 // a member that announces the same as the others does not cause the routes to be resolved again.
-type routed struct {
+type routeCounts struct {
 	alive   int // Number of live members.
-	able    int // Number of live members that report themselves healthy.
+	healthy int // Number of live members that report themselves healthy.
 	h2      int // Number of healthy members that use HTTP/2.
 	claims  map[fleet.Route]claimants
 	changed bool // The result of routes has changed since the routes were last resolved.
@@ -27,11 +27,11 @@ type claimants struct{ alive, all int }
 
 // maxRouteClaims limits how many routes are counted for a service. It is above route.Resolve's own limit, so that
 // Resolve can report the excess.
-const mostClaims = 2 * route.MaxOfService
+const maxRouteClaims = 2 * route.MaxOfService
 
 // count adds a member to the counts if n is 1, and removes it if n is -1.
-func (r *routed) count(cand *candidate, n int) {
-	if cand.shown.Source != Gossip {
+func (r *routeCounts) count(cand *candidate, n int) {
+	if cand.base.Source != Gossip {
 		return
 	}
 	alive, was := 0, r.alive
@@ -39,12 +39,12 @@ func (r *routed) count(cand *candidate, n int) {
 		alive = n
 	}
 	r.alive += alive
-	if !cand.declines {
-		if r.able += alive; cand.protocol == fleet.ProtocolH2 {
+	if !cand.reportsUnhealthy {
+		if r.healthy += alive; cand.protocol == fleet.ProtocolH2 {
 			r.h2 += alive
 		}
 	}
-	if n > 0 && len(r.claims)+len(cand.routes) > mostClaims {
+	if n > 0 && len(r.claims)+len(cand.routes) > maxRouteClaims {
 		cand.routes = nil
 	}
 	if len(cand.routes) > 0 && r.claims == nil {
@@ -62,24 +62,24 @@ func (r *routed) count(cand *candidate, n int) {
 }
 
 // routes returns the routes that live members claim. If no member is alive, it returns those of all known members.
-func (r *routed) routes() []fleet.Route {
+func (r *routeCounts) routes() []fleet.Route {
 	list := slices.SortedFunc(maps.Keys(r.claims), fleet.Route.Compare)
 	return slices.DeleteFunc(list, func(route fleet.Route) bool { return r.alive > 0 && r.claims[route].alive == 0 })
 }
 
 // protocol returns the protocol of the service's healthy members. They agree, because admission rejects members that
 // differ. If none is healthy, it returns the protocol of the member that started last.
-func (c *candidates) protocol() string {
+func (c *serviceCandidates) protocol() string {
 	switch {
-	case c.routed.h2 > 0:
+	case c.routeCounts.h2 > 0:
 		return fleet.ProtocolH2
-	case c.routed.able > 0:
+	case c.routeCounts.healthy > 0:
 		return ""
 	}
 	protocol, last := "", time.Time{}
 	for _, cand := range c.ranked {
-		if cand.shown.Source == Gossip && cand.shown.Started.After(last) {
-			protocol, last = cand.protocol, cand.shown.Started
+		if cand.base.Source == Gossip && cand.base.Started.After(last) {
+			protocol, last = cand.protocol, cand.base.Started
 		}
 	}
 	return protocol
@@ -87,35 +87,35 @@ func (c *candidates) protocol() string {
 
 // resolveRoutes returns the table that maps hosts and paths to services. It returns the previous table if none of its
 // inputs has changed.
-func (r *Registry) routes(in *Input) *route.Table {
-	stale := r.claimed(in.Claims) || r.last.Routes == nil || r.index.rerouted || in.Rights != r.rights
+func (r *Registry) resolveRoutes(in *Input) *route.Table {
+	stale := r.updateClaims(in.Claims) || r.last.Routes == nil || r.index.routesStale || in.Rights != r.rights
 	for _, c := range r.index.sorted {
-		present := c.routed.alive > 0 || c.serving
-		stale = stale || c.routed.changed || present != c.routed.present
-		c.routed.changed, c.routed.present = false, present
+		present := c.routeCounts.alive > 0 || c.serving
+		stale = stale || c.routeCounts.changed || present != c.routeCounts.present
+		c.routeCounts.changed, c.routeCounts.present = false, present
 	}
 	if !stale {
 		return r.last.Routes
 	}
-	r.index.rerouted, r.rights = false, in.Rights
+	r.index.routesStale, r.rights = false, in.Rights
 	services := make([]route.Service, len(r.index.sorted))
 	for i, c := range r.index.sorted {
-		services[i] = route.Service{Name: c.name, Alive: c.routed.present, Routes: c.routed.routes()}
+		services[i] = route.Service{Name: c.name, Alive: c.routeCounts.present, Routes: c.routeCounts.routes()}
 	}
 	before := r.last.Routes
 	if !r.last.Settled { // The order in which members are discovered at startup must not decide who gets a route.
-		before = r.recalled
+		before = r.initialRoutes
 	}
-	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operator, Rights: in.Rights, Holders: r.holders, Before: before})
-	if r.recalled == nil {
-		r.recalled = table
+	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operatorRoutes, Rights: in.Rights, Holders: r.holders, Before: before})
+	if r.initialRoutes == nil {
+		r.initialRoutes = table
 	}
 	return table
 }
 
 // updateClaims stores the holders of contested routes, and reports whether they have changed. The override store
 // returns the same slice for as long as nothing has changed.
-func (r *Registry) claimed(claims []override.Override) bool {
+func (r *Registry) updateClaims(claims []override.Override) bool {
 	if slicediff.Same(r.claims, claims) {
 		return false
 	}

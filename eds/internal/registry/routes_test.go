@@ -146,7 +146,7 @@ func TestEndpointOfARefusedMemberBecameRefused(t *testing.T) {
 	refused := *m
 	refused.Quarantine = "why"
 	now, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{&refused, claimant(2, "a")}})
-	if state, cause := now.Became("a", before.Services[0].Endpoints[0]); state != StateRefused || cause != "why" {
+	if state, cause := now.CurrentState("a", before.Services[0].Endpoints[0]); state != StateRefused || cause != "why" {
 		t.Errorf("it became %s: %s", state, cause)
 	}
 }

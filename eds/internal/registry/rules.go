@@ -16,37 +16,37 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	switch h.State {
 	case StateDamped:
 		add("evidence", "it answers again")
-		add("damping", h.finding())
+		add("damping", h.describeState())
 	case StateLying:
 		add("evidence", "it answers")
-		add("requests", h.finding())
+		add("requests", h.describeState())
 	default:
-		add("evidence", h.finding())
+		add("evidence", h.describeState())
 	}
 	if h.Held {
 		add("guard", "kept in service: what was seen does not prove that its process has ended")
 	}
-	switch has := s.has(h); {
-	case !has:
+	switch owns := s.ownsAddress(h); {
+	case !owns:
 		add("address", "another process has its address")
 	case len(s.At(h.Addr)) > 1:
 		add("address", "it comes before the others at its address")
 	}
 	if s.List != nil {
-		add("list", s.listed(h))
+		add("list", s.describeListEffect(h))
 	}
 	if s.Split != nil {
-		add("split", s.share(h))
+		add("split", s.describeShare(h))
 	}
 	if o := h.Override; o != nil {
 		state := string(o.State)
 		if state == "" {
 			state = "changed"
 		}
-		add("override", state+told(o))
+		add("override", state+attribution(o))
 	}
-	if h.Warmth > 0 && h.basis != tried {
-		add("warmup", fmt.Sprintf("it is new: %d %% of its weight until it is warm, set%s", 100*int(h.Warmth)/full, told(s.Settings)))
+	if h.Warmth > 0 && h.basis != basisOnTrial {
+		add("warmup", fmt.Sprintf("it is new: %d %% of its weight until it is warm, set%s", 100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
 	}
 	for _, d := range s.Doubts {
 		if d.Addr == h.Addr && d.Zone != (fleet.Locality{}) {
@@ -57,13 +57,13 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 }
 
 // describeListEffect describes how the manual list of s affects h. s must have a manual list.
-func (s Service) listed(h *Endpoint) string {
+func (s Service) describeListEffect(h *Endpoint) string {
 	switch {
 	case h.Source == Manual:
-		return string(s.Mode) + " has it" + told(s.List)
+		return string(s.Mode) + " has it" + attribution(s.List)
 	case s.Mode == "pin":
-		return "pin leaves it out" + told(s.List)
+		return "pin leaves it out" + attribution(s.List)
 	default:
-		return string(s.Mode) + " keeps it beside the list" + told(s.List)
+		return string(s.Mode) + " keeps it beside the list" + attribution(s.List)
 	}
 }

@@ -30,10 +30,10 @@ func TestRulesAreInTheOrderInWhichTheyCount(t *testing.T) {
 		{"a warm-up", Service{Settings: &override.Override{Actor: "ann"}}, Endpoint{State: StateHealthy, Source: Gossip, Warmth: 3}, []string{
 			"evidence: it answers", "warmup: it is new: 30 % of its weight until it is warm, set by ann",
 		}},
-		{"requests that fail", Service{}, Endpoint{State: StateLying, Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), basis: disbelieved}, []string{
+		{"requests that fail", Service{}, Endpoint{State: StateLying, Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), basis: basisEjected}, []string{
 			"evidence: it answers", "requests: all requests to it fail while its health check passes: out of service, tried again at 2026-01-02 03:04:05 UTC",
 		}},
-		{"a zone that does not reach it", Service{Doubts: []Doubt{{Zone: fleet.Locality{Region: "eu", Zone: "b"}, Out: true}}}, Endpoint{State: StateHealthy}, []string{
+		{"a zone that does not reach it", Service{Doubts: []Outlier{{Zone: fleet.Locality{Region: "eu", Zone: "b"}, Out: true}}}, Endpoint{State: StateHealthy}, []string{
 			"evidence: it answers", "near: all requests from zone eu/b to it fail, those from elsewhere do not: clients there use it last",
 		}},
 		{"another process", Service{Endpoints: []*Endpoint{{Source: Manual}}}, Endpoint{State: StateHealthy, Source: Gossip}, []string{

@@ -95,7 +95,7 @@ func play(t *testing.T, lines string, opts ...func(*Options)) *script {
 // fleetOfTen begins scripts in which the guard could mind.
 const fleetOfTen = "a-j join\nall good\n"
 
-var defaults = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultRound}
+var defaults = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultProbeRound}
 
 func newScript(t tester, opts Options) *script {
 	return &script{

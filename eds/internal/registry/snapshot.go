@@ -67,7 +67,7 @@ type Service struct {
 	Split     *Split             // The traffic split that an operator has set. May be nil.
 	Endpoints []*Endpoint        // Sorted by address. If several share an address, its owner comes first.
 	Guard     *Guard             // Nil unless endpoints are being held in service.
-	Doubts    []Doubt            // Endpoints on which clients' requests fail, sorted by address.
+	Doubts    []Outlier          // Endpoints on which clients' requests fail, sorted by address.
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one.
@@ -84,7 +84,7 @@ type Service struct {
 }
 
 // applySettings applies the operator's settings for the whole service. o may be nil.
-func (s *Service) configure(o *override.Override) {
+func (s *Service) applySettings(o *override.Override) {
 	if o == nil {
 		return
 	}
@@ -117,11 +117,11 @@ type Endpoint struct {
 	// share.
 	Override *override.Override
 
-	basis basis // Why the endpoint is in State.
+	basis stateBasis // Why the endpoint is in State.
 }
 
 // SameForClients reports whether h and o produce the same configuration for clients.
-func (h *Endpoint) Alike(o *Endpoint) bool {
+func (h *Endpoint) SameForClients(o *Endpoint) bool {
 	return h == o || h.Addr == o.Addr && h.ID == o.ID && h.Weight == o.Weight &&
 		h.Canary == o.Canary && h.Locality == o.Locality && maps.Equal(h.Tags, o.Tags)
 }
@@ -153,10 +153,10 @@ func (s *Snapshot) Member(id uuid.UUID) (*fleet.Member, bool) {
 }
 
 // Serves reports whether the endpoint of a member is in service.
-func (s *Snapshot) Serves(m *fleet.Member) bool { return s.Serving(m) != nil }
+func (s *Snapshot) Serves(m *fleet.Member) bool { return s.ServedEndpoint(m) != nil }
 
 // ServedEndpoint returns the endpoint of a member, or nil if it is not in service.
-func (s *Snapshot) Serving(m *fleet.Member) *Endpoint {
+func (s *Snapshot) ServedEndpoint(m *fleet.Member) *Endpoint {
 	svc, _ := s.Find(m.Service)
 	for _, h := range svc.At(m.Endpoint.Addr) {
 		if h.Served && h.ID == m.ID {
@@ -181,7 +181,7 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 
 // findEndpoint returns the endpoint with the given key, or the zero value. It also reports whether the endpoint is in
 // service, or would be if no override kept it out.
-func (s *Snapshot) endpoint(service string, key probe.Key) (h Endpoint, inService bool) {
+func (s *Snapshot) findEndpoint(service string, key probe.Key) (h Endpoint, inService bool) {
 	svc, _ := s.Find(service)
 	superseded := false
 	for _, h := range svc.At(key.Addr) {
@@ -201,9 +201,9 @@ func (s Service) Same(o Service) bool {
 
 // ForEachChange calls f, in order of name, with the old and new version of each service that may differ between two
 // Snapshots. One of the arguments is nil if the service was added or removed.
-func Changes(was, now []Service, f func(was, now *Service)) {
+func ForEachChange(prev, next []Service, f func(prev, next *Service)) {
 	byName := func(a, b *Service) int { return strings.Compare(a.Name, b.Name) }
-	slicediff.Sorted(was, now, byName, func(a, b *Service) {
+	slicediff.Sorted(prev, next, byName, func(a, b *Service) {
 		if a == nil || b == nil || !a.Same(*b) {
 			f(a, b)
 		}
@@ -211,7 +211,7 @@ func Changes(was, now []Service, f func(was, now *Service)) {
 }
 
 // IsRetired reports whether all endpoints of s have shut down normally. Endpoints that failed would still be listed.
-func (s Service) Retired() bool {
+func (s Service) IsRetired() bool {
 	return len(s.Endpoints) == 0 && s.Last != nil && s.Last.State == StateLeft
 }
 
@@ -250,10 +250,10 @@ func (s Service) Each() iter.Seq[*Endpoint] {
 }
 
 // FindCurrent returns the current version of prev, an endpoint from an earlier Snapshot, or nil if s no longer has it.
-func (s Service) Again(was *Endpoint) *Endpoint {
-	for _, list := range [][]*Endpoint{s.At(was.Addr), (Service{Endpoints: s.Departed}).At(was.Addr)} {
+func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
+	for _, list := range [][]*Endpoint{s.At(prev.Addr), (Service{Endpoints: s.Departed}).At(prev.Addr)} {
 		for _, h := range list {
-			if h.ID == was.ID && h.Source == was.Source {
+			if h.ID == prev.ID && h.Source == prev.Source {
 				return h
 			}
 		}
@@ -278,13 +278,13 @@ func (s Service) Localities() []zoneaware.Group {
 // NumAccountedFor counts the endpoints that this server can account for: they are served, or it knows why they are not.
 // Silence is not a known reason. A pinned service returns math.MaxInt32, because the pin accounts for every endpoint
 // that may exist.
-func (s Service) Known() int {
+func (s Service) NumAccountedFor() int {
 	if s.Mode == override.Pin {
 		return math.MaxInt32
 	}
 	n := 0
 	for _, h := range s.Departed {
-		if h.State != StateSilent && h.basis != replaced {
+		if h.State != StateSilent && h.basis != basisReplaced {
 			n++
 		}
 	}

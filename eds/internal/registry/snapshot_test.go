@@ -64,10 +64,10 @@ func TestKnownEndpointsAreThoseWithAClearState(t *testing.T) {
 		{"dead or draining", Service{Endpoints: []*Endpoint{at(1, StateDead, false), at(2, StateDraining, false)}}, 2},
 		{"of one address", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(1, StateDead, false)}}, 1},
 		{"kept out by an operator", Service{Endpoints: []*Endpoint{drained}}, 1},
-		{"not shown any more", Service{Departed: []*Endpoint{{State: StateLeft}, {State: StateDead}, {State: StateDead, basis: replaced}}, Endpoints: []*Endpoint{at(1, StateHealthy, true)}}, 3},
+		{"not shown any more", Service{Departed: []*Endpoint{{State: StateLeft}, {State: StateDead}, {State: StateDead, basis: basisReplaced}}, Endpoints: []*Endpoint{at(1, StateHealthy, true)}}, 3},
 		{"pinned", Service{Mode: override.Pin}, math.MaxInt32},
 	} {
-		if got := tt.s.Known(); got != tt.want {
+		if got := tt.s.NumAccountedFor(); got != tt.want {
 			t.Errorf("%s: %d known, want %d", tt.name, got, tt.want)
 		}
 	}
@@ -94,7 +94,7 @@ func TestDepartedEndpointsAreCountedUnlessAnotherProcessHasTheirAddress(t *testi
 			probe.KeyOf(replaced): {Verdict: probe.Replaced, Tried: true, Since: epoch},
 		},
 	})
-	if s := snap.Services[0]; len(s.Departed) != 3 || s.Known() != 3 {
-		t.Errorf("%d departed and %d known, want 3 and 3", len(s.Departed), s.Known())
+	if s := snap.Services[0]; len(s.Departed) != 3 || s.NumAccountedFor() != 3 {
+		t.Errorf("%d departed and %d known, want 3 and 3", len(s.Departed), s.NumAccountedFor())
 	}
 }

@@ -20,22 +20,22 @@ type Split struct {
 }
 
 // Problem explains which group does not get its share and why. It returns "" if all do. s may be nil.
-func (s *Split) Trouble() string {
+func (s *Split) Problem() string {
 	if s == nil {
 		return ""
 	}
-	by := s.By.Split
+	spec := s.By.Split
 	var empty []string
 	off, served := "", 0
-	for i, g := range by.Groups {
+	for i, g := range spec.Groups {
 		served += s.Served[i]
 		switch {
 		case g.Share > 0 && s.Served[i] == 0:
-			empty = append(empty, by.Name(i))
+			empty = append(empty, spec.Name(i))
 		case g.Share > 0 && s.Off && off == "":
-			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", by.Name(i), s.Shares[i], g.Share)
+			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", spec.Name(i), s.Shares[i], g.Share)
 		case s.Uneven && off == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
-			off = fmt.Sprintf("%s gets some %s of the requests, not %s: clients use near endpoints first, and its own are not in all zones alike", by.Name(i), s.Shares[i], g.Share)
+			off = fmt.Sprintf("%s gets some %s of the requests, not %s: clients use near endpoints first, and its own are not in all zones alike", spec.Name(i), s.Shares[i], g.Share)
 		}
 	}
 	switch {
@@ -57,75 +57,75 @@ func (s Service) Dropped() split.Share {
 }
 
 // noGroup is the group of an endpoint that gets no requests under a split.
-const outside = -1
+const noGroup = -1
 
 // groupOf returns the index of cand's group in the split, or 0 if there is no split.
-func (c *candidates) groupOf(cand *contender) int {
-	if c.rulings.split == nil {
+func (c *serviceCandidates) groupOf(cand *rankedCandidate) int {
+	if c.overrides.split == nil {
 		return 0
 	}
-	s := c.rulings.split.Split
+	s := c.overrides.split.Split
 	value, set := "", false
-	if cand.rules != nil {
-		value, set = cand.rules.tags[s.Tag]
+	if cand.appliedOverride != nil {
+		value, set = cand.appliedOverride.tags[s.Tag]
 	}
 	if !set {
-		value = s.Value(&cand.shown.Endpoint)
+		value = s.Value(&cand.base.Endpoint)
 	}
 	if g := s.Of(value); g >= 0 && s.Groups[g].Share > 0 {
 		return g
 	}
-	return outside
+	return noGroup
 }
 
 // assignWeights adjusts the weights of the served endpoints for a split, warm-up or trial, and restores their base
 // weights once none applies. It returns nil if there is no split.
-func (c *candidates) weigh(now time.Time, scope zoneaware.Scope) *Split {
-	by := c.rulings.split
-	weighs := by != nil || c.trying || c.rulings.settings != nil && c.rulings.settings.Warmup > 0
-	if !weighs && !c.weighed {
+func (c *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) *Split {
+	splitOverride := c.overrides.split
+	reweight := splitOverride != nil || c.anyOnTrial || c.overrides.settings != nil && c.overrides.settings.Warmup > 0
+	if !reweight && !c.reweighted {
 		return nil
 	}
-	c.weighed = weighs
-	var serving []*contender
+	c.reweighted = reweight
+	var serving []*rankedCandidate
 	for i := range c.ranked {
 		if cand := &c.ranked[i]; cand.served {
 			serving = append(serving, cand)
 		} else {
-			cand.setWeight(cand.ownWeight(), 0)
+			cand.setWeight(cand.baseWeight(), 0)
 		}
 	}
-	weights, tenths := c.warm(now, serving)
+	weights, tenths := c.warmupWeights(now, serving)
 	var s *Split
-	if by != nil {
-		s = &Split{By: by, Served: make([]int, len(by.Split.Groups))}
+	if splitOverride != nil {
+		s = &Split{By: splitOverride, Served: make([]int, len(splitOverride.Split.Groups))}
 		endpoints := make([]split.Endpoint, len(serving))
 		for i, cand := range serving {
 			endpoints[i] = split.Endpoint{Group: cand.group, Weight: weights[i]}
 			s.Served[cand.group]++
 		}
-		s.Result = by.Split.Weigh(endpoints)
+		s.Result = splitOverride.Split.Weigh(endpoints)
 		weights, s.Weights = s.Weights, nil
 	}
 	for i, cand := range serving {
-		cand.setWeight(weights[i], uint8(tenths[i]%full))
+		cand.setWeight(weights[i], uint8(tenths[i]%fullWarmth))
 	}
 	if s != nil {
-		s.overZones(scope, serving)
+		s.adjustForZones(scope, serving)
 	}
 	return s
 }
 
 // baseWeight returns the weight of c before a split or warm-up is applied.
-func (c *contender) ownWeight() uint32 {
-	if c.rules != nil {
-		return cmp.Or(c.rules.weight, c.shown.Weight)
+func (c *rankedCandidate) baseWeight() uint32 {
+	if c.appliedOverride != nil {
+		return cmp.Or(c.appliedOverride.weight, c.base.Weight)
 	}
-	return c.shown.Weight
+	return c.base.Weight
 }
 
 // setWeight copies the endpoint before changing it, because earlier Snapshots share it.
-func (c *contender) setWeight(w uint32, warmth uint8) {
+func (c *rankedCandidate) setWeight(w uint32, warmth uint8) {
 	if c.endpoint.Weight != w || c.endpoint.Warmth != warmth {
 		c.endpoint = new(*c.endpoint)
 		c.endpoint.Weight, c.endpoint.Warmth = w, warmth
@@ -133,24 +133,24 @@ func (c *contender) setWeight(w uint32, warmth uint8) {
 }
 
 // isExcludedBySplit reports whether h gets no requests because of the split of s.
-func (s Service) starved(h *Endpoint) bool {
+func (s Service) isExcludedBySplit(h *Endpoint) bool {
 	if s.Split == nil || h.Served {
 		return false
 	}
-	by := s.Split.By.Split
-	g := by.Of(by.Value(&h.Endpoint))
-	return g < 0 || by.Groups[g].Share == 0
+	spec := s.Split.By.Split
+	g := spec.Of(spec.Value(&h.Endpoint))
+	return g < 0 || spec.Groups[g].Share == 0
 }
 
 // describeShare describes h's group in the split, the group's share, and who set it. s must have a split.
-func (s Service) share(h *Endpoint) string {
-	by := s.Split.By.Split
-	said := by.Name(outside) + " gets no requests"
-	if g := by.Of(by.Value(&h.Endpoint)); g >= 0 {
-		said = by.Name(g) + " gets " + by.Groups[g].Share.String() + " of the requests"
+func (s Service) describeShare(h *Endpoint) string {
+	spec := s.Split.By.Split
+	text := spec.Name(noGroup) + " gets no requests"
+	if g := spec.Of(spec.Value(&h.Endpoint)); g >= 0 {
+		text = spec.Name(g) + " gets " + spec.Groups[g].Share.String() + " of the requests"
 	}
-	if set := told(s.Split.By); set != "" {
-		said += ", as set" + set
+	if set := attribution(s.Split.By); set != "" {
+		text += ", as set" + set
 	}
-	return said
+	return text
 }

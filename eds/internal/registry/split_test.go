@@ -84,7 +84,7 @@ func TestSplitIsWhatTheEndpointsAskForWhateverHappened(t *testing.T) {
 		randomScript(t, defaults, verbs, func(s *script) { // whose twin has made the same weights of nothing but the present
 			svc, _ := s.snap.Find("s")
 			for _, h := range svc.Endpoints {
-				if h.Served && svc.starved(h) || h.Served && h.Weight == 0 {
+				if h.Served && svc.isExcludedBySplit(h) || h.Served && h.Weight == 0 {
 					t.Fatalf("%s is served with weight %d\n%s", nameOf(h), h.Weight, s)
 				}
 			}
@@ -109,8 +109,8 @@ func TestSplitSaysWhatZonesMakeOfIt(t *testing.T) {
 		}
 		s.decide()
 		svc, _ := s.snap.Find("s")
-		if got := svc.Split.Shares[0]; got < tt.least || got > tt.most || svc.Split.Uneven != tt.uneven || tt.uneven != (svc.Split.Trouble() != "") {
-			t.Errorf("%s: %s, uneven %t: %s", tt.zones, got, svc.Split.Uneven, svc.Split.Trouble())
+		if got := svc.Split.Shares[0]; got < tt.least || got > tt.most || svc.Split.Uneven != tt.uneven || tt.uneven != (svc.Split.Problem() != "") {
+			t.Errorf("%s: %s, uneven %t: %s", tt.zones, got, svc.Split.Uneven, svc.Split.Problem())
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 // partitionVisible returns the values for Service.Endpoints and Service.Departed. If includeLost is set, endpoints that
 // died or were lost by gossip stay visible, because the service has no others. Endpoints that shut down normally are
 // not expected back, so they always count as departed.
-func (c *candidates) visible(all bool) (shown, departed []*Endpoint) {
+func (c *serviceCandidates) partitionVisible(includeLost bool) (shown, departed []*Endpoint) {
 	shown = make([]*Endpoint, 0, len(c.ranked))
 	for i := range c.ranked {
 		cand := &c.ranked[i]
@@ -20,7 +20,7 @@ func (c *candidates) visible(all bool) (shown, departed []*Endpoint) {
 		}
 		switch first := i == 0 || c.ranked[i-1].key.Addr != cand.key.Addr; {
 		case !first:
-		case all && cand.proposal.reason != graceful:
+		case includeLost && cand.proposal.reason != reasonGraceful:
 			shown = append(shown, cand.endpoint)
 		default:
 			departed = append(departed, cand.endpoint)
@@ -31,8 +31,8 @@ func (c *candidates) visible(all bool) (shown, departed []*Endpoint) {
 
 // lastToLeave returns the endpoint that was the last to leave a service with no served endpoints, and when it left. It
 // returns nil if there is none. If only an override keeps that endpoint out, an operator has caused the outage.
-func (c *candidates) last() (last *contender, since time.Time) {
-	withheld := slices.ContainsFunc(c.ranked, func(cand contender) bool { return cand.withheld() })
+func (c *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Time) {
+	withheld := slices.ContainsFunc(c.ranked, func(cand rankedCandidate) bool { return cand.isWithheld() })
 	for i := range c.ranked {
 		cand := &c.ranked[i]
 		if i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr {
@@ -40,9 +40,9 @@ func (c *candidates) last() (last *contender, since time.Time) {
 		}
 		out := cand.endpoint.Since
 		if withheld { // Overrides only matter if an endpoint would be served without them.
-			out = c.out(cand)
+			out = c.outSince(cand)
 		}
-		if last == nil || out.After(since) || out.Equal(since) && cand.withheld() {
+		if last == nil || out.After(since) || out.Equal(since) && cand.isWithheld() {
 			last, since = cand, out
 		}
 	}
@@ -50,23 +50,23 @@ func (c *candidates) last() (last *contender, since time.Time) {
 }
 
 // isWithheld reports whether c would be served if no override kept it out.
-func (c *candidate) withheld() bool {
-	return c.outranked && !c.superseded && c.proposal.reason == none
+func (c *candidate) isWithheld() bool {
+	return c.excluded && !c.superseded && c.proposal.reason == reasonNone
 }
 
 // outSince returns when an unserved endpoint left service, which is the earliest start of anything that keeps it out.
-func (c *candidates) out(cand *contender) time.Time {
+func (c *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
 	var since []time.Time
-	if !cand.withheld() {
+	if !cand.isWithheld() {
 		since = append(since, cand.endpoint.Since)
 	}
-	if cand.rules.out() {
-		since = append(since, cand.rules.by.Since)
+	if cand.appliedOverride.takesOut() {
+		since = append(since, cand.appliedOverride.decidedBy.Since)
 	}
-	if cand.group == outside {
-		since = append(since, c.rulings.split.Since)
+	if cand.group == noGroup {
+		since = append(since, c.overrides.split.Since)
 	}
-	if c.mode == override.Pin && cand.shown.Source == Gossip {
+	if c.mode == override.Pin && cand.base.Source == Gossip {
 		since = append(since, c.list.Since)
 	}
 	return slices.MinFunc(since, time.Time.Compare)

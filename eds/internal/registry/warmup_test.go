@@ -49,8 +49,8 @@ func TestNewEndpointsWarmUp(t *testing.T) {
 }
 
 func TestWarmth(t *testing.T) {
-	for age, want := range map[time.Duration]uint32{-time.Hour: 1, 0: 1, 12*time.Second - 1: 1, 12 * time.Second: 3, 59 * time.Second: 9, time.Minute: full, time.Hour: full, 60 * 365 * 24 * time.Hour: full} {
-		if got, _ := warmth(age, time.Minute); got != want {
+	for age, want := range map[time.Duration]uint32{-time.Hour: 1, 0: 1, 12*time.Second - 1: 1, 12 * time.Second: 3, 59 * time.Second: 9, time.Minute: fullWarmth, time.Hour: fullWarmth, 60 * 365 * 24 * time.Hour: fullWarmth} {
+		if got, _ := warmthAt(age, time.Minute); got != want {
 			t.Errorf("after %s it has %d tenths, want %d", age, got, want)
 		}
 	}

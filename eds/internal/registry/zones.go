@@ -7,31 +7,31 @@ import (
 )
 
 // maxZones limits the number of localities for which adjustForZones does its work, because the cost is quadratic.
-const mostZones = 100
+const maxZones = 100
 
 // adjustForZones computes the share that each group of a split gets when clients prefer endpoints in their own zone. It
 // assumes that all zones send the same number of requests. Weights are set for the whole service, so a zone that only
 // has endpoints of a small group has too little weight to keep its requests local.
-func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
+func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate) {
 	if !scope.Ranks() {
 		return
 	}
-	at := make(map[fleet.Locality]int)
+	zoneIndex := make(map[fleet.Locality]int)
 	var zones []zoneaware.Group
-	var parts [][]uint64 // The weight of each zone, broken down by group.
+	var groupWeights [][]uint64 // The weight of each zone, broken down by group.
 	for _, cand := range serving {
 		h := cand.endpoint
-		i, known := at[h.Locality]
+		i, known := zoneIndex[h.Locality]
 		if !known {
-			if i = len(zones); i == mostZones {
+			if i = len(zones); i == maxZones {
 				return
 			}
-			at[h.Locality] = i
-			zones, parts = append(zones, zoneaware.Group{Locality: h.Locality}), append(parts, make([]uint64, len(s.Served)))
+			zoneIndex[h.Locality] = i
+			zones, groupWeights = append(zones, zoneaware.Group{Locality: h.Locality}), append(groupWeights, make([]uint64, len(s.Served)))
 		}
 		zones[i].Endpoints++
 		zones[i].Weight += uint64(h.Weight)
-		parts[i][cand.group] += uint64(h.Weight)
+		groupWeights[i][cand.group] += uint64(h.Weight)
 	}
 	if len(zones) < 2 {
 		return
@@ -39,32 +39,32 @@ func (s *Split) overZones(scope zoneaware.Scope, serving []*contender) {
 	shares := make([]float64, len(s.Served))
 	for _, zone := range zones {
 		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Places(zones)
-		first := uint64(0) // Total weight of the zones that this zone's clients prefer.
+		preferred := uint64(0) // Total weight of the zones that this zone's clients prefer.
 		for i := range zones {
-			first += weightAt(places, zones, i)
+			preferred += preferredWeight(places, zones, i)
 		}
 		for i := range zones {
-			of := float64(weightAt(places, zones, i)) / float64(first) / float64(zones[i].Weight) / float64(len(zones))
-			for g, w := range parts[i] {
-				shares[g] += of * float64(w)
+			sharePerWeight := float64(preferredWeight(places, zones, i)) / float64(preferred) / float64(zones[i].Weight) / float64(len(zones))
+			for g, w := range groupWeights[i] {
+				shares[g] += sharePerWeight * float64(w)
 			}
 		}
 	}
-	all := true // Every group has endpoints, so no group receives another group's requests.
+	allGroupsServed := true // Every group has endpoints, so no group receives another group's requests.
 	for g, group := range s.By.Split.Groups {
-		all = all && (group.Share == 0 || s.Served[g] > 0)
+		allGroupsServed = allGroupsServed && (group.Share == 0 || s.Served[g] > 0)
 	}
 	for g, share := range shares {
 		s.Shares[g] = split.Share(share*float64(split.Whole-s.Dropped) + 0.5)
 		want := s.By.Split.Groups[g].Share
 		off := max(s.Shares[g], want) - min(s.Shares[g], want)
-		s.Uneven = s.Uneven || all && !s.Off && off > want/10
+		s.Uneven = s.Uneven || allGroupsServed && !s.Off && off > want/10
 	}
 }
 
 // preferredWeight returns the weight that clients with the given placement give to zone i, or 0 if they prefer other
 // zones. A nil placement means that they have no preference.
-func weightAt(places []zoneaware.Place, zones []zoneaware.Group, i int) uint64 {
+func preferredWeight(places []zoneaware.Place, zones []zoneaware.Group, i int) uint64 {
 	switch {
 	case places == nil:
 		return zones[i].Weight

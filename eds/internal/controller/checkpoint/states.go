@@ -50,7 +50,7 @@ func NewStates(db database.Transactor, unreadable func(kind string), logger *slo
 
 // Recall returns the states from before a restart, and the members that had left or died by
 // then. What cannot be read is skipped.
-func (s *States) Recall() (past registry.Past, departed []*fleet.Member, err error) {
+func (s *States) Recall() (past registry.PriorStates, departed []*fleet.Member, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		return stateTable.Read(tx, func(key string, was state) error {
 			id, err := uuid.FromBytes([]byte(key))
@@ -66,9 +66,9 @@ func (s *States) Recall() (past registry.Past, departed []*fleet.Member, err err
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the states of endpoints: %w", err)
 	}
-	past = make(registry.Past, len(s.stored))
+	past = make(registry.PriorStates, len(s.stored))
 	for id, was := range s.stored {
-		past[id] = registry.Was{State: was.State, Since: was.Since, Served: was.Served}
+		past[id] = registry.PriorState{State: was.State, Since: was.Since, Served: was.Served}
 		if m := was.Member; m != nil && m.ID == id && m.Liveness != fleet.Alive {
 			departed = append(departed, m)
 		}
@@ -129,7 +129,7 @@ func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
 	}
 	for _, svc := range snap.Services { // last, since there may be many
 		for _, h := range svc.Departed {
-			if h.Down() {
+			if h.IsDown() {
 				add(h, true)
 			}
 		}

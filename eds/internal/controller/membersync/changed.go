@@ -61,7 +61,7 @@ func changedMembers(was, now *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 			changed[m.ID] = m
 		}
 	}
-	registry.Changes(was.Services, now.Services, func(before, s *registry.Service) {
+	registry.ForEachChange(was.Services, now.Services, func(before, s *registry.Service) {
 		slicediff.Shared(endpointsOf(before), endpointsOf(s), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 			note(a)
 			note(b)

@@ -55,7 +55,7 @@ func missing(snap *registry.Snapshot) []*fleet.Member {
 		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream || !m.Gossip.IsValid() {
 			continue
 		}
-		if h := snap.Serving(m); h != nil && !h.Held {
+		if h := snap.ServedEndpoint(m); h != nil && !h.Held {
 			dead = append(dead, m)
 		}
 	}

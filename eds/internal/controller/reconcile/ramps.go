@@ -187,7 +187,7 @@ func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
 // failing names an endpoint of the new group that went down since the ramp was made.
 func failing(s registry.Service, by *split.Split, made time.Time) string {
 	for h := range s.Each() {
-		if h.Down() && h.State != registry.StateDamped && h.Since.After(made) && by.Of(by.Value(&h.Endpoint)) == 0 {
+		if h.IsDown() && h.State != registry.StateDamped && h.Since.After(made) && by.Of(by.Value(&h.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", h.Addr, h.State)
 		}
 	}

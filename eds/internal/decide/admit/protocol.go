@@ -17,8 +17,8 @@ import (
 
 // Seen is what is known of the endpoints of members.
 type Seen struct {
-	Snapshot *registry.Snapshot // the last one
-	Past     registry.Past      // from before a restart of this server
+	Snapshot *registry.Snapshot   // the last one
+	Past     registry.PriorStates // from before a restart of this server
 	Evidence map[probe.Key]probe.Evidence
 }
 

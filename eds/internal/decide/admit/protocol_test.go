@@ -119,7 +119,7 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 	members := []*fleet.Member{speaker(1, "2"), speaker(2, "2"), speaker(3, "")}
 	seen := seenOf(members, []string{"a", "a", "a"}, "")
-	seen.Past = registry.Past{members[2].ID: {Served: true}}
+	seen.Past = registry.PriorStates{members[2].ID: {Served: true}}
 	if got := refusedOf(Agree(members, nil, seen)); !slices.Equal(got, []int{1, 2}) {
 		t.Errorf("refused are %v, want those that were not in service before", got)
 	}

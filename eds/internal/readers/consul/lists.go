@@ -133,7 +133,7 @@ func (l *lists) follow() {
 	}
 	l.left = slices.DeleteFunc(l.left, func(d departure) bool { return at.Sub(d.at) >= heardWithin })
 	changed, renamed := first, first
-	registry.Changes(l.seen.Services, now.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(l.seen.Services, now.Services, func(a, b *registry.Service) {
 		if a != nil && b != nil && slices.EqualFunc(listed(*a), listed(*b), alike) {
 			return
 		}
@@ -205,5 +205,5 @@ func (e edition) end() {
 
 // alike reports whether readers receive the same of both.
 func alike(a, b *registry.Endpoint) bool {
-	return a == b || a.Alike(b) && a.Served == b.Served && a.State == b.State
+	return a == b || a.SameForClients(b) && a.Served == b.Served && a.State == b.State
 }

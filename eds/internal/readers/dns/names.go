@@ -43,7 +43,7 @@ func (z *zone) assign(snap *registry.Snapshot, owners map[string]string) map[str
 		has[label] = s
 	}
 	for _, s := range lost {
-		if !s.Retired() { // it may have been renamed
+		if !s.IsRetired() { // it may have been renamed
 			z.Taken = append(z.Taken, Taken{Service: s.Name, By: has[strings.ToLower(s.Name)].Name})
 		}
 	}
@@ -69,7 +69,7 @@ func precedes(a, b *registry.Service, owner string) bool {
 
 // vacant reports whether a service has no endpoint, and none is missing: operators named it, or all have left.
 func vacant(s *registry.Service) bool {
-	return len(s.Endpoints) == 0 && (s.Last == nil || s.Retired())
+	return len(s.Endpoints) == 0 && (s.Last == nil || s.IsRetired())
 }
 
 // ownersOf returns to which service each label belongs, whoever uses it.

@@ -27,7 +27,7 @@ func diffSnapshots(was, now *registry.Snapshot) []fact {
 			facts = append(facts, fact{KindMember, memberFact(change, present(a, b))})
 		}
 	})
-	registry.Changes(was.Services, now.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
 		facts = append(facts, diffEndpoints(present(a, b).Name, endpointsOf(a), endpointsOf(b))...)
 		facts = append(facts, diffGuards(a, b)...)
 	})

@@ -13,7 +13,7 @@ import (
 // services and guards that follow from them.
 func changes(was, now *registry.Snapshot) []client.StateChange {
 	var list []client.StateChange
-	registry.Changes(was.Services, now.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
 		switch {
 		case a == nil:
 			a = &registry.Service{Name: b.Name}
@@ -43,7 +43,7 @@ func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []clie
 			}
 		}
 		if a != nil && a.Served && same(now, a) == nil {
-			state, cause := snap.Became(now.Name, a)
+			state, cause := snap.CurrentState(now.Name, a)
 			list = append(list, client.StateChange{Service: now.Name, Host: a.Addr, ID: a.IDText(), Kind: KindEndpoint, State: state, Cause: cause})
 		}
 	})
@@ -105,7 +105,7 @@ func guardChange(was, now *registry.Service) []client.StateChange {
 
 // activeCause does not count: the guard is active from the first silence that others will follow.
 func activeCause(s *registry.Service) string {
-	if s.Guard.Silent() {
+	if s.Guard.HoldsSilent() {
 		return "too many of its endpoints stopped answering at once"
 	}
 	return "connections to its endpoints fail, but their processes answer"

@@ -113,7 +113,7 @@ func look[K comparable](c *causes, snap *registry.Snapshot, ups map[string]int, 
 		}
 		service := snap.Services[i].Name
 		for e := range snap.Services[i].EachServed() {
-			if !e.Down() && e.State != registry.StateLying && e.State != registry.StateUnprobed {
+			if !e.IsDown() && e.State != registry.StateLying && e.State != registry.StateUnprobed {
 				delete(groups, of(service, e))
 			}
 		}

@@ -19,14 +19,14 @@ func downs(s *registry.Service) (list []down, up int) {
 	for i, e := range s.Endpoints {
 		switch {
 		case i > 0 && s.Endpoints[i-1].Addr == e.Addr, withheld(s, e):
-		case e.Down(), e.State == registry.StateLying:
+		case e.IsDown(), e.State == registry.StateLying:
 			list = append(list, down{s.Name, e})
 		case e.Served:
 			up++
 		}
 	}
 	for _, e := range s.Departed {
-		if e.Down() && !withheld(s, e) {
+		if e.IsDown() && !withheld(s, e) {
 			list = append(list, down{s.Name, e})
 		}
 	}

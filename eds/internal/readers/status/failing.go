@@ -66,7 +66,7 @@ func (in *Input) whose(service string, endpoint netip.AddrPort) string {
 }
 
 // whenOut returns what is done about d, if anything is.
-func whenOut(d registry.Doubt, done string) string {
+func whenOut(d registry.Outlier, done string) string {
 	if d.Out {
 		return done
 	}

@@ -125,7 +125,7 @@ func (s *finder) services(in Input, asked map[string]askers) {
 				Command: command,
 				Since:   svc.Out,
 			})
-		case n.named == 0 && svc.Retired() && !routed(in.Overrides, svc.Name):
+		case n.named == 0 && svc.IsRetired() && !routed(in.Overrides, svc.Name):
 			unused++
 			s.note(unused, Unused, client.Finding{
 				Service: svc.Name,
@@ -195,7 +195,7 @@ func empty(now time.Time, svc registry.Service, known int) string {
 // splits finds the groups that do not get the share that an operator gave them.
 func (s *finder) splits(snap *registry.Snapshot) {
 	for _, svc := range snap.Services {
-		if said := svc.Split.Trouble(); said != "" {
+		if said := svc.Split.Problem(); said != "" {
 			s.problem(Split, client.Finding{Service: svc.Name, Text: svc.Name + ": " + said, Command: "rollcall services"})
 		}
 	}

@@ -41,10 +41,10 @@ func settled(services ...registry.Service) *registry.Snapshot {
 }
 
 // doubted is a service with an endpoint that clients speak against.
-func doubted(d registry.Doubt) registry.Service {
+func doubted(d registry.Outlier) registry.Service {
 	s := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))
 	d.Addr = s.Endpoints[0].Addr
-	s.Doubts = []registry.Doubt{d}
+	s.Doubts = []registry.Outlier{d}
 	return s
 }
 
@@ -132,11 +132,11 @@ func TestFindings(t *testing.T) {
 		{"a full disk", Input{Snapshot: settled(), Unwritten: true}, "disk: the last write to this server's disk failed", ""},
 		{"notifications that do not arrive", Input{Snapshot: settled(), Unsent: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: 3 of 2 endpoints kept in service although they do not answer, for 1m0s", "lost: web: 10.0.0.2:80 down for 12s: its ports refuse connections"},
-		{"an endpoint that fails every request", Input{Snapshot: settled(doubted(registry.Doubt{}))}, "lying: web: all requests to 10.0.0.1:80 fail, while its health check passes", ""},
-		{"one whose Envoys report here", Input{Snapshot: settled(doubted(registry.Doubt{})), Failing: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests of 12 Envoys to 10.0.0.1:80 fail", ""},
-		{"one that is out for it", Input{Snapshot: settled(doubted(registry.Doubt{Out: true}))}, "lying: passes; it is out of service", ""},
-		{"an endpoint that a zone does not reach", Input{Snapshot: settled(doubted(registry.Doubt{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, those from elsewhere do not", ""},
-		{"one that the zone uses last", Input{Snapshot: settled(doubted(registry.Doubt{Zone: fleet.Locality{Zone: "b"}, Out: true}))}, "partition: do not; clients there use it last", ""},
+		{"an endpoint that fails every request", Input{Snapshot: settled(doubted(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail, while its health check passes", ""},
+		{"one whose Envoys report here", Input{Snapshot: settled(doubted(registry.Outlier{})), Failing: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests of 12 Envoys to 10.0.0.1:80 fail", ""},
+		{"one that is out for it", Input{Snapshot: settled(doubted(registry.Outlier{Out: true}))}, "lying: passes; it is out of service", ""},
+		{"an endpoint that a zone does not reach", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, those from elsewhere do not", ""},
+		{"one that the zone uses last", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Out: true}))}, "partition: do not; clients there use it last", ""},
 		{"a group without endpoints", Input{Snapshot: settled(shared)}, "split: web: 5 % of the requests fail: version=2 has no endpoint in service", ""},
 		{"a refused member", Input{Snapshot: refused}, "refused: pay: 1 member refused: no service key", ""},
 		{"an Envoy that refuses", Input{Snapshot: settled(), Envoys: []ledger.Envoy{refuses("edge-1")}}, "refusing: Envoy edge-1 refuses an update and keeps what it had: bad port", ""},

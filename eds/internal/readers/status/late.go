@@ -20,7 +20,7 @@ func (s *finder) late(snap *registry.Snapshot) {
 		if m.Registered == (fleet.Registered{}) || m.Liveness != fleet.Dead {
 			continue
 		}
-		switch e := snap.Serving(m); {
+		switch e := snap.ServedEndpoint(m); {
 		case e == nil:
 		case m.Registered.Watched:
 			at := placeOf(m.Service, e)

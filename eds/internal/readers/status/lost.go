@@ -49,7 +49,7 @@ func casualties(in Input) (all []casualty) {
 		}
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
-			if !e.Served && e.Override == nil && e.Down() && e.State != registry.StateLying && svc.At(e.Addr)[0] == e {
+			if !e.Served && e.Override == nil && e.IsDown() && e.State != registry.StateLying && svc.At(e.Addr)[0] == e {
 				all = append(all, casualty{svc.Name, whyDown(&svc, e), e.Addr, e.Since})
 			}
 		}
@@ -63,7 +63,7 @@ func casualties(in Input) (all []casualty) {
 			continue
 		}
 		c := casualty{m.Service, "gossip has lost it", m.Endpoint.Addr, m.Since}
-		if e := find(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.Down() { // it was down before gossip had lost it
+		if e := find(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() { // it was down before gossip had lost it
 			c.cause, c.since = whyDown(&svc, e), e.Since
 		}
 		all = append(all, c)

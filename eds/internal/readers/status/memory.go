@@ -64,7 +64,7 @@ func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
 		m.last, m.seen.Began = new(registry.Snapshot), now
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
 	}
-	registry.Changes(m.last.Services, snap.Services, func(was, is *registry.Service) {
+	registry.ForEachChange(m.last.Services, snap.Services, func(was, is *registry.Service) {
 		switch {
 		case is == nil:
 			delete(lost, was.Name)
@@ -121,7 +121,7 @@ func working(s *registry.Service) (list []*registry.Endpoint) {
 		return nil
 	}
 	for e := range s.EachServed() {
-		if !e.Down() {
+		if !e.IsDown() {
 			list = append(list, e)
 		}
 	}
@@ -139,8 +139,8 @@ func find(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
 // askedOut reports whether e, which was in service, is out since an operator or its own process wants that, or another process
 // has its address.
 func askedOut(s *registry.Service, e *registry.Endpoint) bool {
-	if is := s.Again(e); is != nil {
-		return !is.Down() || withheld(s, is)
+	if is := s.FindCurrent(e); is != nil {
+		return !is.IsDown() || withheld(s, is)
 	}
 	return e.Source == registry.Manual || len(s.At(e.Addr)) > 0
 }

@@ -25,7 +25,7 @@ func (s *finder) pins(in Input) {
 		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"), round(in.Now.Sub(svc.List.Since)), reasonOf(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + quoted(svc.Name)}
 		gone, up := downs(svc)
-		kept := slices.DeleteFunc(slices.Clone(gone), func(d down) bool { return !d.Served || !d.Down() })
+		kept := slices.DeleteFunc(slices.Clone(gone), func(d down) bool { return !d.Served || !d.IsDown() })
 		switch {
 		case len(gone) > 0 && up == 0:
 			f.Since = lastOf(gone)
@@ -127,7 +127,7 @@ func (s *finder) ramps(in Input) {
 				continue
 			}
 			f.Then = "rollcall split " + quoted(r.Service) + " auto"
-			if in.Now.Sub(f.Since) < fresh && slices.ContainsFunc(svc.Departed, func(e *registry.Endpoint) bool { return first(e) && e.Down() }) {
+			if in.Now.Sub(f.Since) < fresh && slices.ContainsFunc(svc.Departed, func(e *registry.Endpoint) bool { return first(e) && e.IsDown() }) {
 				s.problem(TakenBack, f)
 				continue
 			}

@@ -109,7 +109,7 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 func causeOf(s registry.Service, now time.Time) string {
 	var wrong []*registry.Endpoint
 	for _, h := range s.Endpoints {
-		if !s.Planned(h) && (!h.Served || h.Down() || h.State == registry.StateLying) {
+		if !s.IsOutOnPurpose(h) && (!h.Served || h.IsDown() || h.State == registry.StateLying) {
 			wrong = append(wrong, h)
 		}
 	}

@@ -56,7 +56,7 @@ func StandingOf(s registry.Service, now time.Time) Standing {
 		at := sameAddress(rest)
 		rest = rest[len(at):]
 		h := at[max(0, slices.IndexFunc(at, func(h *registry.Endpoint) bool { return h.Served }))]
-		serves := h.Served && (h.Held || !h.Down())
+		serves := h.Served && (h.Held || !h.IsDown())
 		weak = weak || serves && (h.Held || h.State == registry.StateLying)
 		one := Place{Of: 1}
 		switch {
@@ -64,7 +64,7 @@ func StandingOf(s registry.Service, now time.Time) Standing {
 			one.Served, one.Unproven = 1, 1
 		case serves:
 			one.Served = 1
-		case s.Planned(h):
+		case s.IsOutOnPurpose(h):
 			one.Out = 1
 		default:
 			missed++
@@ -113,7 +113,7 @@ func (st *Standing) add(at fleet.Locality, one Place) {
 // that has started since takes the place of one, of its own zone first.
 func missing(s registry.Service, now time.Time) (list []*registry.Endpoint) {
 	for _, h := range s.Departed {
-		if !s.Planned(h) && now.Sub(h.Since) < missedFor {
+		if !s.IsOutOnPurpose(h) && now.Sub(h.Since) < missedFor {
 			list = append(list, h)
 		}
 	}

@@ -91,7 +91,7 @@ func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
 		was = f.snap.Services
 	}
 	f.snap = snap
-	registry.Changes(was, snap.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(was, snap.Services, func(a, b *registry.Service) {
 		switch {
 		case b == nil:
 			if r := f.rows[a.Name]; r.outage != nil && r.state == Down { // it is forgotten

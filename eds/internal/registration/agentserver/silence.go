@@ -136,7 +136,7 @@ func (a *agent) decided(snap *registry.Snapshot) {
 		if s.Served {
 			delete(a.undecided, addr)
 		} else {
-			s.Cause = snap.WhyNot(m)
+			s.Cause = snap.WhyNotServed(m)
 			a.undecided[addr] = s.Cause
 		}
 		if s.Served || s.Cause != told {

@@ -203,7 +203,7 @@ func (f *Follower) refuse(snap *registry.Snapshot) {
 	f.snap = snap
 	f.tidy()
 	f.mu.Unlock()
-	registry.Changes(before.Services, snap.Services, func(_, now *registry.Service) {
+	registry.ForEachChange(before.Services, snap.Services, func(_, now *registry.Service) {
 		if now == nil {
 			return
 		}
@@ -270,7 +270,7 @@ func (f *Follower) tell(w *Watch, standings ledger.Standings) {
 		at := standings.At(w.key.Addr)
 		now = Standing{Decided: true, Served: f.snap.Serves(m), Acked: client.Acked{Have: at.Have, Of: at.Of}}
 		if !now.Served {
-			now.Cause = f.snap.WhyNot(m)
+			now.Cause = f.snap.WhyNotServed(m)
 		}
 	}
 	if now != w.last {

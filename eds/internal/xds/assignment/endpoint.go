@@ -49,7 +49,7 @@ func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint
 		for len(before) > 0 && before[0].Addr.Compare(h.Addr) < 0 {
 			before = before[1:]
 		}
-		same := len(before) > 0 && before[0].Alike(h)
+		same := len(before) > 0 && before[0].SameForClients(h)
 		if len(before) > 0 && before[0].Addr == h.Addr {
 			before = before[1:]
 		}
@@ -67,7 +67,7 @@ func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint
 // Offers reports whether the served endpoints of a service are those before.
 func Offers(s registry.Service, before []*registry.Endpoint) bool {
 	for h := range s.EachServed() {
-		if len(before) == 0 || !before[0].Alike(h) {
+		if len(before) == 0 || !before[0].SameForClients(h) {
 			return false
 		}
 		before = before[1:]
@@ -77,7 +77,7 @@ func Offers(s registry.Service, before []*registry.Endpoint) bool {
 
 // SameEndpoints reports whether two lists give the same assignment.
 func SameEndpoints(a, b []*registry.Endpoint) bool {
-	return slices.EqualFunc(a, b, (*registry.Endpoint).Alike)
+	return slices.EqualFunc(a, b, (*registry.Endpoint).SameForClients)
 }
 
 // Staying returns endpoints as those of an assignment, none of which is leaving.
@@ -90,7 +90,7 @@ func Staying(endpoints []*registry.Endpoint) []Endpoint {
 }
 
 func sameServed(a, b Endpoint) bool {
-	return a.Leaving == b.Leaving && a.Unreached == b.Unreached && a.Endpoint.Alike(b.Endpoint)
+	return a.Leaving == b.Leaving && a.Unreached == b.Unreached && a.Endpoint.SameForClients(b.Endpoint)
 }
 
 func lbEndpoint(h Endpoint, keys Keys) *endpointv3.LbEndpoint {

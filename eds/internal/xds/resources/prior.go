@@ -90,7 +90,7 @@ func (c *Cache) know(snap *registry.Snapshot, now time.Time) {
 	}
 	services := make(map[string]int, len(snap.Services))
 	for _, service := range snap.Services {
-		services[service.Name] = service.Known()
+		services[service.Name] = service.NumAccountedFor()
 	}
 	k := newKnowledge(services)
 	c.mu.Lock()

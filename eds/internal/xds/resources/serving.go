@@ -55,7 +55,7 @@ func (s *serving) want(endpoints []*registry.Endpoint, now time.Time, farewell t
 			old = old[1:]
 		}
 		if len(old) > 0 && (old[0] == h || old[0].Addr == h.Addr) {
-			if !old[0].Alike(h) {
+			if !old[0].SameForClients(h) {
 				s.moved = append(s.moved, h.Addr)
 			}
 			old = old[1:]
@@ -94,7 +94,7 @@ func (s *serving) leave(h *registry.Endpoint, now time.Time, farewell time.Durat
 func (s *serving) dead(h *registry.Endpoint) bool {
 	for _, now := range s.offered.At(h.Addr) {
 		if now.ID == h.ID {
-			return !now.Served && now.Down()
+			return !now.Served && now.IsDown()
 		}
 	}
 	return false

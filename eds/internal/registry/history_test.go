@@ -22,7 +22,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			opts := defaults
-			opts.Past = make(Past)
+			opts.Past = make(PriorStates)
 			in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 			for n := range 4 {
 				m, e := upstream(byte(n+1)), probe.Evidence{Verdict: probe.Good, Tried: true, Since: epoch}
@@ -30,7 +30,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 					m.Liveness, e.Verdict = fleet.Dead, probe.Silent
 				}
 				in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), e
-				opts.Past[m.ID] = Was{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: tt.served}
+				opts.Past[m.ID] = PriorState{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: tt.served}
 			}
 			r := New(opts)
 			r.Decide(in)
@@ -46,11 +46,11 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
 	r, in := New(defaults), Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 	before := epoch.Add(-time.Hour)
-	states := make(Past)
+	states := make(PriorStates)
 	for n, was := range []string{StateHealthy, StateDead, StateHealthy} {
 		m := upstream(byte(n + 1))
 		in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), probe.Evidence{Verdict: probe.Good, Tried: true, Since: epoch}
-		states[m.ID] = Was{State: was, Since: before}
+		states[m.ID] = PriorState{State: was, Since: before}
 	}
 	in.EvidenceRevision = 1
 	r.Decide(in)
@@ -60,7 +60,7 @@ func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
 	in.Now, in.EvidenceRevision = changed, 2
 	in.Evidence[probe.KeyOf(in.Members[2])] = probe.Evidence{Verdict: probe.Good, Tried: true, Since: changed}
 	r.Decide(in)
-	r.Recall(states)
+	r.AdoptPriorStates(states)
 	snap, _ := r.Decide(in)
 	for i, want := range []time.Time{before, epoch, changed} {
 		if h := snap.Services[0].Endpoints[i]; !h.Since.Equal(want) || !h.Served {

@@ -129,7 +129,7 @@ func TestClientsCannotTakeOutMostOfAService(t *testing.T) {
 		7s d dead
 		want served ab`, believing)
 	s := play(t, "a join and a good\n1s a fail\nwant served a\nwant a lying", believing)
-	if got := s.snap.Services[0].Endpoints[0].finding(); !strings.HasSuffix(got, "kept in service, since too many endpoints of its service are like it") {
+	if got := s.snap.Services[0].Endpoints[0].describeState(); !strings.HasSuffix(got, "kept in service, since too many endpoints of its service are like it") {
 		t.Errorf("it is said that %s", got)
 	}
 }
@@ -198,7 +198,7 @@ func TestBelievedClientsLeaveTheServiceEndpoints(t *testing.T) {
 func TestTimeOutOfServiceDoublesUpToABound(t *testing.T) {
 	want := []time.Duration{0, 30 * time.Second, time.Minute, 2 * time.Minute, 4 * time.Minute, 8 * time.Minute, 16 * time.Minute, 16 * time.Minute}
 	for times, want := range want {
-		if got := (doubt{times: times}).wait(); got != want {
+		if got := (outlierState{ejections: times}).ejectionTime(); got != want {
 			t.Errorf("after %d times it is out for %s, want %s", times, got, want)
 		}
 	}

@@ -16,38 +16,38 @@ import (
 
 // mergedOverride is the combined effect of the operators' overrides on one endpoint. One override may target the
 // process by its UUID, and another its address. If both set a field, the later one wins.
-type ruling struct {
-	state  override.State
-	weight uint32
-	tags   map[string]string
-	by     *override.Override // The override that set state, or the latest override if none did.
+type mergedOverride struct {
+	state     override.State
+	weight    uint32
+	tags      map[string]string
+	decidedBy *override.Override // The override that set state, or the latest override if none did.
 
-	made parts
+	sources overrideSources
 }
 
 // overrideSources holds the overrides from which a mergedOverride was built. Each may be nil.
-type parts struct {
+type overrideSources struct {
 	addr, id *override.Override // The overrides that target the endpoint's address and its process.
 	selected *override.Override // The latest override that selects the endpoint across all services.
 }
 
 // merge combines the sources. It returns nil if there are none.
-func (m parts) ruling() *ruling {
-	r := m.own()
-	if m.selected != nil && !r.sets() {
+func (m overrideSources) merge() *mergedOverride {
+	r := m.mergeDirect()
+	if m.selected != nil && !r.setsState() {
 		if r == nil {
-			r = &ruling{}
+			r = &mergedOverride{}
 		}
-		r.state, r.by = m.selected.State, m.selected
+		r.state, r.decidedBy = m.selected.State, m.selected
 	}
 	if r != nil {
-		r.made = m
+		r.sources = m
 	}
 	return r
 }
 
 // mergeDirect combines the overrides that target only this endpoint. They take precedence over a selection.
-func (m parts) own() *ruling {
+func (m overrideSources) mergeDirect() *mergedOverride {
 	a, b := m.addr, m.id
 	switch {
 	case a == nil && b == nil:
@@ -59,9 +59,9 @@ func (m parts) own() *ruling {
 	case a.Stamp.Compare(b.Stamp) < 0:
 		a, b = b, a
 	}
-	r := &ruling{state: a.State, weight: cmp.Or(a.Weight, b.Weight), tags: a.Tags, by: a}
+	r := &mergedOverride{state: a.State, weight: cmp.Or(a.Weight, b.Weight), tags: a.Tags, decidedBy: a}
 	if r.state == "" && b.State != "" {
-		r.state, r.by = b.State, b
+		r.state, r.decidedBy = b.State, b
 	}
 	if len(b.Tags) > 0 {
 		r.tags = maps.Clone(b.Tags)
@@ -71,36 +71,36 @@ func (m parts) own() *ruling {
 }
 
 // setsState reports whether r sets a state. r may be nil.
-func (r *ruling) sets() bool { return r != nil && r.state != "" }
+func (r *mergedOverride) setsState() bool { return r != nil && r.state != "" }
 
 // takesOut reports whether r keeps the endpoint out of service. r may be nil.
-func (r *ruling) out() bool {
+func (r *mergedOverride) takesOut() bool {
 	return r != nil && (r.state == override.Drain || r.state == override.Exclude)
 }
 
 // forces reports whether r forces the endpoint into service. r may be nil.
-func (r *ruling) force() bool { return r != nil && r.state == override.Force }
+func (r *mergedOverride) forces() bool { return r != nil && r.state == override.Force }
 
 // apply returns h with the weight and tags that r sets. r may be nil.
-func (r *ruling) apply(h Endpoint) Endpoint {
+func (r *mergedOverride) apply(h Endpoint) Endpoint {
 	if r == nil {
 		return h
 	}
-	h.Override = r.by
+	h.Override = r.decidedBy
 	if r.weight != 0 {
 		h.Weight = r.weight
 	}
 	if len(r.tags) > 0 {
-		h.Endpoint = retag(h.Endpoint, r.tags)
+		h.Endpoint = withTags(h.Endpoint, r.tags)
 	}
 	return h
 }
 
 // withTags returns e with the given tags set. As in the HTTP API, the tags "az", "region" and "canary" stand for fields
 // of e.
-func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
-	further := make(map[string]string)
-	for name, value := range decided {
+func withTags(e fleet.Endpoint, tags map[string]string) fleet.Endpoint {
+	custom := make(map[string]string)
+	for name, value := range tags {
 		switch name {
 		case "az":
 			e.Locality.Zone = value
@@ -109,43 +109,43 @@ func retag(e fleet.Endpoint, decided map[string]string) fleet.Endpoint {
 		case "canary":
 			e.Canary, _ = strconv.ParseBool(value) // The value was validated when the override was written.
 		default:
-			further[name] = value
+			custom[name] = value
 		}
 	}
-	if len(further) == 0 {
+	if len(custom) == 0 {
 		return e
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Tags)) {
 		// Envoy never receives more tags than this.
-		if _, ok := further[name]; !ok && len(further) < fleet.MaxTags {
-			further[name] = e.Tags[name]
+		if _, ok := custom[name]; !ok && len(custom) < fleet.MaxTags {
+			custom[name] = e.Tags[name]
 		}
 	}
-	e.Tags = further
+	e.Tags = custom
 	return e
 }
 
 // serviceOverrides indexes the overrides for one service's endpoints, settings and traffic split. The zero value is
 // empty.
-type rulings struct {
-	settings *override.Override
-	split    *override.Override
-	selected []selection         // The overrides that select endpoints across all services.
-	made     []override.Override // The overrides from which the index was built, sorted by their Endpoint field.
-	byID     map[uuid.UUID]*override.Override
-	byAddr   map[netip.AddrPort]*override.Override
+type serviceOverrides struct {
+	settings   *override.Override
+	split      *override.Override
+	selections []selection         // The overrides that select endpoints across all services.
+	indexed    []override.Override // The overrides from which the index was built, sorted by their Endpoint field.
+	byID       map[uuid.UUID]*override.Override
+	byAddr     map[netip.AddrPort]*override.Override
 }
 
 // update replaces the indexed overrides, and reports whether any have changed. An unchanged override keeps its pointer,
 // so that the mergedOverrides built from it stay valid.
-func (r *rulings) update(overrides []override.Override) bool {
-	if r.same(overrides) {
+func (r *serviceOverrides) update(overrides []override.Override) bool {
+	if r.isBuiltFrom(overrides) {
 		return false
 	}
 	if r.byID == nil {
 		r.byID, r.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
 	}
-	old := r.made
+	old := r.indexed
 	for i := range overrides {
 		d := &overrides[i]
 		for len(old) > 0 && old[0].Endpoint < d.Endpoint {
@@ -163,13 +163,13 @@ func (r *rulings) update(overrides []override.Override) bool {
 	for _, gone := range old {
 		r.set(gone.Endpoint, nil)
 	}
-	r.made = overrides
+	r.indexed = overrides
 	return true
 }
 
 // set indexes o under endpoint, which is a member's UUID, an address, override.Settings or override.Split. A nil o
 // removes the entry.
-func (r *rulings) set(endpoint string, o *override.Override) {
+func (r *serviceOverrides) set(endpoint string, o *override.Override) {
 	if endpoint == override.Settings {
 		r.settings = o
 	} else if endpoint == override.Split {
@@ -177,13 +177,13 @@ func (r *rulings) set(endpoint string, o *override.Override) {
 			o.Split = o.Shares()
 		}
 	} else if addr, err := netip.ParseAddrPort(endpoint); err == nil {
-		put(r.byAddr, addr, o)
+		setOrDelete(r.byAddr, addr, o)
 	} else if id, err := uuid.Parse(endpoint); err == nil {
-		put(r.byID, id, o)
+		setOrDelete(r.byID, id, o)
 	}
 }
 
-func put[K comparable](m map[K]*override.Override, k K, o *override.Override) {
+func setOrDelete[K comparable](m map[K]*override.Override, k K, o *override.Override) {
 	if o == nil {
 		delete(m, k)
 	} else {
@@ -193,15 +193,15 @@ func put[K comparable](m map[K]*override.Override, k K, o *override.Override) {
 
 // mergedFor returns the merged overrides for cand, or nil if there are none. It ignores other candidates at the same
 // address, and reuses cand's cached result if the sources are unchanged.
-func (r *rulings) of(cand *candidate) *ruling {
-	m := parts{addr: r.byAddr[cand.key.Addr], id: r.byID[cand.key.ID]}
-	if len(r.selected) > 0 {
-		m.selected = latestOf(r.selected, m.own().apply(*cand.shown))
+func (r *serviceOverrides) mergedFor(cand *candidate) *mergedOverride {
+	m := overrideSources{addr: r.byAddr[cand.key.Addr], id: r.byID[cand.key.ID]}
+	if len(r.selections) > 0 {
+		m.selected = latestMatching(r.selections, m.mergeDirect().apply(*cand.base))
 	}
-	if cand.own != nil && cand.own.made == m {
-		return cand.own
+	if cand.ownOverride != nil && cand.ownOverride.sources == m {
+		return cand.ownOverride
 	}
-	return m.ruling()
+	return m.merge()
 }
 
 // selection is an override that selects endpoints across all services, with its conditions parsed.
@@ -212,7 +212,7 @@ type selection struct {
 
 func (s selection) same(o selection) bool { return s.Override == o.Override }
 
-func selectionsOf(overrides []override.Override) []selection {
+func parseSelections(overrides []override.Override) []selection {
 	list := make([]selection, len(overrides))
 	for i := range overrides {
 		// Copy the override, because a pointer into the slice would keep the whole slice alive.
@@ -222,7 +222,7 @@ func selectionsOf(overrides []override.Override) []selection {
 }
 
 // latestMatching returns the latest override that selects h, or nil.
-func latestOf(selections []selection, h Endpoint) (latest *override.Override) {
+func latestMatching(selections []selection, h Endpoint) (latest *override.Override) {
 	for _, s := range selections {
 		if s.conditions.Has(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
 			latest = s.Override
@@ -232,10 +232,12 @@ func latestOf(selections []selection, h Endpoint) (latest *override.Override) {
 }
 
 // isBuiltFrom reports whether r already indexes exactly these overrides.
-func (r *rulings) same(overrides []override.Override) bool { return alike(r.made, overrides) }
+func (r *serviceOverrides) isBuiltFrom(overrides []override.Override) bool {
+	return sameOverrides(r.indexed, overrides)
+}
 
 // sameOverrides reports whether two lists of overrides for the same service are equal.
-func alike(a, b []override.Override) bool {
+func sameOverrides(a, b []override.Override) bool {
 	return slicediff.Same(a, b) || slices.EqualFunc(a, b, func(a, b override.Override) bool {
 		return a.Endpoint == b.Endpoint && a.Stamp == b.Stamp && a.Step == b.Step
 	})
@@ -243,7 +245,7 @@ func alike(a, b []override.Override) bool {
 
 // groupByService groups the overrides by service, leaving out manual lists. The input must be sorted by service, with
 // each service's manual list first.
-func byService(all []override.Override) map[string][]override.Override {
+func groupByService(all []override.Override) map[string][]override.Override {
 	parts := make(map[string][]override.Override)
 	for len(all) > 0 {
 		n := 1

@@ -10,10 +10,10 @@ import (
 )
 
 // PriorStates holds the states that endpoints had before this server restarted, by member ID.
-type Past map[uuid.UUID]Was
+type PriorStates map[uuid.UUID]PriorState
 
 // PriorState is the state of one endpoint before a restart, and when that state began.
-type Was struct {
+type PriorState struct {
 	State  string
 	Since  time.Time
 	Served bool
@@ -21,41 +21,41 @@ type Was struct {
 
 // history holds what the Registry knows about endpoints' earlier states. It is kept outside the index, which can be
 // rebuilt at any time.
-type continued struct {
-	past    Past
-	settled time.Time // When this server's view of the gossip pool settled after its start. Zero until then.
+type history struct {
+	prior     PriorStates
+	settledAt time.Time // When this server's view of the gossip pool settled after its start. Zero until then.
 
 	// Endpoints that have recovered from being outliers. The map is replaced, never modified.
-	well map[probe.Key]recovery
+	recoveries map[probe.Key]recovery
 }
 
 // AdoptPriorStates takes the start times of endpoints' states from another EDS server that did not restart. They do not
 // apply to changes that this server has seen since its own view of the gossip pool settled.
-func (r *Registry) Recall(states Past) {
-	past := maps.Clone(r.before.past)
-	if past == nil {
-		past = make(Past, len(states))
+func (r *Registry) AdoptPriorStates(states PriorStates) {
+	prior := maps.Clone(r.history.prior)
+	if prior == nil {
+		prior = make(PriorStates, len(states))
 	}
-	for id, was := range states {
-		was.Served = past[id].Served
-		past[id] = was
+	for id, state := range states {
+		state.Served = prior[id].Served
+		prior[id] = state
 	}
-	r.before.past, r.index = past, newIndex() // The next Decide rebuilds the index.
+	r.history.prior, r.index = prior, newIndex() // The next Decide rebuilds the index.
 }
 
 // stateSince returns when an endpoint's state began, given when this server first saw it. If the server saw it before
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
-func (c continued) since(id uuid.UUID, state string, seen time.Time) time.Time {
-	was, known := c.past[id]
-	if !known || was.State != state || !was.Since.Before(seen) || !c.settled.IsZero() && seen.After(c.settled) {
+func (c history) stateSince(id uuid.UUID, state string, seen time.Time) time.Time {
+	prior, known := c.prior[id]
+	if !known || prior.State != state || !prior.Since.Before(seen) || !c.settledAt.IsZero() && seen.After(c.settledAt) {
 		return seen
 	}
-	return was.Since
+	return prior.Since
 }
 
 // wasServed reports whether the endpoint was in service before the restart. It returns false once the server has
 // settled.
-func (c continued) served(id uuid.UUID) bool { return c.settled.IsZero() && c.past[id].Served }
+func (c history) wasServed(id uuid.UUID) bool { return c.settledAt.IsZero() && c.prior[id].Served }
 
 // recovery records when requests to a former outlier began to succeed again.
 type recovery struct {
@@ -64,24 +64,24 @@ type recovery struct {
 }
 
 // recordRecovery records that requests to an endpoint succeed again.
-func (r *Registry) recovers(service string, cand *candidate, now time.Time) {
-	cand.well = now
-	well := make(map[probe.Key]recovery, len(r.before.well)+1)
-	maps.Copy(well, r.before.well)
-	well[cand.key] = recovery{service, now}
-	r.before.well = well
+func (r *Registry) recordRecovery(service string, cand *candidate, now time.Time) {
+	cand.recoveredAt = now
+	recoveries := make(map[probe.Key]recovery, len(r.history.recoveries)+1)
+	maps.Copy(recoveries, r.history.recoveries)
+	recoveries[cand.key] = recovery{service, now}
+	r.history.recoveries = recoveries
 }
 
 // pruneRecoveries forgets the recoveries of endpoints that no longer exist.
-func (r *Registry) forgetWell() {
+func (r *Registry) pruneRecoveries() {
 	gone := func(k probe.Key, w recovery) bool {
-		h, _ := r.last.endpoint(w.service, k)
+		h, _ := r.last.findEndpoint(w.service, k)
 		return !h.Addr.IsValid()
 	}
-	for k, w := range r.before.well {
+	for k, w := range r.history.recoveries {
 		if gone(k, w) {
-			r.before.well = maps.Clone(r.before.well)
-			maps.DeleteFunc(r.before.well, gone)
+			r.history.recoveries = maps.Clone(r.history.recoveries)
+			maps.DeleteFunc(r.history.recoveries, gone)
 			return
 		}
 	}

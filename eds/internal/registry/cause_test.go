@@ -93,12 +93,12 @@ func TestCauseNamesWhatDecided(t *testing.T) {
 		{pinned, Endpoint{State: StateDead, Source: Manual, Served: true}, "pinned" + ann + "; its ports refuse connections"},
 		{Service{Mode: override.Merge, List: by("", override.Merge)}, Endpoint{State: StateUnprobed, Source: Manual}, "added" + ann + "; nothing checks it"},
 		{auto, Endpoint{State: StateSilent, Held: true}, "nothing of it answers; kept in service by the guard"},
-		{auto, Endpoint{State: StateSilent, basis: gossiped}, "gossip has lost it, and no probe has reached it"},
+		{auto, Endpoint{State: StateSilent, basis: basisLostByGossip}, "gossip has lost it, and no probe has reached it"},
 		{auto, Endpoint{State: StateContradicted, Held: true}, "connections to it fail, but its process answers"},
 		{auto, Endpoint{State: StateDamped, Until: until}, "it came and went too often: back in service at 2026-01-02 15:04:05 UTC"},
 		{auto, Endpoint{State: StateUnhealthy}, "its health check fails"},
-		{auto, Endpoint{State: StateUnhealthy, basis: announced}, "it reports that it is unhealthy"},
-		{auto, Endpoint{State: StateDead, basis: replaced}, "another process answers at its address"},
+		{auto, Endpoint{State: StateUnhealthy, basis: basisSelfReported}, "it reports that it is unhealthy"},
+		{auto, Endpoint{State: StateDead, basis: basisReplaced}, "another process answers at its address"},
 		{Service{Endpoints: []*Endpoint{{Source: Gossip, ID: uuid.UUID{1}}}}, Endpoint{State: StateHealthy, Source: Gossip}, "another process has its address"},
 		{Service{Mode: override.Pin, List: by("", override.Pin), Endpoints: []*Endpoint{{Source: Manual}}}, Endpoint{State: StateHealthy, Source: Gossip}, "its address is in the list pinned" + ann},
 	} {
@@ -118,7 +118,7 @@ func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
 	listed, _ := before.Find("myservice")
 	in.Overrides = nil
 	now, _ := r.Decide(in)
-	if _, cause := now.Became("myservice", listed.At(m.Endpoint.Addr)[0]); cause != "no operator lists it any more" {
+	if _, cause := now.CurrentState("myservice", listed.At(m.Endpoint.Addr)[0]); cause != "no operator lists it any more" {
 		t.Errorf("it is gone because %s", cause)
 	}
 }

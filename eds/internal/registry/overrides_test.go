@@ -297,7 +297,7 @@ func TestOverrideNeverMakesMoreTagsThanEnvoyIsGiven(t *testing.T) {
 	for i := range fleet.MaxTags {
 		own["own"+string(rune('a'+i))], decided["decided"+string(rune('a'+i))] = "x", "y"
 	}
-	e := retag(fleet.Endpoint{Tags: own}, decided)
+	e := withTags(fleet.Endpoint{Tags: own}, decided)
 	if !maps.Equal(e.Tags, decided) {
 		t.Errorf("tags are %v", e.Tags)
 	}
@@ -309,8 +309,8 @@ func TestOverrideShownIsTheOneOfTheState(t *testing.T) {
 		return &o
 	}
 	drain, weigh := at(1, override.Override{State: override.Drain, Weight: 7}), at(2, override.Override{Weight: 9})
-	for name, r := range map[string]*ruling{"in order": parts{addr: drain, id: weigh}.ruling(), "in the other": parts{addr: weigh, id: drain}.ruling()} {
-		if r.by != drain || r.state != override.Drain || r.weight != 9 {
+	for name, r := range map[string]*mergedOverride{"in order": overrideSources{addr: drain, id: weigh}.merge(), "in the other": overrideSources{addr: weigh, id: drain}.merge()} {
+		if r.decidedBy != drain || r.state != override.Drain || r.weight != 9 {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}

@@ -1,0 +1,150 @@
+package registry
+
+import (
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+)
+
+// serviceState is the guard, damping and outlier state of one service. The guard keeps silent endpoints in service when
+// most of a service stops answering at once (see guard.go).
+type serviceState struct {
+	guard    guardState
+	silences map[probe.Key]*silenceState // Rebuilt by each Decide and never modified afterwards, so forks can share it.
+	damping  dampingTable
+	outliers map[probe.Key][]outlierState // Rebuilt by each Decide and never modified afterwards, so forks can share it.
+}
+
+// ensureState returns the state of a service, creating it if necessary.
+func (r *Registry) ensureState(service string) *serviceState {
+	m := r.states[service]
+	if m == nil {
+		m = &serviceState{}
+		r.states[service] = m
+	}
+	return m
+}
+
+// prune drops what no longer matters.
+func (r *Registry) prune(now time.Time) {
+	r.pruneRecoveries()
+	for name, m := range r.states {
+		if _, known := r.index.services[name]; !known {
+			m.silences, m.guard, m.outliers = nil, guardState{}, nil
+		}
+		m.damping.prune(now)
+		if len(m.silences) == 0 && len(m.damping)+len(m.outliers) == 0 && !m.guard.active {
+			delete(r.states, name)
+		}
+	}
+}
+
+// nextSilenceState returns the state for an endpoint that is currently silent. The guard can only hold an endpoint that
+// was in service when it stopped answering. An endpoint whose process has just proved that it is alive is served even
+// if it was removed before the proof arrived, and damping does not count that removal.
+func (m *serviceState) nextSilenceState(cand *candidate, inService func() bool) *silenceState {
+	prev := m.silences[cand.key]
+	if prev.isReleased() {
+		return prev
+	}
+	if cand.proposal.reason != reasonContradicted {
+		if prev == nil {
+			return newSilenceState(inService())
+		}
+		next := *prev
+		next.contradicted = prev.contradicted && cand.proposal.reason == reasonHanging
+		return &next
+	}
+	if prev == nil || !prev.contradicted {
+		if !inService() {
+			m.damping.undoRemoval(cand.key.Addr)
+		}
+		return &silenceState{held: true, contradicted: true}
+	}
+	return new(*prev)
+}
+
+// wasInService reports whether an endpoint that has just stopped answering was in service until now. If it stopped
+// while this server was restarting, its state before the restart applies.
+func (r *Registry) wasInService(service string, key probe.Key) bool {
+	_, inService := r.last.findEndpoint(service, key)
+	return inService || r.history.wasServed(key.ID)
+}
+
+// updateSilences rebuilds the silence state of a service's endpoints.
+func (r *Registry) updateSilences(c *serviceCandidates) {
+	m := r.states[c.name]
+	if c.numFailing == 0 && m == nil {
+		return
+	}
+	silences := make(map[probe.Key]*silenceState)
+	for _, cand := range c.ranked {
+		if cand.silence = nil; !cand.proposal.reason.isInconclusive() {
+			if cand.proposal.reason.isInvoluntary() && m != nil && m.silences[cand.key].isReleased() {
+				// An operator's release also lasts while the endpoint is dead.
+				silences[cand.key] = m.silences[cand.key]
+			}
+			continue
+		}
+		if m == nil {
+			m = r.ensureState(c.name)
+		}
+		if cand.superseded {
+			cand.silence = &silenceState{cannotHold: true}
+		} else {
+			cand.silence = m.nextSilenceState(cand.candidate, func() bool { return r.wasInService(c.name, cand.key) })
+		}
+		silences[cand.key] = cand.silence
+	}
+	if m != nil {
+		m.silences = silences
+	}
+}
+
+// applyGuard decides which of a service's silent endpoints stay in service.
+func (r *Registry) applyGuard(now time.Time, c *serviceCandidates, due *earliestDeadline) {
+	m := r.states[c.name]
+	if m == nil {
+		return
+	}
+	distrustSilence := r.isolated || now.Before(r.distrustSilenceUntil)
+	t, others := guardTally{}, c.reachability()
+	for _, cand := range c.ranked {
+		if cand.silence != nil && cand.proposal.reason == reasonHanging {
+			cand.silence.updateHanging(now, others)
+		}
+		distrusted := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
+		early := cand.evidence.Early && others != someAnswering // No other endpoint can take over yet.
+		switch {
+		case cand.silence != nil && (cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:
+			if cand.silence.held {
+				t.serving++
+			}
+		case cand.silence != nil && r.isolated:
+			cand.silence.hold(now)
+		case cand.silence != nil && (distrustSilence || cand.excluded): // Leave the endpoint as it is.
+		case cand.silence != nil && (distrusted || early): // Leave the endpoint as it is.
+			due.add(r.distrustGossipUntil)
+			if !cand.silence.held {
+				// It still counts as missing.
+				t.silences = append(t.silences, &silenceState{removedAt: cand.silence.removedAt, cannotHold: true})
+			}
+		case cand.silence != nil:
+			t.silences = append(t.silences, cand.silence)
+		case cand.proposal.reason == reasonNone && !cand.excluded:
+			t.serving++
+			if cand.proposal.timedOut {
+				t.timedOut++
+			}
+		}
+	}
+	if distrustSilence {
+		m.guard.suspend()
+		if !r.isolated && (len(m.silences) > 0 || m.guard.active) {
+			due.add(r.distrustSilenceUntil)
+		}
+		return
+	}
+	m.guard.update(now, r.opts, t)
+	due.add(m.guard.nextDeadline(now, t))
+}
