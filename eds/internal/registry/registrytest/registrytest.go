@@ -1,4 +1,4 @@
-// Package registrytest makes Snapshots for the tests of what reads them.
+// Package registrytest builds Snapshots for the tests of packages that read them.
 package registrytest
 
 import (
@@ -12,10 +12,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// id is that of every endpoint here.
+// id is the member ID of every endpoint that this package builds.
 var id = uuid.MustParse("00000000-0000-4000-8000-000000000001")
 
-// Endpoint is a healthy one that registered itself.
+// Endpoint returns a healthy, served endpoint that registered itself.
 func Endpoint(addr string) *registry.Endpoint {
 	return &registry.Endpoint{
 		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort(addr), Weight: 1, Health: fleet.Healthy},
@@ -23,7 +23,7 @@ func Endpoint(addr string) *registry.Endpoint {
 	}
 }
 
-// Service is one with an Endpoint at each address.
+// Service returns a service with one healthy endpoint at each address.
 func Service(name string, addrs ...string) registry.Service {
 	s := registry.Service{Name: name}
 	for _, a := range addrs {
@@ -32,7 +32,7 @@ func Service(name string, addrs ...string) registry.Service {
 	return s
 }
 
-// Crowd is a service of n endpoints, the first of which has a weight.
+// LargeService returns a service named "crowd" with n endpoints. The first endpoint has the given weight.
 func Crowd(n int, weight uint32) registry.Service {
 	s := registry.Service{Name: "crowd"}
 	for i := range n {
@@ -42,7 +42,7 @@ func Crowd(n int, weight uint32) registry.Service {
 	return s
 }
 
-// Varied is a service named web, whose endpoints use every field.
+// Varied returns a service named "web" whose endpoints use every field.
 func Varied() registry.Service {
 	s := Service("web", "10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "[2001:db8::1]:8080")
 	s.Endpoints[0].Locality = fleet.Locality{Region: "us", Zone: "us-b"}
@@ -51,16 +51,16 @@ func Varied() registry.Service {
 	s.Endpoints[0].Weight = 50
 	s.Endpoints[0].Canary = true
 	s.Endpoints[0].Tags = map[string]string{"version": "2", "stage": "prod"}
-	s.Endpoints[3].ID = uuid.Nil // manual
+	s.Endpoints[3].ID = uuid.Nil // A manual endpoint has no ID.
 	return s
 }
 
-// Settled is a Snapshot of a pool that has settled.
+// Settled returns a Snapshot of a server whose view of the gossip pool has settled.
 func Settled(services ...registry.Service) *registry.Snapshot {
 	return &registry.Snapshot{Settled: true, Services: services, Routes: routes(services)}
 }
 
-// routes has each service answer to its own name.
+// routes returns a table in which each service is routed by its own name.
 func routes(services []registry.Service) *route.Table {
 	var in route.Input
 	for _, s := range services {
@@ -69,7 +69,7 @@ func routes(services []registry.Service) *route.Table {
 	return route.Resolve(in)
 }
 
-// Unsettled is a Snapshot of a pool that has not settled yet.
+// Unsettled returns a Snapshot of a server whose view of the gossip pool has not settled yet.
 func Unsettled(services ...registry.Service) *registry.Snapshot {
 	return &registry.Snapshot{Services: services, Routes: routes(services)}
 }
