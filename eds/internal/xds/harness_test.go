@@ -43,7 +43,7 @@ const (
 // Short names of what tests use most.
 var (
 	service   = registrytest.Service
-	crowd     = registrytest.Crowd
+	crowd     = registrytest.LargeService
 	settled   = registrytest.Settled
 	unsettled = registrytest.Unsettled
 	varied    = registrytest.Varied

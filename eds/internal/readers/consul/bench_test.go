@@ -21,7 +21,7 @@ func BenchmarkChange(b *testing.B) {
 	for _, size := range []struct{ readers, endpoints int }{{1, 10}, {1, 1000}, {100, 100}, {1000, 10}} {
 		b.Run(fmt.Sprintf("readers=%d/endpoints=%d", size.readers, size.endpoints), func(b *testing.B) {
 			var snap atomic.Pointer[registry.Snapshot]
-			snap.Store(registrytest.Settled(registrytest.Crowd(size.endpoints, 1)))
+			snap.Store(registrytest.Settled(registrytest.LargeService(size.endpoints, 1)))
 			s := New(Options{Snapshot: snap.Load, Datacenter: "rollcall", Moved: func() {}, Refused: func(string) {}})
 			go s.Run(b.Context())
 			server := httptest.NewServer(middleware.New(s, middleware.Options{Logger: slog.New(slog.DiscardHandler)}))
@@ -38,7 +38,7 @@ func BenchmarkChange(b *testing.B) {
 				for s.Held() < size.readers {
 					time.Sleep(time.Millisecond)
 				}
-				next := registrytest.Settled(registrytest.Crowd(size.endpoints, uint32(i+2)))
+				next := registrytest.Settled(registrytest.LargeService(size.endpoints, uint32(i+2)))
 				if i > 0 {
 					b.StartTimer()
 				}

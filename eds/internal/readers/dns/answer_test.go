@@ -27,7 +27,7 @@ func serviceOf(name string, addrs ...string) registry.Service {
 
 // crowd is a service of n endpoints.
 func crowd(n int) registry.Service {
-	s := registrytest.Crowd(n, 1)
+	s := registrytest.LargeService(n, 1)
 	for i, e := range s.Endpoints {
 		e.ID = id(i + 1)
 	}

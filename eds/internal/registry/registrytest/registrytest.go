@@ -33,7 +33,7 @@ func Service(name string, addrs ...string) registry.Service {
 }
 
 // LargeService returns a service named "crowd" with n endpoints. The first endpoint has the given weight.
-func Crowd(n int, weight uint32) registry.Service {
+func LargeService(n int, weight uint32) registry.Service {
 	s := registry.Service{Name: "crowd"}
 	for i := range n {
 		s.Endpoints = append(s.Endpoints, Endpoint(fmt.Sprintf("10.1.%d.%d:80", i/250, i%250+1)))

@@ -82,7 +82,7 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 }
 
 func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
-	endpoints := Staying(registrytest.Crowd(1_000, 1).Endpoints)
+	endpoints := Staying(registrytest.LargeService(1_000, 1).Endpoints)
 	a := New("web", endpoints, nil)
 	was := make(map[*chunk]bool)
 	for _, c := range a.encoded().chunks {

@@ -31,7 +31,7 @@ func TestVersionContainsTheNumberOfEndpoints(t *testing.T) {
 			t.Errorf("%q tells %d, %q, %v", version, endpoints, digest, counted)
 		}
 	}
-	if v := mustEncodeService(t, registrytest.Crowd(5, 1)).Version(); !strings.HasPrefix(v, "1-5-") {
+	if v := mustEncodeService(t, registrytest.LargeService(5, 1)).Version(); !strings.HasPrefix(v, "1-5-") {
 		t.Errorf("the version of five endpoints is %s", v)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // zoned has n endpoints in each of these zones, as "region/zone".
 func zoned(n int, zones ...string) []Endpoint {
-	s := registrytest.Crowd(n*len(zones), 1)
+	s := registrytest.LargeService(n*len(zones), 1)
 	for i, h := range s.Endpoints {
 		h.Locality.Region, h.Locality.Zone, _ = strings.Cut(zones[i%len(zones)], "/")
 	}

@@ -13,7 +13,7 @@ import (
 var (
 	host      = registrytest.Endpoint
 	service   = registrytest.Service
-	crowd     = registrytest.Crowd
+	crowd     = registrytest.LargeService
 	settled   = registrytest.Settled
 	unsettled = registrytest.Unsettled
 )
