@@ -1,10 +1,12 @@
-// Package assignment encodes the endpoints of one service as a cluster load assignment (EDS). It is
-// pure: no clock, no goroutine, no I/O. An assignment is encoded once, and all clients share its
-// bytes. After a change of one endpoint, some 8 are encoded again and the others are copied
-// (chunk.go).
+// Package assignment encodes the endpoints of one service as a ClusterLoadAssignment, the resource that EDS serves.
+// Package resources creates assignments, and package xds sends their bytes. The package is pure: it has no clock,
+// goroutines or I/O.
 //
-// Its version is derived from its content, so that any EDS server that knows the same fleet sends
-// the same, and an Envoy that reconnects over delta to another server is sent nothing.
+// An assignment is encoded once, and all clients share its bytes. The endpoints are split by content-defined chunking
+// (see chunk.go), so when one endpoint changes, only about 8 are encoded again and the rest are copied.
+//
+// An assignment's version is derived from its content. EDS servers that know the same endpoints therefore send the same
+// version, and an Envoy that reconnects to another server over delta xDS is not sent anything again.
 package assignment
 
 import (
@@ -27,53 +29,58 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// TypeURL is the type URL of a load assignment.
+// TypeURL is the xDS type URL of a ClusterLoadAssignment.
 const TypeURL = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
 
-// Assignment is the content of one service, and never changes. It is encoded once, when a
-// client first asks for it; one that was replaced before that is never encoded.
+// Assignment holds the endpoints of one service and is immutable. It is encoded lazily, when a client first needs it,
+// so an assignment that is replaced before then is never encoded.
 type Assignment struct {
 	Name      string
-	Endpoints []Endpoint // sorted by address
-	Settings             // set before the first use
+	Endpoints []Endpoint // Sorted by address.
+	Settings             // Must be set before the first use.
 
 	once     sync.Once
-	encoding *encoding // by once; empty with err
+	encoding *encoding // Set by encodeOnce. It is empty if err is set.
 	err      error
-	done     atomic.Bool                // encoded, without err
-	before   atomic.Pointer[Assignment] // an encoded one that shares endpoints with it; nil once done
+	done     atomic.Bool // True once encoding has succeeded.
+	// An earlier, encoded assignment whose chunks can be reused. Nil once this assignment is encoded.
+	before atomic.Pointer[Assignment]
 
-	json func() ([]byte, error) // see JSON
+	json func() ([]byte, error) // Memoized implementation of JSON.
 
 	forGRPC sync.Once
-	grpc    mem.BufferSlice // by forGRPC
+	grpc    mem.BufferSlice // Set by grpcOnce.
 
 	views  views
-	stocks map[int]*stock // by the size of parts; guarded by the mutex of Aperture
+	stocks map[int]*stock // Keyed by part size, and guarded by Aperture.mu.
 }
 
-// Settings are what an assignment has beside its endpoints.
+// Settings holds everything other than the endpoints that affects an assignment's content.
 type Settings struct {
-	Near      zoneaware.Scope // which endpoints clients prefer; "": what the server prefers
-	Keys      Keys            // by which requests choose endpoints; the same for each Assignment of a server
-	Dropped   split.Share     // of the requests, which clients answer with an error
+	// Near is the scope, such as the zone, within which clients prefer endpoints. Empty means the server's default.
+	Near zoneaware.Scope
+	// Keys lists the endpoint fields that requests can select on. It is the same for all assignments of a server.
+	Keys Keys
+	// Dropped is the share of requests that clients fail instead of sending them to an endpoint.
+	Dropped   split.Share
 	Unreached []Unreached
-	Aperture  *Aperture // nil: each client has all endpoints
+	// Aperture limits each client to a part of the endpoints. If it is nil, every client gets all of them.
+	Aperture *Aperture
 }
 
-// Same reports whether clients receive the same with s as with o.
+// Equal reports whether s and o produce the same content for clients.
 func (s Settings) Same(o Settings) bool {
 	return s.Near == o.Near && s.Dropped == o.Dropped && slices.Equal(s.Unreached, o.Unreached) && s.Aperture.Same(o.Aperture)
 }
 
-// Unreached is an endpoint on which the requests of clients in a zone fail, and those of others do not. Clients
-// in that zone use it last, if they prefer some endpoints to others.
+// Unreached identifies an endpoint that fails the requests from one zone but works for other zones. Zone-aware clients
+// in that zone give the endpoint the lowest priority.
 type Unreached struct {
 	Addr netip.AddrPort
 	From fleet.Locality
 }
 
-// UnreachedOf returns those of a service.
+// UnreachedOf returns the endpoints of a service that some zone cannot reach.
 func UnreachedOf(s registry.Service) (list []Unreached) {
 	for _, d := range s.Doubts {
 		if d.Out && d.Zone != (fleet.Locality{}) {
@@ -83,13 +90,14 @@ func UnreachedOf(s registry.Service) (list []Unreached) {
 	return list
 }
 
-// New is the assignment of a service that follows before, which may be
-// nil. The endpoints must have passed sift and be sorted by address; the slice is kept.
+// New returns the next assignment of a service. It reuses the encoded chunks of previous, which may be nil. The
+// endpoints must come from ValidEndpoints and be sorted by address. New retains the slice.
 func New(name string, endpoints []Endpoint, before *Assignment) *Assignment {
 	a := &Assignment{Name: name, Endpoints: endpoints}
 	if before != nil {
 		older := before.before.Load()
-		if before.done.Load() { // after the load: done is set before that is cleared
+		// This must come after the load above, because setEncoding sets isEncoded before it clears previous.
+		if before.done.Load() {
 			older = before
 		}
 		a.before.Store(older)
@@ -103,14 +111,14 @@ func New(name string, endpoints []Endpoint, before *Assignment) *Assignment {
 	return a
 }
 
-// encoded returns the bytes, and makes them at the first call. That may take a while: do
-// not call it with a lock that the registry's goroutine waits for.
+// ensureEncoded returns the encoding, and builds it on the first call. That can be slow, so the caller must not hold a
+// lock that the registry's goroutine needs.
 func (a *Assignment) encoded() *encoding {
 	a.once.Do(func() { a.keep(a.encode(a.before.Load())) })
 	return a.encoding
 }
 
-// keep is called by once.
+// setEncoding stores the result of encoding. It must be called inside encodeOnce.
 func (a *Assignment) keep(e *encoding, err error) {
 	if err != nil {
 		a.encoding, a.err = &encoding{}, err
@@ -121,33 +129,33 @@ func (a *Assignment) keep(e *encoding, err error) {
 	a.before.Store(nil)
 }
 
-// Encode makes the bytes if that has not been done yet. It returns why they cannot be made.
+// Encode encodes the assignment unless that has already been done, and returns the encoding error, if any.
 func (a *Assignment) Encode() error {
 	a.encoded()
 	return a.err
 }
 
-// Encoded reports whether the bytes have been made.
+// IsEncoded reports whether the assignment has been encoded successfully.
 func (a *Assignment) Encoded() bool { return a.done.Load() }
 
-// Version identifies the content.
+// Version returns a string that identifies the content.
 func (a *Assignment) Version() string { return a.encoded().version }
 
-// Delta is the field "resources" of a DeltaDiscoveryResponse.
+// Delta returns the assignment encoded as a "resources" field of a DeltaDiscoveryResponse.
 func (a *Assignment) Delta() mem.BufferSlice { return a.encoded().delta }
 
-// Sotw is the field "resources" of a DiscoveryResponse.
+// Sotw returns the assignment encoded as a "resources" field of a state-of-the-world DiscoveryResponse.
 func (a *Assignment) Sotw() mem.BufferSlice { return a.encoded().sotw }
 
-// JSON is the assignment as compact JSON, without an "@type". It is made once.
+// JSON returns the assignment as compact JSON, without an "@type" key. The result is cached.
 func (a *Assignment) JSON() ([]byte, error) { return a.json() }
 
-// Same reports whether a and b have the same content.
+// Equal reports whether a and b have the same content.
 func (a *Assignment) Same(b *Assignment) bool {
 	return a == b || a.Settings.Same(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameServed)
 }
 
-// Check returns which endpoints cannot be in an assignment, and why.
+// Check returns an error that lists the invalid endpoints, or nil if there are none.
 func (a *Assignment) Check() error {
 	var errs []error
 	for _, e := range a.Endpoints {
@@ -158,12 +166,12 @@ func (a *Assignment) Check() error {
 	return errors.Join(errs...)
 }
 
-// Empty is the assignment of a service without endpoints. Envoy takes a missing resource
-// for "unchanged", so an assignment without endpoints must be sent.
+// Empty returns an assignment without endpoints. Envoy treats a missing resource as unchanged, so removing the last
+// endpoint requires sending an empty assignment.
 func Empty(name string) *Assignment { return New(name, nil, nil) }
 
-// toJSON turns an encoded assignment into compact JSON with the field names of
-// the .proto files, which Envoys of all versions read.
+// toJSON converts an encoded assignment to compact JSON. It uses the field names from the .proto files, which every
+// Envoy version accepts.
 func toJSON(b []byte) ([]byte, error) {
 	var cla endpointv3.ClusterLoadAssignment
 	if err := proto.Unmarshal(b, &cla); err != nil {
@@ -173,5 +181,6 @@ func toJSON(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write an assignment as JSON: %w", err)
 	}
-	return json.Marshal(json.RawMessage(j)) // protojson's white space differs from build to build
+	// Compact the output, because protojson's white space varies between builds.
+	return json.Marshal(json.RawMessage(j))
 }

@@ -13,18 +13,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// chunk is a few endpoints that follow each other, encoded once for as long as they
-// stay as they are. Where one ends depends on the addresses alone, so that every EDS
-// server has the same chunks, and a change affects only its own chunk.
+// chunk is a short run of consecutive endpoints, whose encoding is reused until one of them changes. Chunk boundaries
+// depend only on the addresses (content-defined chunking), so every EDS server builds the same chunks, and a change
+// affects only the chunk that contains it.
 type chunk struct {
-	size   int     // endpoints
-	pieces []piece // one of each locality
+	size   int     // Number of endpoints.
+	pieces []piece // One piece per locality.
 
 	mu    sync.Mutex
-	forms map[Uses]*chunk // for clients that use less
+	forms map[Uses]*chunk // Cached copies for clients that use less metadata.
 }
 
-// place is a locality, or those in it that a client does not reach.
+// localityKey identifies a group of endpoints within an assignment. Endpoints that the client cannot reach form a group
+// separate from the rest of their locality.
 type place struct {
 	fleet.Locality
 	unreached bool
@@ -44,29 +45,29 @@ func (p place) compare(o place) int {
 	return 1
 }
 
-// piece is what a chunk has of one place.
+// piece holds the endpoints of a chunk that share a localityKey.
 type piece struct {
-	zoneaware.Group // what stays
+	zoneaware.Group // Counts only the endpoints that are not leaving.
 	leaving         int
 	weight          uint32
-	bytes           []byte // the fields that carry the LbEndpoints
+	bytes           []byte // The encoded lb_endpoints fields.
 	digest          [16]byte
 }
 
-// chunkSize is how many endpoints a chunk has on average: encoding a chunk again
-// costs some 5 µs for each endpoint, and copying one some 0.3 µs.
+// averageChunkSize is the average number of endpoints in a chunk. It balances the cost of encoding a changed chunk
+// (about 5 µs per endpoint) against that of copying an unchanged chunk (about 0.3 µs).
 const chunkSize = 8
 
-// begins reports whether a chunk begins with addr: one in chunkSize does, evenly also
-// where addresses or ports follow each other (Fibonacci hashing).
+// isChunkStart reports whether addr starts a new chunk, which is true of one address in averageChunkSize. Fibonacci
+// hashing keeps the boundaries evenly spread even if addresses or ports are consecutive.
 func begins(addr netip.AddrPort) bool {
-	const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+	const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio.
 	ip := addr.Addr().As16()
 	h := (binary.BigEndian.Uint64(ip[:8])*golden + binary.BigEndian.Uint64(ip[8:])) * golden
 	return (h>>32+uint64(addr.Port()))*golden < math.MaxUint64/chunkSize
 }
 
-// newChunk encodes the first of endpoints.
+// newChunk encodes the leading endpoints, up to the next chunk boundary.
 func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 	c := &chunk{}
 	for i, h := range endpoints {
@@ -91,11 +92,12 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 	for i := range c.pieces {
 		p := &c.pieces[i]
 		sum := sha256.Sum256(p.bytes)
-		p.bytes, p.digest = slices.Clone(p.bytes), [16]byte(sum[:]) // without what is spare
+		p.bytes, p.digest = slices.Clone(p.bytes), [16]byte(sum[:]) // Cloning releases the spare capacity.
 	}
 	return c, nil
 }
 
+// pieceFor returns the piece for a locality, and adds it if necessary.
 func (c *chunk) piece(at place) *piece {
 	i := slices.IndexFunc(c.pieces, func(p piece) bool { return placeOf(p.Group) == at })
 	if i < 0 {
@@ -104,17 +106,16 @@ func (c *chunk) piece(at place) *piece {
 	return &c.pieces[i]
 }
 
-// still reports whether c, made of the first of old, is also the chunk that the first of
-// endpoints make.
+// isReusable reports whether c, which was built from the start of old, is also the chunk for the start of endpoints.
 func (c *chunk) still(old, endpoints []Endpoint) bool {
 	n := c.size
 	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameServed) && (len(endpoints) == n || begins(endpoints[n].Addr))
 }
 
-// encodeChunks returns the chunks that endpoints make.
+// encodeChunks splits endpoints into encoded chunks, reusing the unchanged chunks of previous, which may be nil.
 func encodeChunks(endpoints []Endpoint, keys Keys, before *Assignment) (chunks []*chunk, err error) {
 	var old []Endpoint
-	var made []*chunk // of old
+	var made []*chunk // The chunks that cover old.
 	if before != nil {
 		old, made = before.Endpoints, before.encoding.chunks
 	}

@@ -20,38 +20,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The numbers of the fields that are written here, from their .proto files.
+// Numbers of the protobuf fields that this package writes by hand, taken from the .proto files.
 const (
-	fieldClusterName protowire.Number = 1 // of ClusterLoadAssignment
+	fieldClusterName protowire.Number = 1 // In ClusterLoadAssignment.
 	fieldEndpoints   protowire.Number = 2
-	fieldLbEndpoints protowire.Number = 2 // of LocalityLbEndpoints
-	fieldAnyType     protowire.Number = 1 // of Any
+	fieldLbEndpoints protowire.Number = 2 // In LocalityLbEndpoints.
+	fieldAnyType     protowire.Number = 1 // In Any.
 	fieldAnyValue    protowire.Number = 2
-	fieldRevision    protowire.Number = 1 // of Resource: its version
+	fieldRevision    protowire.Number = 1 // In Resource.
 	fieldResource    protowire.Number = 2
 	fieldName        protowire.Number = 3
-	fieldResources   protowire.Number = 2 // of both kinds of response
+	fieldResources   protowire.Number = 2 // In DiscoveryResponse and DeltaDiscoveryResponse.
 )
 
 var deterministic = proto.MarshalOptions{Deterministic: true}
 
-// encoding is the bytes of an assignment, shared by every stream and every poll.
+// encoding holds the encoded bytes of an assignment, which all streams and REST polls share.
 type encoding struct {
-	version    string          // derived from the content alone: equal on every EDS server with the same fleet
-	value      mem.BufferSlice // the ClusterLoadAssignment
+	version    string          // Derived only from the content, so EDS servers with the same endpoints agree on it.
+	value      mem.BufferSlice // The encoded ClusterLoadAssignment.
 	chunks     []*chunk
-	localities []*locality // sorted
-	policy     []byte      // the field that carries it
+	localities []*locality // Sorted by localityKey.
+	policy     []byte      // The encoded policy field.
 
-	// delta is a whole field "resources" of a DeltaDiscoveryResponse. A part of it,
-	// sotw, is that of a DiscoveryResponse: the field "resource" of a Resource has the
-	// same number.
+	// delta is a complete "resources" field of a DeltaDiscoveryResponse, and sotw is the same for a DiscoveryResponse.
+	// sotw can be a subslice of delta because Resource.resource has the same field number as
+	// DiscoveryResponse.resources.
 	delta, sotw mem.BufferSlice
 }
 
-// encode builds and encodes the assignment. The endpoints must have passed sift and be
-// sorted by address. What did not change since before, which may be nil and is encoded,
-// is not encoded again.
+// encode builds the encoding of the assignment. The endpoints must come from ValidEndpoints and be sorted by address.
+// Unchanged chunks are reused from previous, which must be nil or already encoded.
 func (a *Assignment) encode(before *Assignment) (*encoding, error) {
 	name := a.Name
 	if !utf8.ValidString(name) {
@@ -64,7 +63,8 @@ func (a *Assignment) encode(before *Assignment) (*encoding, error) {
 	return a.encodeOf(chunks, countStaying(a.Endpoints))
 }
 
-// encodeOf is encode where the endpoints are encoded. The version says that the service has so many.
+// encodeFromChunks builds the encoding from endpoints that are already encoded. endpointCount is the size of the
+// service as the version reports it.
 func (a *Assignment) encodeOf(chunks []*chunk, endpoints int) (*encoding, error) {
 	name := a.Name
 	groups, err := group(chunks)
@@ -80,18 +80,18 @@ func (a *Assignment) encodeOf(chunks []*chunk, endpoints int) (*encoding, error)
 	return e, nil
 }
 
-// locality is what an assignment has of one locality.
+// locality holds the encoded endpoints of one locality in an assignment.
 type locality struct {
-	zoneaware.Group // what stays
+	zoneaware.Group // Counts only the endpoints that are not leaving.
 	leaving         int
 	weight          uint32
-	head, tail      []byte   // what stands before and after the endpoints
-	pieces          []*piece // until the endpoints are written
-	endpoints       []byte   // written; views share them
-	size            int      // of the endpoints
+	head, tail      []byte   // The encoded fields that precede and follow the endpoints.
+	pieces          []*piece // Nil once the endpoints have been written.
+	endpoints       []byte   // The written endpoints, which zone views share.
+	size            int      // Size of the encoded endpoints in bytes.
 }
 
-// group sorts what chunks have into localities; within each it stays in order.
+// groupByLocality regroups the pieces of the chunks by locality. Endpoints keep their order within each locality.
 func group(chunks []*chunk) ([]*locality, error) {
 	var groups []*locality
 	found := make(map[place]*locality)
@@ -123,8 +123,9 @@ func group(chunks []*chunk) ([]*locality, error) {
 	return groups, nil
 }
 
-// write writes the assignment as protobuf's deterministic encoding would, inside the
-// field that carries it: all in one buffer, but for endpoints that are written already.
+// write produces the same bytes as protobuf's deterministic encoding of the assignment, wrapped in the response field
+// that carries it. Everything goes into one buffer, except that endpoints that have already been written elsewhere are
+// referenced instead of copied.
 func (e *encoding) write(name string) {
 	size, shared := sizeOf(fieldClusterName, len(name))+len(e.policy), 0
 	for _, l := range e.localities {
@@ -161,7 +162,7 @@ func (e *encoding) write(name string) {
 	e.sotw, e.value = within(e.delta, sotw, sizeOf(fieldName, len(name))), within(e.delta, value, sizeOf(fieldName, len(name)))
 }
 
-// write appends the endpoints to b, and keeps where they are.
+// write appends the locality's endpoints to b, and keeps a reference to them so that views can share the bytes.
 func (l *locality) write(b []byte) []byte {
 	from := len(b)
 	for _, p := range l.pieces {
@@ -171,7 +172,8 @@ func (l *locality) write(b []byte) []byte {
 	return b
 }
 
-// within returns what buffers have but for so many bytes of the first one and of the last one.
+// trimBuffers returns buffers without the first prefix bytes of the first buffer and the last suffix bytes of the last
+// buffer.
 func within(buffers mem.BufferSlice, before, after int) mem.BufferSlice {
 	some := slices.Clone(buffers)
 	some[0] = mem.SliceBuffer(some[0].ReadOnlyData()[before:])
@@ -180,10 +182,9 @@ func within(buffers mem.BufferSlice, before, after int) mem.BufferSlice {
 	return some
 }
 
-// frame encodes what stands before and after the endpoints of a locality. Without a place
-// of its own it is weighed by the sum of its endpoints: Envoy's locality-weighted load balancing
-// and gRPC's own xDS client send nothing to a locality without a weight; other
-// clients ignore it.
+// encodeHeadAndTail encodes the fields that precede and follow the endpoints of a locality. Outside zone views, the
+// locality's weight is the sum of its endpoints' weights. A weight is always set because Envoy's locality-weighted load
+// balancing and gRPC's xDS client send no traffic to a locality without one. Other clients ignore it.
 func (l *locality) frame(at zoneaware.Place) (err error) {
 	var before endpointv3.LocalityLbEndpoints
 	if l.Locality != (fleet.Locality{}) {
@@ -196,8 +197,7 @@ func (l *locality) frame(at zoneaware.Place) (err error) {
 	return err
 }
 
-// sizeOf is the size of a field of n bytes. An empty string is left out, as
-// protobuf does.
+// fieldSize returns the encoded size of a field with n bytes of content. Like protobuf, it omits an empty field.
 func sizeOf(num protowire.Number, n int) int {
 	if n == 0 {
 		return 0
@@ -205,6 +205,7 @@ func sizeOf(num protowire.Number, n int) int {
 	return protowire.SizeTag(num) + protowire.SizeBytes(n)
 }
 
+// appendFieldHeader appends the tag and length of a length-delimited protobuf field with n bytes of content.
 func appendHead(b []byte, num protowire.Number, n int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(n))
 }
@@ -216,8 +217,8 @@ func appendString(b []byte, num protowire.Number, s string) []byte {
 	return append(appendHead(b, num, len(s)), s...)
 }
 
-// contentDigest identifies content by the digests of its pieces, so that a change of one
-// endpoint does not require reading all of them. Equal content has equal pieces.
+// contentDigest hashes an assignment from the digests of its pieces, so that a change to one endpoint does not require
+// reading all of them. This works because equal content is always split into equal pieces.
 func contentDigest(name string, groups []*locality, policy []byte) string {
 	b := appendDigest(nil, appendString(nil, fieldClusterName, name))
 	for _, g := range groups {
@@ -229,10 +230,14 @@ func contentDigest(name string, groups []*locality, policy []byte) string {
 	return digestOf(append(b, policy...))
 }
 
-// policy has clients drop a share of the requests; nil for none. Envoy takes one category, and a new share
-// only with another change (seen with 1.40): the overprovisioning factor is one for each share. So
-// large it never moves requests from a priority that has healthy endpoints, and gRPC clients ignore it.
-// There is no endpoint_stale_after: without news of a service Envoy would remove all its endpoints.
+// dropPolicy returns a policy that makes clients drop a share of their requests, or nil if the share is zero.
+//
+// Envoy accepts only one drop category, and applies a new share only if something else changes too (seen with 1.40).
+// Each share therefore gets a different overprovisioning factor. The factor is so large that it never moves requests
+// away from a priority with healthy endpoints, and gRPC clients ignore it.
+//
+// endpoint_stale_after is deliberately unset, because Envoy would remove all endpoints of a service that receives no
+// updates.
 func policy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 	if dropped == 0 {
 		return nil
@@ -244,7 +249,7 @@ func policy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 	}}}
 }
 
-// countStaying counts the endpoints that are not leaving.
+// countStaying returns the number of endpoints that are not leaving.
 func countStaying(endpoints []Endpoint) (n int) {
 	for _, h := range endpoints {
 		if !h.Leaving {
@@ -259,7 +264,7 @@ func appendDigest(to, of []byte) []byte {
 	return append(to, sum[:]...)
 }
 
-// digestOf identifies content by 64 bits of its SHA-256.
+// shortDigest returns the first 64 bits of the SHA-256 of b, in hexadecimal.
 func digestOf(b []byte) string {
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:8])

@@ -15,28 +15,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// The filter_metadata keys of an endpoint.
+// The keys in an endpoint's filter_metadata.
 const (
-	metadataLB       = "envoy.lb" // what subset load balancing selects by
-	metadataRollcall = "rollcall" // {"id": the member's uuid}
+	metadataLB       = "envoy.lb" // Holds the values that subset load balancing selects on.
+	metadataRollcall = "rollcall" // Holds {"id": the member's UUID}.
 )
 
 // Endpoint is one endpoint of an assignment.
 type Endpoint struct {
-	*registry.Endpoint      // of a Snapshot: read-only
-	Leaving            bool // served as unhealthy
-	Unreached          bool // requests of the client to it fail: it is the last one to use
+	*registry.Endpoint // Shared with a Snapshot, and therefore read-only.
+	// Leaving is true if the endpoint is about to be removed. It is sent as unhealthy until then.
+	Leaving bool
+	// Unreached is true if the client's requests to the endpoint fail. The endpoint then gets the lowest priority.
+	Unreached bool
 }
 
-// Sift returns the endpoints that Envoy accepts, since it rejects a whole assignment for one
-// bad endpoint. Each address is there once: of two entries Envoy (1.40) uses the first, and does not
-// say so. The error names each endpoint that was left out, and why. Those that are
-// unchanged since before, when they were good, are not checked again: reading 10,000 of
-// them from memory is what takes long.
+// ValidEndpoints returns the served endpoints of s that Envoy will accept, because a single invalid endpoint makes
+// Envoy reject the whole assignment. The error lists each endpoint that was omitted, and why.
+//
+// Each address appears only once, since Envoy 1.40 silently ignores all but the first entry for an address.
+//
+// previous is the last result for this service. Endpoints that have not changed since are not validated again, because
+// merely loading 10,000 of them from memory is the dominant cost.
 func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint, error) {
 	good := make([]*registry.Endpoint, 0, len(s.Endpoints))
 	var errs []error
-	var last *registry.Endpoint // the ones after it may have the same address
+	var last *registry.Endpoint // The latest endpoint considered. Later endpoints may repeat its address.
 	for _, h := range s.Endpoints {
 		if len(before) > 0 && before[0] == h {
 			good, before, last = append(good, h), before[1:], h
@@ -64,7 +68,7 @@ func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint
 	return good, errors.Join(errs...)
 }
 
-// Offers reports whether the served endpoints of a service are those before.
+// ServesSame reports whether the served endpoints of s are the same as previous.
 func Offers(s registry.Service, before []*registry.Endpoint) bool {
 	for h := range s.EachServed() {
 		if len(before) == 0 || !before[0].SameForClients(h) {
@@ -75,12 +79,12 @@ func Offers(s registry.Service, before []*registry.Endpoint) bool {
 	return len(before) == 0
 }
 
-// SameEndpoints reports whether two lists give the same assignment.
+// SameEndpoints reports whether two lists produce the same assignment.
 func SameEndpoints(a, b []*registry.Endpoint) bool {
 	return slices.EqualFunc(a, b, (*registry.Endpoint).SameForClients)
 }
 
-// Staying returns endpoints as those of an assignment, none of which is leaving.
+// WrapEndpoints converts registry endpoints to assignment endpoints, none of which is leaving.
 func Staying(endpoints []*registry.Endpoint) []Endpoint {
 	out := make([]Endpoint, len(endpoints))
 	for i, h := range endpoints {
@@ -116,7 +120,9 @@ func socket(addr netip.AddrPort) *corev3.Address {
 
 func metadata(h Endpoint, keys Keys) *corev3.Metadata {
 	filters := make(map[string]*structpb.Struct)
-	if !h.Leaving { // a request for its tags goes elsewhere: Envoy answers 503 where all that match are unhealthy
+	// A leaving endpoint gets no tags, so that requests for those tags fall back to other endpoints. Envoy responds
+	// with 503 if all matching endpoints are unhealthy.
+	if !h.Leaving {
 		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(h.Canary)}
 		for k, v := range h.Tags {
 			lb[k] = structpb.NewStringValue(v)

@@ -12,16 +12,16 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// GRPC is Sotw for gRPC clients without a proxy. They reject a locality without its message,
-// and weigh localities alone, not endpoints: so each distinct weight has a locality. The version
-// is that of Sotw. The bytes are made when a client first asks for them.
+// GRPC is like Sotw, but for proxyless gRPC clients. They reject endpoints whose locality field is unset, and they
+// honour only the weights of localities, so each distinct endpoint weight gets its own locality. The version is the
+// same as for Sotw. The bytes are built on first use.
 func (a *Assignment) GRPC() mem.BufferSlice {
 	a.forGRPC.Do(func() { a.grpc = a.encodeGRPC(a.ranked(byWeight(a.Endpoints))) })
 	return a.grpc
 }
 
-// GRPCJava is GRPC for grpc-java, which ignores an assignment without endpoints (1.76 to 1.85) and
-// continues to call those that it had. In place of none it has nowhere.
+// GRPCJava is like GRPC, but for grpc-java. Versions 1.76 to 1.85 ignore an assignment without endpoints and keep
+// calling the old endpoints, so an empty assignment is replaced by an address that refuses connections.
 func (a *Assignment) GRPCJava() mem.BufferSlice {
 	if slices.ContainsFunc(a.Endpoints, func(e Endpoint) bool { return !e.Leaving }) {
 		return a.GRPC()
@@ -34,24 +34,26 @@ func (a *Assignment) encodeGRPC(endpoints []*endpointv3.LocalityLbEndpoints) mem
 		return nil
 	}
 	value, err := deterministic.Marshal(&endpointv3.ClusterLoadAssignment{ClusterName: a.Name, Endpoints: endpoints, Policy: policy(a.Dropped)})
-	if err != nil { // cannot happen: the same endpoints have been encoded
+	if err != nil { // This cannot happen, because the same endpoints have already been encoded.
 		return nil
 	}
 	packed := appendString(appendString(nil, fieldAnyType, TypeURL), fieldAnyValue, string(value))
 	return mem.BufferSlice{mem.SliceBuffer(appendString(nil, fieldResources, string(packed)))}
 }
 
-// share is what makes a locality for gRPC clients.
+// grpcLocalityKey identifies a locality as gRPC clients see it: the endpoints of a zone that have the same weight.
 type share struct {
 	place
 	weight uint32
 }
 
-// subZones tells the localities of one place apart, which are sorted by weight: clients reject two alike,
-// and grpc-java uses the last priority of one that has several (seen with 1.85.1). grpc-go connects again to
-// the endpoints of a locality that has another name (seen with 1.85.0), so names go by the order of the
-// weights, not by their size. They count from the usual weight, so that one unusual endpoint that comes,
-// leaves or changes renames no other: the lightest that is not rare.
+// nameSubZones gives distinct sub-zone names to the localities of one zone, which must be sorted by weight. Clients
+// reject duplicate localities, and grpc-java uses the last priority of a locality that appears at several priorities
+// (seen with 1.85.1).
+//
+// grpc-go reconnects to the endpoints of a locality whose name changes (seen with 1.85.0), so a name depends on the
+// rank of the weight rather than its value. Ranks are relative to the usual weight, which is the lowest weight that is
+// not rare. Adding, removing or changing one unusual endpoint therefore does not rename the other localities.
 func subZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) {
 	most := 0
 	for _, l := range localities {
@@ -66,14 +68,15 @@ func subZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) {
 	}
 }
 
-// byWeight returns the endpoints in a locality for each distinct weight within a zone, and what each
-// locality is of.
+// groupByWeight groups the endpoints into one locality per zone and distinct weight. It also returns the key of each
+// locality.
 func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share) {
 	groups := make(map[share]*endpointv3.LocalityLbEndpoints)
 	var order []share
 	total := uint64(0)
 	for _, h := range endpoints {
-		if h.Leaving { // gRPC clients drop what is absent, whatever they think of its health
+		// gRPC clients drop an endpoint as soon as it is absent, so they need not see it as unhealthy first.
+		if h.Leaving {
 			continue
 		}
 		s := share{h.place(), h.Weight}
@@ -82,7 +85,8 @@ func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share)
 			groups[s] = &endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{Region: s.Region, Zone: s.Zone}}
 		}
 		e := lbEndpoint(h, Keys{})
-		e.Metadata, e.LoadBalancingWeight = nil, nil // which have no effect; grpcio (1.85) takes no response over 4 MiB
+		// These fields have no effect, and grpcio 1.85 rejects responses larger than 4 MiB.
+		e.Metadata, e.LoadBalancingWeight = nil, nil
 		groups[s].LbEndpoints = append(groups[s].LbEndpoints, e)
 		total += uint64(h.Weight)
 	}
@@ -92,7 +96,8 @@ func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share)
 		}
 		return int(a.weight) - int(b.weight)
 	})
-	list, first := make([]*endpointv3.LocalityLbEndpoints, len(order)), 0 // of a place
+	// first is the index of the current zone's first locality.
+	list, first := make([]*endpointv3.LocalityLbEndpoints, len(order)), 0
 	for i, s := range order {
 		list[i] = groups[s]
 		if last := i == len(order)-1 || order[i+1].place != s.place; last {
@@ -104,8 +109,8 @@ func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share)
 	return list, order
 }
 
-// nowhere is an address that refuses every connection, since nothing can listen on port 0: calls
-// fail at once, and those that wait for a connection wait.
+// refusingLocality returns a locality whose only address refuses every connection, since nothing can listen on port 0.
+// Calls fail immediately, except wait-for-ready calls, which keep waiting.
 func nowhere() []*endpointv3.LocalityLbEndpoints {
 	return []*endpointv3.LocalityLbEndpoints{{
 		Locality: &corev3.Locality{SubZone: "no-endpoints"}, LoadBalancingWeight: wrapperspb.UInt32(1),
@@ -118,7 +123,8 @@ func nowhere() []*endpointv3.LocalityLbEndpoints {
 	}}
 }
 
-// scaled keeps the sum of weights below 2^31: grpc-java takes larger ones for negative.
+// scaleWeight scales a weight so that the sum of all weights stays below 2^31, because grpc-java reads larger values as
+// negative.
 func scaled(weight, total uint64) uint32 {
 	if total > math.MaxInt32/2 {
 		weight = weight * (math.MaxInt32 / 2) / total

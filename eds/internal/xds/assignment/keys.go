@@ -9,17 +9,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// Keys are the fields of endpoints by which requests choose as they do by tags. Endpoints have them as
-// metadata, too, where they are named: all others do without these bytes.
+// Keys records which built-in endpoint fields requests can select on, in the same way as they select on tags. A field
+// is copied into the endpoint's metadata only if it is configured as a subset key, which keeps assignments small.
 type Keys struct{ zone, region, canary bool }
 
-// KeysOf returns those that sets of tags name.
+// KeysOf returns the built-in fields that appear in any of the sets of subset keys.
 func KeysOf(sets [][]string) Keys {
 	names := slices.Concat(sets...)
 	return Keys{slices.Contains(names, "az"), slices.Contains(names, "region"), slices.Contains(names, "canary")}
 }
 
-// add adds the fields of an endpoint to its metadata.
+// addTo copies the selected fields of an endpoint into its load balancing metadata.
 func (k Keys) add(lb map[string]*structpb.Value, h Endpoint) {
 	if k.zone && h.Locality.Zone != "" {
 		lb["az"] = structpb.NewStringValue(h.Locality.Zone)

@@ -11,15 +11,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// Uses is what a client uses of the metadata of endpoints; the zero Uses is all of it. Three quarters of an
-// assignment are metadata, and Envoy reads all of it again with each change, on its main thread.
+// MetadataFilter describes which endpoint metadata a client uses. The zero value keeps all metadata. Filtering matters
+// because metadata makes up three quarters of an assignment, and Envoy parses all of it on its main thread after every
+// change.
 type Uses struct {
-	some  bool   // the keys alone
-	given bool   // by the operator, not by the client
-	keys  string // sorted, each between two zero bytes
+	some  bool   // If true, only the listed keys are kept.
+	given bool   // True if the operator chose the keys, rather than the client.
+	keys  string // The sorted keys, each enclosed in zero bytes.
 }
 
-// UsesOf returns that of a client that uses these keys of "envoy.lb", and "id" of "rollcall".
+// NewMetadataFilter returns a filter that keeps the given keys. They are keys of the "envoy.lb" metadata, or "id" from
+// the "rollcall" metadata.
 func UsesOf(keys []string) Uses {
 	all := make([]string, 0, 2*len(keys))
 	for _, key := range keys {
@@ -29,14 +31,15 @@ func UsesOf(keys []string) Uses {
 	return Uses{some: true, keys: "\x00" + strings.Join(slices.Compact(all), "\x00") + "\x00"}
 }
 
-// Given returns u for clients that do not say what they use: the operator says that they use no more.
+// Imposed marks the filter as chosen by the operator, for clients that do not declare which metadata they use.
 func (u Uses) Given() Uses {
 	u.given = true
 	return u
 }
 
-// Version is the version of what Lean returns for an assignment of this version: the same where the client has what it
-// asked for. Another client may need the rest, once the operator lets it have that.
+// Version returns the version that Lean produces for an assignment with version fullVersion. A filter that the client
+// chose does not change the version, because the client has everything that it asked for. An imposed filter does, so
+// that the client receives the rest of the metadata if the operator lifts the filter.
 func (u Uses) Version(whole string) string {
 	if !u.given {
 		return whole
@@ -45,7 +48,8 @@ func (u Uses) Version(whole string) string {
 	return makeVersion(endpoints, digestOf([]byte(digest+u.keys)))
 }
 
-// Within reports whether the client chooses endpoints by no other tags than these, as far as it says.
+// SelectsOnly reports whether the client, according to its filter, selects endpoints only on the given tags and on
+// built-in fields.
 func (u Uses) Within(tags []string) bool {
 	for key := range strings.SplitSeq(u.keys, "\x00") {
 		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) && !slices.Contains(tags, key) {
@@ -55,8 +59,8 @@ func (u Uses) Within(tags []string) bool {
 	return true
 }
 
-// trim takes out of an endpoint what the client does not use, and a weight of 1, which is Envoy's default. That an endpoint
-// is a canary stays: Envoy counts the requests to canaries apart.
+// trim removes the metadata that the client does not use, and a weight of 1, which is Envoy's default. A true canary
+// flag is always kept, because Envoy keeps separate statistics for requests to canaries.
 func (u Uses) trim(e *endpointv3.LbEndpoint) {
 	if e.GetLoadBalancingWeight().GetValue() == 1 {
 		e.LoadBalancingWeight = nil
@@ -75,8 +79,9 @@ func (u Uses) trim(e *endpointv3.LbEndpoint) {
 	}
 }
 
-// Lean returns a with no more metadata than u. It is made once for all clients with the same u. Its version is that
-// of a, so that a client that comes from a server that sent it more is sent nothing again.
+// Lean returns a copy of a with only the metadata that filter keeps. The copy is built once for all clients with the
+// same filter. Unless the filter is imposed, the version does not change, so a client that received more metadata from
+// another server is not sent the assignment again.
 func (a *Assignment) Lean(u Uses) *Assignment {
 	if !u.some || a.Encode() != nil {
 		return a
@@ -87,7 +92,7 @@ func (a *Assignment) Lean(u Uses) *Assignment {
 		return l
 	}
 	e, err := a.encodeLean(u)
-	if err != nil { // cannot happen: the same endpoints have been encoded
+	if err != nil { // This cannot happen, because the same endpoints have already been encoded.
 		return a
 	}
 	l := New(a.Name, a.Endpoints, nil)
@@ -99,7 +104,8 @@ func (a *Assignment) Lean(u Uses) *Assignment {
 	return l
 }
 
-// encodeLean encodes a with no more metadata than u. Views share the endpoints of what they are made of.
+// encodeLean encodes a with only the metadata that filter keeps. A zone view shares the encoded endpoints of its base
+// assignment.
 func (a *Assignment) encodeLean(u Uses) (*encoding, error) {
 	e := &encoding{version: u.Version(a.encoding.version), policy: a.encoding.policy}
 	if a.views.of != nil {
@@ -129,7 +135,7 @@ func (a *Assignment) encodeLean(u Uses) (*encoding, error) {
 	return e, nil
 }
 
-// lean returns c with no more metadata than u. It is encoded once.
+// lean returns a copy of c with only the metadata that filter keeps. The copy is cached.
 func (c *chunk) lean(endpoints []Endpoint, keys Keys, u Uses) (*chunk, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,44 +11,45 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Aperture says that each client has a part of a service. One is shared by the assignments of a service that follow
-// each other, so that an endpoint is encoded once for all of their parts.
+// Aperture limits each client to a subset of a large service's endpoints, called the client's part. Successive
+// assignments of a service share one Aperture, so that each endpoint is encoded once for all their parts.
 type Aperture struct {
-	Size  int          // endpoints that a part has at least
-	Tags  []string     // by which requests choose endpoints
-	Split *split.Split // may be nil
+	Size  int          // Size is the minimum number of endpoints in a part.
+	Tags  []string     // Tags lists the tags that requests can select endpoints on.
+	Split *split.Split // Split is the service's traffic split, or nil.
 
 	mu     sync.Mutex
-	last   map[int]*stock // by the size of parts
-	newest *stock         // of any size
+	last   map[int]*stock // The latest source for each part size.
+	newest *stock         // The latest source of any size.
 }
 
-// Same reports whether both make the same parts; each may be nil.
+// Equal reports whether a and b produce the same parts. Either may be nil.
 func (a *Aperture) Same(b *Aperture) bool {
 	return a == b || a != nil && b != nil && a.Size == b.Size && slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
 }
 
-// Parted reports whether a has more endpoints than a part has to have.
+// HasParts reports whether a has an aperture and more endpoints than the minimum size of a part.
 func (a *Assignment) Parted() bool { return a.Aperture != nil && len(a.Endpoints) > a.Aperture.Size }
 
-// stock is what the parts of one size are made of: each endpoint with its weight in a part, as a chunk by itself.
+// partSource holds the material from which all parts of one size are assembled. Each endpoint has the weight that it
+// takes in a part, and is encoded as a chunk of its own.
 type stock struct {
 	layout    *aperture.Layout
 	endpoints []Endpoint
 	chunks    []*chunk
-	prints    []uint64 // of the chunks
-	count     int      // of all endpoints, in versions
+	prints    []uint64 // One fingerprint per chunk.
+	count     int      // Approximate size of the whole service, as reported in versions.
 }
 
-// Part is what one client has of an assignment.
+// Part is the subset of an assignment's endpoints that one client receives.
 type Part struct {
 	of      *Assignment
 	stock   *stock
 	indexes []int32
 }
 
-// Part returns the part of a that a client has, of this size at least. a must have an Aperture. Do not call it with a lock that
-// the registry's goroutine waits for.
+// Part returns the client's part of a, with at least size endpoints. The assignment must have an Aperture. Part can be
+// slow, so the caller must not hold a lock that the registry's goroutine needs.
 func (a *Assignment) Part(c aperture.Client, size int) (Part, error) {
 	s, err := a.stock(size)
 	if err != nil {
@@ -57,7 +58,7 @@ func (a *Assignment) Part(c aperture.Client, size int) (Part, error) {
 	return Part{a, s, s.layout.Part(c)}, nil
 }
 
-// Print identifies the endpoints of p without encoding them.
+// Fingerprint returns a hash of the part's endpoints without encoding the part.
 func (p Part) Print() uint64 {
 	sum := uint64(p.stock.count)
 	for _, i := range p.indexes {
@@ -66,7 +67,7 @@ func (p Part) Print() uint64 {
 	return sum
 }
 
-// Endpoints returns those of p, sorted by address.
+// Endpoints returns the part's endpoints, sorted by address.
 func (p Part) Endpoints() []Endpoint { return pick(p.stock.endpoints, p.indexes) }
 
 func pick[T any](all []T, indexes []int32) []T {
@@ -77,8 +78,8 @@ func pick[T any](all []T, indexes []int32) []T {
 	return some
 }
 
-// Assignment returns p as clients receive it. It is made for each call: with a thousand clients the parts of a service
-// take a hundred times the memory of the whole.
+// Assignment returns the part in the form that clients receive. The result is not cached, because with a thousand
+// clients the parts would take a hundred times as much memory as the whole service.
 func (p Part) Assignment() *Assignment {
 	a := New(p.of.Name, p.Endpoints(), nil)
 	a.Settings = p.of.Settings
@@ -87,7 +88,7 @@ func (p Part) Assignment() *Assignment {
 	return a
 }
 
-// stock returns what parts of a size are made of. It is made once.
+// partSource returns the source for parts of the given size, and builds it on first use.
 func (a *Assignment) stock(size int) (*stock, error) {
 	a.Aperture.mu.Lock()
 	defer a.Aperture.mu.Unlock()
@@ -108,7 +109,8 @@ func (a *Assignment) stock(size int) (*stock, error) {
 	return s, nil
 }
 
-// newStock encodes the endpoints that before does not have.
+// newPartSource builds the source for parts of the given size. It encodes only the endpoints that previous does not
+// contain.
 func (a *Assignment) newStock(size int, before *stock) (*stock, error) {
 	n := len(a.Endpoints)
 	s := &stock{
@@ -141,8 +143,8 @@ func (a *Assignment) newStock(size int, before *stock) (*stock, error) {
 	return s, nil
 }
 
-// roughly rounds down, by an eighth at most. The version of a part tells a server that has just started how large the service
-// was, and must not change with each endpoint.
+// roundDownCount rounds n down by at most an eighth. A part's version tells a newly started server how large the
+// service was, but must not change every time an endpoint outside the part is added or removed.
 func roughly(n int) int {
 	step := 0
 	for next := 1; next <= n; next += next/8 + 1 {
@@ -151,12 +153,13 @@ func roughly(n int) int {
 	return step
 }
 
-// printOf identifies an endpoint by its bytes, and by its locality, which they do not have.
+// fingerprintOf hashes an endpoint's encoded bytes together with its locality, which the bytes do not include.
 func printOf(p piece) uint64 {
 	return binary.BigEndian.Uint64(appendDigest(nil, slices.Concat(p.digest[:], []byte(p.Region+"\x00"+p.Zone))))
 }
 
-// grouped puts the endpoints into one group that no request tells apart.
+// groupEndpoints assigns each endpoint to a group, so that the endpoints in a group are interchangeable for every
+// request.
 func (a *Aperture) grouped(endpoints []Endpoint) []aperture.Endpoint {
 	type kind struct {
 		fleet.Locality

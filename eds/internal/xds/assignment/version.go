@@ -7,24 +7,26 @@ import (
 	"strings"
 )
 
-// A version is "REVISION-ENDPOINTS-DIGEST": of the encoding, which grows when the same
-// endpoints are encoded to other bytes; how many endpoints the content has, without
-// those that are leaving; and 64 bits of the content's SHA-256. Before there
-// was a revision, the digest was all of it.
+// A version has the form "REVISION-ENDPOINTS-DIGEST":
+//   - REVISION identifies the encoding, and is incremented whenever the same endpoints start to encode differently.
+//   - ENDPOINTS is the number of endpoints, excluding those that are leaving.
+//   - DIGEST is 64 bits of the SHA-256 of the content.
+//
+// Versions from old builds consist of the digest only.
 const (
 	encodingRevision = "1"
 
-	digestSize   = 16 // hex digits
-	maxRevision  = 3  // digits
-	maxEndpoints = 9  // digits
+	digestSize   = 16 // In hexadecimal digits.
+	maxRevision  = 3
+	maxEndpoints = 9
 )
 
 func makeVersion(endpoints int, digest string) string {
 	return encodingRevision + "-" + strconv.Itoa(endpoints) + "-" + digest
 }
 
-// ParseVersion reads the version that a client has. counted is false where it has no
-// count: it is from a build without counts, or from another server.
+// ParseVersion parses a version that a client reports. hasCount is false if the version contains no endpoint count,
+// which means that it comes from an old build or from a different control plane.
 func ParseVersion(version string) (endpoints int, digest string, counted bool) {
 	if len(version) > maxRevision+maxEndpoints+digestSize+2 {
 		return 0, "", false
@@ -45,15 +47,16 @@ func isCount(s string, digits int) bool {
 	return s != "" && len(s) <= digits && strings.Trim(s, "0123456789") == ""
 }
 
-// CombinedVersion identifies the content of several assignments. That of one is its
-// own, so that an operator sees the same version on every transport.
+// CombinedVersion returns a version for several assignments together. A single assignment keeps its own version, so
+// that operators see the same version on every transport.
 func CombinedVersion(as []*Assignment) string {
 	if len(as) == 1 {
 		return as[0].Version()
 	}
 	var b []byte
 	total := 0
-	for _, a := range as { // the digest is of fixed length and covers the name
+	// Concatenating the digests is unambiguous, because each has a fixed length and covers the service name.
+	for _, a := range as {
 		endpoints, digest, _ := ParseVersion(a.Version())
 		b = append(slices.Grow(b, len(as)*digestSize-len(b)), digest...)
 		total += endpoints

@@ -12,20 +12,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// views are an assignment as clients in different zones receive it: with priorities and other
-// weights of localities, around the same bytes of endpoints.
+// views caches the variants of an assignment that different clients receive. A zone view is the variant for clients in
+// one zone: it has its own priorities and locality weights, but shares the encoded endpoints.
 type views struct {
 	mu     sync.Mutex
 	made   map[zoneaware.Client]*Assignment
-	marked map[fleet.Locality]*Assignment // for clients that do not reach some endpoints
-	lean   map[Uses]*Assignment           // for clients that use less of the metadata
-	places map[place]zoneaware.Place      // of a view itself; nil in an assignment without priorities
-	of     *Assignment                    // whose endpoints a view has; nil in all others
+	marked map[fleet.Locality]*Assignment // Variants for the zones that cannot reach some endpoints.
+	lean   map[Uses]*Assignment           // Variants for clients that use less metadata.
+	// The priority and weight of each locality. Nil unless this assignment is a zone view.
+	places map[place]zoneaware.Place
+	// The assignment whose endpoints this zone view shares. Nil unless this is a zone view.
+	of *Assignment
 }
 
-// For returns what a client receives: a itself where it prefers no endpoint to others. Its
-// version is derived from content, too. Do not call it with a lock that the registry's goroutine
-// waits for, unless a is encoded.
+// ZoneView returns the assignment as a zone-aware client receives it, or a itself if the client has no preference among
+// the endpoints. A view's version is also derived from its content. Unless a is already encoded, the caller must not
+// hold a lock that the registry's goroutine needs.
 func (a *Assignment) For(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
 	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.Prefers() {
@@ -57,7 +59,7 @@ func (a *Assignment) For(c zoneaware.Client) *Assignment {
 	return v
 }
 
-// mark returns a with the endpoints marked that clients in a zone do not reach.
+// withUnreached returns a copy of a in which the endpoints that the zone cannot reach are marked.
 func (a *Assignment) mark(zone fleet.Locality) *Assignment {
 	a.views.mu.Lock()
 	defer a.views.mu.Unlock()
@@ -77,7 +79,7 @@ func (a *Assignment) mark(zone fleet.Locality) *Assignment {
 	return m
 }
 
-// view returns a with its localities at these places.
+// newZoneView returns a view of a whose localities have the given priorities and weights.
 func (a *Assignment) view(places []zoneaware.Place) *Assignment {
 	v := New(a.Name, a.Endpoints, nil)
 	v.Dropped, v.views.of = a.Dropped, a
@@ -95,7 +97,7 @@ func (a *Assignment) view(places []zoneaware.Place) *Assignment {
 			content = appendDigest(content, at.tail)
 		}
 		v.encoding.version = makeVersion(endpoints, digestOf(content))
-		if a.Dropped == 0 { // else the factor is large already
+		if a.Dropped == 0 { // Otherwise dropPolicy has already set a large overprovisioning factor.
 			if v.encoding.policy, v.err = deterministic.Marshal(provision(v.encoding.localities)); v.err != nil {
 				return
 			}
@@ -106,12 +108,13 @@ func (a *Assignment) view(places []zoneaware.Place) *Assignment {
 	return v
 }
 
-// envoysFactor is Envoy's overprovisioning factor: of a priority or a locality with 71 % of its
-// endpoints healthy, in percent, no request leaves.
+// defaultOverprovisioning is Envoy's default overprovisioning factor, in percent. With this value, a priority or
+// locality keeps all its traffic while more than 71% of its endpoints are healthy.
 const envoysFactor = 140
 
-// provision has Envoy take endpoints that leave for absent: it would send a part of the requests to
-// another zone until they have left.
+// overprovisioningPolicy raises the overprovisioning factor so that leaving endpoints have the same effect as absent
+// ones. Otherwise Envoy would count them as unhealthy, and shift some requests to another zone until they are removed.
+// It returns nil if the default is sufficient.
 func provision(localities []*locality) *endpointv3.ClusterLoadAssignment {
 	factor := envoysFactor
 	for _, l := range localities {
@@ -125,8 +128,8 @@ func provision(localities []*locality) *endpointv3.ClusterLoadAssignment {
 	return &endpointv3.ClusterLoadAssignment{Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(uint32(factor))}}
 }
 
-// ranked gives the localities of gRPC clients, of which a zone may have several, the places of
-// their zones.
+// applyZonePlaces gives each gRPC locality the priority of its zone and a proportional share of the zone's weight. A
+// zone can have several gRPC localities.
 func (a *Assignment) ranked(list []*endpointv3.LocalityLbEndpoints, of []share) []*endpointv3.LocalityLbEndpoints {
 	if a.views.places == nil {
 		return list
