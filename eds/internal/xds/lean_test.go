@@ -33,7 +33,7 @@ func using(t *testing.T, keys []any) *corev3.Node {
 func tagged(weight uint32) *assignment.Assignment {
 	s := service("web", hostA)
 	s.Endpoints[0].Weight, s.Endpoints[0].Tags = weight, map[string]string{"stage": "prod", "version": "2"}
-	return assignment.New("web", assignment.Staying(s.Endpoints), nil)
+	return assignment.New("web", assignment.WrapEndpoints(s.Endpoints), nil)
 }
 
 func (s *Server) serves(a *assignment.Assignment) {
@@ -131,11 +131,11 @@ func TestFormsOfAssignmentsAreBounded(t *testing.T) {
 	f := newForms(Options{})
 	for i := range 2 * maxForms {
 		u := f.of(using(t, []any{fmt.Sprint("tag-", i)}))
-		if all := u == (assignment.Uses{}); all != (i >= maxForms) {
+		if all := u == (assignment.MetadataFilter{}); all != (i >= maxForms) {
 			t.Errorf("client %d receives all metadata: %t", i, all)
 		}
 	}
-	if f.of(using(t, []any{"tag-0"})) == (assignment.Uses{}) {
+	if f.of(using(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
 		t.Error("a form that is known is refused")
 	}
 }

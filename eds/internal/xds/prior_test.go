@@ -23,7 +23,7 @@ func TestPollOfAClientWithMoreEndpointsIsRefusedUntilAsManyAreKnown(t *testing.T
 		return s
 	}
 	held := func(n int) string {
-		return assignment.New("web", assignment.Staying(web(n).Endpoints), nil).Version()
+		return assignment.New("web", assignment.WrapEndpoints(web(n).Endpoints), nil).Version()
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

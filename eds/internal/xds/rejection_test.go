@@ -34,7 +34,7 @@ func TestNACKWithoutAReasonIsLoggedWithTheFaultyEndpoint(t *testing.T) {
 	bad.Weight = 0
 	list := []*assignment.Assignment{
 		assignment.Empty("api"),
-		assignment.New("web", assignment.Staying([]*registry.Endpoint{registrytest.Endpoint(hostA), bad}), nil),
+		assignment.New("web", assignment.WrapEndpoints([]*registry.Endpoint{registrytest.Endpoint(hostA), bad}), nil),
 	}
 	if err := faults(list); err == nil || !strings.Contains(err.Error(), `service "web", endpoint 10.0.0.2:80`) || strings.Contains(err.Error(), "10.0.0.1") {
 		t.Errorf("the fault is %v", err)

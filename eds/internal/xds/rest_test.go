@@ -63,7 +63,7 @@ func TestRESTAnswersTheNamesAskedWithCurrentContent(t *testing.T) {
 	s := abrupt(Options{})
 	s.Update(settled(service("api", hostC), varied()))
 	version, clas := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
-	if len(clas) != 1 || !proto.Equal(clas[0], decoded(t, assignment.New("web", assignment.Staying(varied().Endpoints), nil))) {
+	if len(clas) != 1 || !proto.Equal(clas[0], decoded(t, assignment.New("web", assignment.WrapEndpoints(varied().Endpoints), nil))) {
 		t.Fatalf("answered %v", clas)
 	}
 	s.Update(settled(service("api", hostA), varied()))
@@ -120,7 +120,7 @@ func TestRESTv2IsReadByAnOldEnvoy(t *testing.T) {
 	b, err := proto.Marshal(&old)
 	must(t, err)
 	must(t, proto.Unmarshal(b, &back))
-	if !proto.Equal(&back, decoded(t, assignment.New("web", assignment.Staying(varied().Endpoints), nil))) || resp.GetTypeUrl() != typeV2 {
+	if !proto.Equal(&back, decoded(t, assignment.New("web", assignment.WrapEndpoints(varied().Endpoints), nil))) || resp.GetTypeUrl() != typeV2 {
 		t.Errorf("answered %s", w.Body)
 	}
 	if w := post(s.ServeRESTv2, pollBody(resp.GetVersionInfo(), "web")); w.Code != http.StatusNotModified {

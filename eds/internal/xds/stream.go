@@ -156,7 +156,7 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 	}
 	switch {
 	case s.grpc: // they have no metadata
-		s.watcher.Uses = assignment.Uses{}
+		s.watcher.Uses = assignment.MetadataFilter{}
 	case !s.started && said(node, saidUses) != nil:
 		s.watcher.Uses = s.server.forms.of(node)
 	}

@@ -39,20 +39,20 @@ type Assignment struct {
 	Endpoints []Endpoint // Sorted by address.
 	Settings             // Must be set before the first use.
 
-	once     sync.Once
-	encoding *encoding // Set by encodeOnce. It is empty if err is set.
-	err      error
-	done     atomic.Bool // True once encoding has succeeded.
+	encodeOnce sync.Once
+	encoding   *encoding // Set by encodeOnce. It is empty if err is set.
+	err        error
+	isEncoded  atomic.Bool // True once encoding has succeeded.
 	// An earlier, encoded assignment whose chunks can be reused. Nil once this assignment is encoded.
-	before atomic.Pointer[Assignment]
+	previous atomic.Pointer[Assignment]
 
 	json func() ([]byte, error) // Memoized implementation of JSON.
 
-	forGRPC sync.Once
-	grpc    mem.BufferSlice // Set by grpcOnce.
+	grpcOnce  sync.Once
+	grpcBytes mem.BufferSlice // Set by grpcOnce.
 
-	views  views
-	stocks map[int]*stock // Keyed by part size, and guarded by Aperture.mu.
+	views       views
+	partSources map[int]*partSource // Keyed by part size, and guarded by Aperture.mu.
 }
 
 // Settings holds everything other than the endpoints that affects an assignment's content.
@@ -69,8 +69,8 @@ type Settings struct {
 }
 
 // Equal reports whether s and o produce the same content for clients.
-func (s Settings) Same(o Settings) bool {
-	return s.Near == o.Near && s.Dropped == o.Dropped && slices.Equal(s.Unreached, o.Unreached) && s.Aperture.Same(o.Aperture)
+func (s Settings) Equal(o Settings) bool {
+	return s.Near == o.Near && s.Dropped == o.Dropped && slices.Equal(s.Unreached, o.Unreached) && s.Aperture.Equal(o.Aperture)
 }
 
 // Unreached identifies an endpoint that fails the requests from one zone but works for other zones. Zone-aware clients
@@ -92,15 +92,15 @@ func UnreachedOf(s registry.Service) (list []Unreached) {
 
 // New returns the next assignment of a service. It reuses the encoded chunks of previous, which may be nil. The
 // endpoints must come from ValidEndpoints and be sorted by address. New retains the slice.
-func New(name string, endpoints []Endpoint, before *Assignment) *Assignment {
+func New(name string, endpoints []Endpoint, previous *Assignment) *Assignment {
 	a := &Assignment{Name: name, Endpoints: endpoints}
-	if before != nil {
-		older := before.before.Load()
+	if previous != nil {
+		reusable := previous.previous.Load()
 		// This must come after the load above, because setEncoding sets isEncoded before it clears previous.
-		if before.done.Load() {
-			older = before
+		if previous.isEncoded.Load() {
+			reusable = previous
 		}
-		a.before.Store(older)
+		a.previous.Store(reusable)
 	}
 	a.json = sync.OnceValues(func() ([]byte, error) {
 		if err := a.Encode(); err != nil {
@@ -113,46 +113,46 @@ func New(name string, endpoints []Endpoint, before *Assignment) *Assignment {
 
 // ensureEncoded returns the encoding, and builds it on the first call. That can be slow, so the caller must not hold a
 // lock that the registry's goroutine needs.
-func (a *Assignment) encoded() *encoding {
-	a.once.Do(func() { a.keep(a.encode(a.before.Load())) })
+func (a *Assignment) ensureEncoded() *encoding {
+	a.encodeOnce.Do(func() { a.setEncoding(a.encode(a.previous.Load())) })
 	return a.encoding
 }
 
 // setEncoding stores the result of encoding. It must be called inside encodeOnce.
-func (a *Assignment) keep(e *encoding, err error) {
+func (a *Assignment) setEncoding(e *encoding, err error) {
 	if err != nil {
 		a.encoding, a.err = &encoding{}, err
 		return
 	}
 	a.encoding = e
-	a.done.Store(true)
-	a.before.Store(nil)
+	a.isEncoded.Store(true)
+	a.previous.Store(nil)
 }
 
 // Encode encodes the assignment unless that has already been done, and returns the encoding error, if any.
 func (a *Assignment) Encode() error {
-	a.encoded()
+	a.ensureEncoded()
 	return a.err
 }
 
 // IsEncoded reports whether the assignment has been encoded successfully.
-func (a *Assignment) Encoded() bool { return a.done.Load() }
+func (a *Assignment) IsEncoded() bool { return a.isEncoded.Load() }
 
 // Version returns a string that identifies the content.
-func (a *Assignment) Version() string { return a.encoded().version }
+func (a *Assignment) Version() string { return a.ensureEncoded().version }
 
 // Delta returns the assignment encoded as a "resources" field of a DeltaDiscoveryResponse.
-func (a *Assignment) Delta() mem.BufferSlice { return a.encoded().delta }
+func (a *Assignment) Delta() mem.BufferSlice { return a.ensureEncoded().delta }
 
 // Sotw returns the assignment encoded as a "resources" field of a state-of-the-world DiscoveryResponse.
-func (a *Assignment) Sotw() mem.BufferSlice { return a.encoded().sotw }
+func (a *Assignment) Sotw() mem.BufferSlice { return a.ensureEncoded().sotw }
 
 // JSON returns the assignment as compact JSON, without an "@type" key. The result is cached.
 func (a *Assignment) JSON() ([]byte, error) { return a.json() }
 
 // Equal reports whether a and b have the same content.
-func (a *Assignment) Same(b *Assignment) bool {
-	return a == b || a.Settings.Same(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameServed)
+func (a *Assignment) Equal(b *Assignment) bool {
+	return a == b || a.Settings.Equal(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint)
 }
 
 // Check returns an error that lists the invalid endpoints, or nil if there are none.

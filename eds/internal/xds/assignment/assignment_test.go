@@ -37,7 +37,7 @@ func TestLoadAssignment(t *testing.T) {
 	if err := protojson.Unmarshal([]byte(want), &expected); err != nil {
 		t.Fatal(err)
 	}
-	got := loadAssignment("web", Staying(registrytest.Varied().Endpoints))
+	got := loadAssignment("web", WrapEndpoints(registrytest.Varied().Endpoints))
 	if !proto.Equal(got, &expected) {
 		t.Errorf("got %s", protojson.Format(got))
 	}
@@ -58,7 +58,7 @@ func TestEqualFleetsGiveEqualBytes(t *testing.T) {
 			s.Endpoints[0].Tags[k] = registrytest.Varied().Endpoints[0].Tags[k]
 		}
 		again := mustEncodeService(t, s)
-		if again.Version() != first.Version() || !bytes.Equal(again.encoded().value.Materialize(), first.encoded().value.Materialize()) {
+		if again.Version() != first.Version() || !bytes.Equal(again.ensureEncoded().value.Materialize(), first.ensureEncoded().value.Materialize()) {
 			t.Fatal("equal endpoints, other bytes")
 		}
 	}
@@ -99,8 +99,8 @@ func TestEveryFieldChangesTheVersion(t *testing.T) {
 
 func mustEncodeService(t *testing.T, s registry.Service) *Assignment {
 	t.Helper()
-	endpoints, bad := Sift(s, nil)
-	a := New(s.Name, Staying(endpoints), nil)
+	endpoints, bad := ValidEndpoints(s, nil)
+	a := New(s.Name, WrapEndpoints(endpoints), nil)
 	if err := errors.Join(bad, a.Encode()); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestSiftOfUnchangedEndpointsEqualsAFullCheck(t *testing.T) {
 				}
 			}
 			want := slices.DeleteFunc(s.Served(), func(h *registry.Endpoint) bool { return h.Check() != nil })
-			good, bad := Sift(s, before)
+			good, bad := ValidEndpoints(s, before)
 			if !slices.Equal(good, want) || (bad != nil) != (len(want) < len(s.Served())) {
 				t.Fatalf("%d are good of %d, and %v; want %d", len(good), len(s.Endpoints), bad, len(want))
 			}
@@ -138,13 +138,13 @@ func TestSiftOfUnchangedEndpointsEqualsAFullCheck(t *testing.T) {
 }
 
 func TestClientsDropTheShareOfAGroupWithoutEndpoints(t *testing.T) {
-	whole, dropping := New("web", Staying(registrytest.Varied().Endpoints), nil), New("web", Staying(registrytest.Varied().Endpoints), nil)
+	whole, dropping := New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil), New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil)
 	dropping.Dropped = 95_000
-	if whole.Version() == dropping.Version() || whole.Same(dropping) {
+	if whole.Version() == dropping.Version() || whole.Equal(dropping) {
 		t.Error("the same with and without")
 	}
 	client := zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: "us", Zone: "us-a"}}
-	for _, sent := range []mem.BufferSlice{dropping.GRPC(), dropping.Sotw(), dropping.For(client).Sotw()} {
+	for _, sent := range []mem.BufferSlice{dropping.GRPC(), dropping.Sotw(), dropping.ZoneView(client).Sotw()} {
 		drops := forGRPC(t, dropping, sent).GetPolicy().GetDropOverloads()
 		if len(drops) != 1 || drops[0].GetDropPercentage().GetNumerator() != 950_000 {
 			t.Errorf("%v, want 95 %%", drops)

@@ -20,22 +20,22 @@ type chunk struct {
 	size   int     // Number of endpoints.
 	pieces []piece // One piece per locality.
 
-	mu    sync.Mutex
-	forms map[Uses]*chunk // Cached copies for clients that use less metadata.
+	mu         sync.Mutex
+	leanCopies map[MetadataFilter]*chunk // Cached copies for clients that use less metadata.
 }
 
 // localityKey identifies a group of endpoints within an assignment. Endpoints that the client cannot reach form a group
 // separate from the rest of their locality.
-type place struct {
+type localityKey struct {
 	fleet.Locality
 	unreached bool
 }
 
-func (h Endpoint) place() place { return place{h.Locality, h.Unreached} }
+func (h Endpoint) localityKey() localityKey { return localityKey{h.Locality, h.Unreached} }
 
-func placeOf(g zoneaware.Group) place { return place{g.Locality, g.Unreached} }
+func localityKeyOf(g zoneaware.Group) localityKey { return localityKey{g.Locality, g.Unreached} }
 
-func (p place) compare(o place) int {
+func (p localityKey) compare(o localityKey) int {
 	if c := p.Locality.Compare(o.Locality); c != 0 || p.unreached == o.unreached {
 		return c
 	}
@@ -56,29 +56,29 @@ type piece struct {
 
 // averageChunkSize is the average number of endpoints in a chunk. It balances the cost of encoding a changed chunk
 // (about 5 µs per endpoint) against that of copying an unchanged chunk (about 0.3 µs).
-const chunkSize = 8
+const averageChunkSize = 8
 
 // isChunkStart reports whether addr starts a new chunk, which is true of one address in averageChunkSize. Fibonacci
 // hashing keeps the boundaries evenly spread even if addresses or ports are consecutive.
-func begins(addr netip.AddrPort) bool {
+func isChunkStart(addr netip.AddrPort) bool {
 	const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio.
 	ip := addr.Addr().As16()
 	h := (binary.BigEndian.Uint64(ip[:8])*golden + binary.BigEndian.Uint64(ip[8:])) * golden
-	return (h>>32+uint64(addr.Port()))*golden < math.MaxUint64/chunkSize
+	return (h>>32+uint64(addr.Port()))*golden < math.MaxUint64/averageChunkSize
 }
 
 // newChunk encodes the leading endpoints, up to the next chunk boundary.
 func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 	c := &chunk{}
 	for i, h := range endpoints {
-		if i > 0 && begins(h.Addr) {
+		if i > 0 && isChunkStart(h.Addr) {
 			break
 		}
 		b, err := deterministic.Marshal(lbEndpoint(h, keys))
 		if err != nil {
 			return nil, fmt.Errorf("endpoint %s: %w", h.Addr, err)
 		}
-		p := c.piece(h.place())
+		p := c.pieceFor(h.localityKey())
 		p.weight += h.Weight
 		if !h.Leaving {
 			p.Endpoints++
@@ -86,7 +86,7 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 		} else {
 			p.leaving++
 		}
-		p.bytes = append(appendHead(p.bytes, fieldLbEndpoints, len(b)), b...)
+		p.bytes = append(appendFieldHeader(p.bytes, fieldLbEndpoints, len(b)), b...)
 		c.size++
 	}
 	for i := range c.pieces {
@@ -98,35 +98,35 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 }
 
 // pieceFor returns the piece for a locality, and adds it if necessary.
-func (c *chunk) piece(at place) *piece {
-	i := slices.IndexFunc(c.pieces, func(p piece) bool { return placeOf(p.Group) == at })
+func (c *chunk) pieceFor(key localityKey) *piece {
+	i := slices.IndexFunc(c.pieces, func(p piece) bool { return localityKeyOf(p.Group) == key })
 	if i < 0 {
-		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: at.Locality, Unreached: at.unreached}})
+		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: key.Locality, Unreached: key.unreached}})
 	}
 	return &c.pieces[i]
 }
 
 // isReusable reports whether c, which was built from the start of old, is also the chunk for the start of endpoints.
-func (c *chunk) still(old, endpoints []Endpoint) bool {
+func (c *chunk) isReusable(old, endpoints []Endpoint) bool {
 	n := c.size
-	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameServed) && (len(endpoints) == n || begins(endpoints[n].Addr))
+	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameEndpoint) && (len(endpoints) == n || isChunkStart(endpoints[n].Addr))
 }
 
 // encodeChunks splits endpoints into encoded chunks, reusing the unchanged chunks of previous, which may be nil.
-func encodeChunks(endpoints []Endpoint, keys Keys, before *Assignment) (chunks []*chunk, err error) {
+func encodeChunks(endpoints []Endpoint, keys Keys, previous *Assignment) (chunks []*chunk, err error) {
 	var old []Endpoint
-	var made []*chunk // The chunks that cover old.
-	if before != nil {
-		old, made = before.Endpoints, before.encoding.chunks
+	var oldChunks []*chunk // The chunks that cover old.
+	if previous != nil {
+		old, oldChunks = previous.Endpoints, previous.encoding.chunks
 	}
-	chunks = make([]*chunk, 0, len(made)+1)
+	chunks = make([]*chunk, 0, len(oldChunks)+1)
 	for len(endpoints) > 0 {
-		for len(made) > 0 && old[0].Addr.Compare(endpoints[0].Addr) < 0 {
-			old, made = old[made[0].size:], made[1:]
+		for len(oldChunks) > 0 && old[0].Addr.Compare(endpoints[0].Addr) < 0 {
+			old, oldChunks = old[oldChunks[0].size:], oldChunks[1:]
 		}
 		var c *chunk
-		if len(made) > 0 && made[0].still(old, endpoints) {
-			c = made[0]
+		if len(oldChunks) > 0 && oldChunks[0].isReusable(old, endpoints) {
+			c = oldChunks[0]
 		} else if c, err = newChunk(endpoints, keys); err != nil {
 			return nil, err
 		}

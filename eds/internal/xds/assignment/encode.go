@@ -22,15 +22,15 @@ import (
 
 // Numbers of the protobuf fields that this package writes by hand, taken from the .proto files.
 const (
-	fieldClusterName protowire.Number = 1 // In ClusterLoadAssignment.
-	fieldEndpoints   protowire.Number = 2
-	fieldLbEndpoints protowire.Number = 2 // In LocalityLbEndpoints.
-	fieldAnyType     protowire.Number = 1 // In Any.
-	fieldAnyValue    protowire.Number = 2
-	fieldRevision    protowire.Number = 1 // In Resource.
-	fieldResource    protowire.Number = 2
-	fieldName        protowire.Number = 3
-	fieldResources   protowire.Number = 2 // In DiscoveryResponse and DeltaDiscoveryResponse.
+	fieldClusterName     protowire.Number = 1 // In ClusterLoadAssignment.
+	fieldEndpoints       protowire.Number = 2
+	fieldLbEndpoints     protowire.Number = 2 // In LocalityLbEndpoints.
+	fieldAnyType         protowire.Number = 1 // In Any.
+	fieldAnyValue        protowire.Number = 2
+	fieldResourceVersion protowire.Number = 1 // In Resource.
+	fieldResource        protowire.Number = 2
+	fieldName            protowire.Number = 3
+	fieldResources       protowire.Number = 2 // In DiscoveryResponse and DeltaDiscoveryResponse.
 )
 
 var deterministic = proto.MarshalOptions{Deterministic: true}
@@ -51,31 +51,31 @@ type encoding struct {
 
 // encode builds the encoding of the assignment. The endpoints must come from ValidEndpoints and be sorted by address.
 // Unchanged chunks are reused from previous, which must be nil or already encoded.
-func (a *Assignment) encode(before *Assignment) (*encoding, error) {
+func (a *Assignment) encode(previous *Assignment) (*encoding, error) {
 	name := a.Name
 	if !utf8.ValidString(name) {
 		return nil, fmt.Errorf("encode the assignment of %q: the name is not UTF-8", name)
 	}
-	chunks, err := encodeChunks(a.Endpoints, a.Keys, before)
+	chunks, err := encodeChunks(a.Endpoints, a.Keys, previous)
 	if err != nil {
 		return nil, fmt.Errorf("encode the assignment of %q: %w", name, err)
 	}
-	return a.encodeOf(chunks, countStaying(a.Endpoints))
+	return a.encodeFromChunks(chunks, countStaying(a.Endpoints))
 }
 
 // encodeFromChunks builds the encoding from endpoints that are already encoded. endpointCount is the size of the
 // service as the version reports it.
-func (a *Assignment) encodeOf(chunks []*chunk, endpoints int) (*encoding, error) {
+func (a *Assignment) encodeFromChunks(chunks []*chunk, endpointCount int) (*encoding, error) {
 	name := a.Name
-	groups, err := group(chunks)
+	groups, err := groupByLocality(chunks)
 	if err != nil {
 		return nil, fmt.Errorf("encode the assignment of %q: %w", name, err)
 	}
 	e := &encoding{chunks: chunks, localities: groups}
-	if e.policy, err = deterministic.Marshal(&endpointv3.ClusterLoadAssignment{Policy: policy(a.Dropped)}); err != nil {
+	if e.policy, err = deterministic.Marshal(&endpointv3.ClusterLoadAssignment{Policy: dropPolicy(a.Dropped)}); err != nil {
 		return nil, fmt.Errorf("encode the assignment of %q: %w", name, err)
 	}
-	e.version = makeVersion(endpoints, contentDigest(name, groups, e.policy))
+	e.version = makeVersion(endpointCount, contentDigest(name, groups, e.policy))
 	e.write(name)
 	return e, nil
 }
@@ -92,17 +92,17 @@ type locality struct {
 }
 
 // groupByLocality regroups the pieces of the chunks by locality. Endpoints keep their order within each locality.
-func group(chunks []*chunk) ([]*locality, error) {
+func groupByLocality(chunks []*chunk) ([]*locality, error) {
 	var groups []*locality
-	found := make(map[place]*locality)
+	found := make(map[localityKey]*locality)
 	var l *locality
 	for _, c := range chunks {
 		for i := range c.pieces {
 			p := &c.pieces[i]
-			if at := placeOf(p.Group); l == nil || placeOf(l.Group) != at {
-				if l = found[at]; l == nil {
+			if key := localityKeyOf(p.Group); l == nil || localityKeyOf(l.Group) != key {
+				if l = found[key]; l == nil {
 					l = &locality{Group: zoneaware.Group{Locality: p.Locality, Unreached: p.Unreached}}
-					found[at] = l
+					found[key] = l
 					groups = append(groups, l)
 				}
 			}
@@ -114,9 +114,9 @@ func group(chunks []*chunk) ([]*locality, error) {
 			l.size += len(p.bytes)
 		}
 	}
-	slices.SortFunc(groups, func(a, b *locality) int { return placeOf(a.Group).compare(placeOf(b.Group)) })
+	slices.SortFunc(groups, func(a, b *locality) int { return localityKeyOf(a.Group).compare(localityKeyOf(b.Group)) })
 	for _, g := range groups {
-		if err := g.frame(zoneaware.Place{Weight: g.weight}); err != nil {
+		if err := g.encodeHeadAndTail(zoneaware.Place{Weight: g.weight}); err != nil {
 			return nil, err
 		}
 	}
@@ -127,27 +127,27 @@ func group(chunks []*chunk) ([]*locality, error) {
 // that carries it. Everything goes into one buffer, except that endpoints that have already been written elsewhere are
 // referenced instead of copied.
 func (e *encoding) write(name string) {
-	size, shared := sizeOf(fieldClusterName, len(name))+len(e.policy), 0
+	size, shared := fieldSize(fieldClusterName, len(name))+len(e.policy), 0
 	for _, l := range e.localities {
-		size += sizeOf(fieldEndpoints, len(l.head)+l.size+len(l.tail))
+		size += fieldSize(fieldEndpoints, len(l.head)+l.size+len(l.tail))
 		shared += len(l.endpoints)
 	}
-	anySize := sizeOf(fieldAnyType, len(TypeURL)) + sizeOf(fieldAnyValue, size)
-	resource := sizeOf(fieldRevision, len(e.version)) + sizeOf(fieldResource, anySize) + sizeOf(fieldName, len(name))
-	b := make([]byte, 0, sizeOf(fieldResources, resource)-shared)
+	anySize := fieldSize(fieldAnyType, len(TypeURL)) + fieldSize(fieldAnyValue, size)
+	resource := fieldSize(fieldResourceVersion, len(e.version)) + fieldSize(fieldResource, anySize) + fieldSize(fieldName, len(name))
+	b := make([]byte, 0, fieldSize(fieldResources, resource)-shared)
 
-	b = appendHead(b, fieldResources, resource)
-	b = appendString(b, fieldRevision, e.version)
+	b = appendFieldHeader(b, fieldResources, resource)
+	b = appendString(b, fieldResourceVersion, e.version)
 	sotw := len(b)
-	b = appendHead(b, fieldResource, anySize)
+	b = appendFieldHeader(b, fieldResource, anySize)
 	b = appendString(b, fieldAnyType, TypeURL)
 	if size > 0 {
-		b = appendHead(b, fieldAnyValue, size)
+		b = appendFieldHeader(b, fieldAnyValue, size)
 	}
 	value := len(b)
 	b = appendString(b, fieldClusterName, name)
 	for _, l := range e.localities {
-		b = append(appendHead(b, fieldEndpoints, len(l.head)+l.size+len(l.tail)), l.head...)
+		b = append(appendFieldHeader(b, fieldEndpoints, len(l.head)+l.size+len(l.tail)), l.head...)
 		if l.endpoints == nil {
 			b = l.write(b)
 		} else {
@@ -159,7 +159,7 @@ func (e *encoding) write(name string) {
 	b = append(b, e.policy...)
 	b = appendString(b, fieldName, name)
 	e.delta = append(e.delta, mem.SliceBuffer(b))
-	e.sotw, e.value = within(e.delta, sotw, sizeOf(fieldName, len(name))), within(e.delta, value, sizeOf(fieldName, len(name)))
+	e.sotw, e.value = trimBuffers(e.delta, sotw, fieldSize(fieldName, len(name))), trimBuffers(e.delta, value, fieldSize(fieldName, len(name)))
 }
 
 // write appends the locality's endpoints to b, and keeps a reference to them so that views can share the bytes.
@@ -174,31 +174,31 @@ func (l *locality) write(b []byte) []byte {
 
 // trimBuffers returns buffers without the first prefix bytes of the first buffer and the last suffix bytes of the last
 // buffer.
-func within(buffers mem.BufferSlice, before, after int) mem.BufferSlice {
-	some := slices.Clone(buffers)
-	some[0] = mem.SliceBuffer(some[0].ReadOnlyData()[before:])
-	last := some[len(some)-1].ReadOnlyData()
-	some[len(some)-1] = mem.SliceBuffer(last[:len(last)-after])
-	return some
+func trimBuffers(buffers mem.BufferSlice, prefix, suffix int) mem.BufferSlice {
+	trimmed := slices.Clone(buffers)
+	trimmed[0] = mem.SliceBuffer(trimmed[0].ReadOnlyData()[prefix:])
+	last := trimmed[len(trimmed)-1].ReadOnlyData()
+	trimmed[len(trimmed)-1] = mem.SliceBuffer(last[:len(last)-suffix])
+	return trimmed
 }
 
 // encodeHeadAndTail encodes the fields that precede and follow the endpoints of a locality. Outside zone views, the
 // locality's weight is the sum of its endpoints' weights. A weight is always set because Envoy's locality-weighted load
 // balancing and gRPC's xDS client send no traffic to a locality without one. Other clients ignore it.
-func (l *locality) frame(at zoneaware.Place) (err error) {
-	var before endpointv3.LocalityLbEndpoints
+func (l *locality) encodeHeadAndTail(place zoneaware.Place) (err error) {
+	var head endpointv3.LocalityLbEndpoints
 	if l.Locality != (fleet.Locality{}) {
-		before.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
+		head.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
 	}
-	if l.head, err = deterministic.Marshal(&before); err != nil {
+	if l.head, err = deterministic.Marshal(&head); err != nil {
 		return err
 	}
-	l.tail, err = deterministic.Marshal(&endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(at.Weight), Priority: at.Priority})
+	l.tail, err = deterministic.Marshal(&endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(place.Weight), Priority: place.Priority})
 	return err
 }
 
 // fieldSize returns the encoded size of a field with n bytes of content. Like protobuf, it omits an empty field.
-func sizeOf(num protowire.Number, n int) int {
+func fieldSize(num protowire.Number, n int) int {
 	if n == 0 {
 		return 0
 	}
@@ -206,7 +206,7 @@ func sizeOf(num protowire.Number, n int) int {
 }
 
 // appendFieldHeader appends the tag and length of a length-delimited protobuf field with n bytes of content.
-func appendHead(b []byte, num protowire.Number, n int) []byte {
+func appendFieldHeader(b []byte, num protowire.Number, n int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(n))
 }
 
@@ -214,7 +214,7 @@ func appendString(b []byte, num protowire.Number, s string) []byte {
 	if s == "" {
 		return b
 	}
-	return append(appendHead(b, num, len(s)), s...)
+	return append(appendFieldHeader(b, num, len(s)), s...)
 }
 
 // contentDigest hashes an assignment from the digests of its pieces, so that a change to one endpoint does not require
@@ -227,7 +227,7 @@ func contentDigest(name string, groups []*locality, policy []byte) string {
 			b = append(b, p.digest[:]...)
 		}
 	}
-	return digestOf(append(b, policy...))
+	return shortDigest(append(b, policy...))
 }
 
 // dropPolicy returns a policy that makes clients drop a share of their requests, or nil if the share is zero.
@@ -238,12 +238,12 @@ func contentDigest(name string, groups []*locality, policy []byte) string {
 //
 // endpoint_stale_after is deliberately unset, because Envoy would remove all endpoints of a service that receives no
 // updates.
-func policy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
+func dropPolicy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 	if dropped == 0 {
 		return nil
 	}
-	const large = 1000
-	return &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(large + uint32(dropped)), DropOverloads: []*endpointv3.ClusterLoadAssignment_Policy_DropOverload{{
+	const baseFactor = 1000
+	return &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(baseFactor + uint32(dropped)), DropOverloads: []*endpointv3.ClusterLoadAssignment_Policy_DropOverload{{
 		Category:       "split",
 		DropPercentage: &typev3.FractionalPercent{Numerator: uint32(dropped) * 10, Denominator: typev3.FractionalPercent_MILLION},
 	}}}
@@ -259,13 +259,13 @@ func countStaying(endpoints []Endpoint) (n int) {
 	return n
 }
 
-func appendDigest(to, of []byte) []byte {
-	sum := sha256.Sum256(of)
-	return append(to, sum[:]...)
+func appendDigest(dst, data []byte) []byte {
+	sum := sha256.Sum256(data)
+	return append(dst, sum[:]...)
 }
 
 // shortDigest returns the first 64 bits of the SHA-256 of b, in hexadecimal.
-func digestOf(b []byte) string {
+func shortDigest(b []byte) string {
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:8])
 }

@@ -54,11 +54,11 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 				before = a
 				continue
 			}
-			if a.encoded(); a.err != nil {
+			if a.ensureEncoded(); a.err != nil {
 				t.Fatal(a.err)
 			}
 			message := loadAssignment("web", endpoints)
-			message.Policy = policy(a.Dropped)
+			message.Policy = dropPolicy(a.Dropped)
 			want, err := deterministic.Marshal(message)
 			if err != nil {
 				t.Fatal(err)
@@ -67,13 +67,13 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := a.encoded().value.Materialize(); !bytes.Equal(got, want) || whole.version != a.Version() {
+			if got := a.ensureEncoded().value.Materialize(); !bytes.Equal(got, want) || whole.version != a.Version() {
 				t.Fatalf("encoded %x as %s\nwant    %x as %s", got, a.Version(), want, whole.version)
 			}
-			if a.before.Load() != nil {
+			if a.previous.Load() != nil {
 				t.Fatal("an encoded assignment keeps an older one")
 			}
-			if before != nil && bytes.Equal(before.encoded().value.Materialize(), want) != (before.Version() == a.Version()) {
+			if before != nil && bytes.Equal(before.ensureEncoded().value.Materialize(), want) != (before.Version() == a.Version()) {
 				t.Fatalf("the versions are %s and %s", before.Version(), a.Version())
 			}
 			before = a
@@ -82,19 +82,19 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 }
 
 func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
-	endpoints := Staying(registrytest.LargeService(1_000, 1).Endpoints)
+	endpoints := WrapEndpoints(registrytest.LargeService(1_000, 1).Endpoints)
 	a := New("web", endpoints, nil)
 	was := make(map[*chunk]bool)
-	for _, c := range a.encoded().chunks {
-		if was[c] = true; c.size > 10*chunkSize {
+	for _, c := range a.ensureEncoded().chunks {
+		if was[c] = true; c.size > 10*averageChunkSize {
 			t.Errorf("a chunk has %d endpoints", c.size)
 		}
 	}
 	changed := *endpoints[500].Endpoint
 	changed.Weight++
 	for what, now := range map[string][]Endpoint{
-		"one changed": slices.Concat(endpoints[:500], Staying([]*registry.Endpoint{&changed}), endpoints[501:]),
-		"one came":    slices.Concat(endpoints[:1], Staying([]*registry.Endpoint{registrytest.Endpoint("10.1.0.1:81")}), endpoints[1:]),
+		"one changed": slices.Concat(endpoints[:500], WrapEndpoints([]*registry.Endpoint{&changed}), endpoints[501:]),
+		"one came":    slices.Concat(endpoints[:1], WrapEndpoints([]*registry.Endpoint{registrytest.Endpoint("10.1.0.1:81")}), endpoints[1:]),
 		"one left":    slices.Delete(slices.Clone(endpoints), 500, 501),
 		"the first":   endpoints[1:],
 		"the last":    endpoints[:len(endpoints)-1],
@@ -102,7 +102,7 @@ func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
 		skipped := New("web", nil, a)
 		b := New("web", now, skipped)
 		again := 0
-		for _, c := range b.encoded().chunks {
+		for _, c := range b.ensureEncoded().chunks {
 			if !was[c] {
 				again++
 			}
@@ -110,11 +110,11 @@ func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
 		if again > 2 || a.Version() == b.Version() { // a new endpoint may split a chunk
 			t.Errorf("%s: %d of %d chunks were encoded", what, again, len(was))
 		}
-		if skipped.done.Load() {
+		if skipped.isEncoded.Load() {
 			t.Errorf("%s: an assignment that was not asked for was encoded", what)
 		}
 	}
-	if len(was) < 1_000/chunkSize/2 {
+	if len(was) < 1_000/averageChunkSize/2 {
 		t.Errorf("there are %d chunks of 1,000 endpoints", len(was))
 	}
 }
@@ -129,15 +129,15 @@ func BenchmarkEncode(b *testing.B) {
 		endpoints = append(endpoints, Endpoint{Endpoint: h})
 	}
 	first := New("web", endpoints, nil)
-	first.encoded()
+	first.ensureEncoded()
 	changed := slices.Clone(endpoints)
 	one := registry.Endpoint(*endpoints[5000].Endpoint)
 	one.Weight++
 	changed[5000].Endpoint = &one
 	b.Run("one, and lean", func(b *testing.B) {
-		first.Lean(UsesOf(nil))
+		first.Lean(NewMetadataFilter(nil))
 		for b.Loop() {
-			New("web", changed, first).Lean(UsesOf(nil))
+			New("web", changed, first).Lean(NewMetadataFilter(nil))
 		}
 	})
 	for name, before := range map[string]*Assignment{"one": first, "all": nil} {

@@ -37,25 +37,25 @@ type Endpoint struct {
 //
 // previous is the last result for this service. Endpoints that have not changed since are not validated again, because
 // merely loading 10,000 of them from memory is the dominant cost.
-func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint, error) {
-	good := make([]*registry.Endpoint, 0, len(s.Endpoints))
+func ValidEndpoints(s registry.Service, previous []*registry.Endpoint) ([]*registry.Endpoint, error) {
+	valid := make([]*registry.Endpoint, 0, len(s.Endpoints))
 	var errs []error
 	var last *registry.Endpoint // The latest endpoint considered. Later endpoints may repeat its address.
 	for _, h := range s.Endpoints {
-		if len(before) > 0 && before[0] == h {
-			good, before, last = append(good, h), before[1:], h
+		if len(previous) > 0 && previous[0] == h {
+			valid, previous, last = append(valid, h), previous[1:], h
 			continue
 		}
 		if !h.Served || last != nil && last.Addr == h.Addr {
 			continue
 		}
 		last = h
-		for len(before) > 0 && before[0].Addr.Compare(h.Addr) < 0 {
-			before = before[1:]
+		for len(previous) > 0 && previous[0].Addr.Compare(h.Addr) < 0 {
+			previous = previous[1:]
 		}
-		same := len(before) > 0 && before[0].SameForClients(h)
-		if len(before) > 0 && before[0].Addr == h.Addr {
-			before = before[1:]
+		same := len(previous) > 0 && previous[0].SameForClients(h)
+		if len(previous) > 0 && previous[0].Addr == h.Addr {
+			previous = previous[1:]
 		}
 		if !same {
 			if err := h.Check(); err != nil {
@@ -63,20 +63,20 @@ func Sift(s registry.Service, before []*registry.Endpoint) ([]*registry.Endpoint
 				continue
 			}
 		}
-		good = append(good, h)
+		valid = append(valid, h)
 	}
-	return good, errors.Join(errs...)
+	return valid, errors.Join(errs...)
 }
 
 // ServesSame reports whether the served endpoints of s are the same as previous.
-func Offers(s registry.Service, before []*registry.Endpoint) bool {
+func ServesSame(s registry.Service, previous []*registry.Endpoint) bool {
 	for h := range s.EachServed() {
-		if len(before) == 0 || !before[0].SameForClients(h) {
+		if len(previous) == 0 || !previous[0].SameForClients(h) {
 			return false
 		}
-		before = before[1:]
+		previous = previous[1:]
 	}
-	return len(before) == 0
+	return len(previous) == 0
 }
 
 // SameEndpoints reports whether two lists produce the same assignment.
@@ -85,7 +85,7 @@ func SameEndpoints(a, b []*registry.Endpoint) bool {
 }
 
 // WrapEndpoints converts registry endpoints to assignment endpoints, none of which is leaving.
-func Staying(endpoints []*registry.Endpoint) []Endpoint {
+func WrapEndpoints(endpoints []*registry.Endpoint) []Endpoint {
 	out := make([]Endpoint, len(endpoints))
 	for i, h := range endpoints {
 		out[i] = Endpoint{Endpoint: h}
@@ -93,7 +93,7 @@ func Staying(endpoints []*registry.Endpoint) []Endpoint {
 	return out
 }
 
-func sameServed(a, b Endpoint) bool {
+func sameEndpoint(a, b Endpoint) bool {
 	return a.Leaving == b.Leaving && a.Unreached == b.Unreached && a.Endpoint.SameForClients(b.Endpoint)
 }
 
@@ -104,21 +104,21 @@ func lbEndpoint(h Endpoint, keys Keys) *endpointv3.LbEndpoint {
 	}
 	return &endpointv3.LbEndpoint{
 		HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
-			Address: socket(h.Addr),
+			Address: socketAddress(h.Addr),
 		}},
 		HealthStatus:        health,
-		Metadata:            metadata(h, keys),
+		Metadata:            endpointMetadata(h, keys),
 		LoadBalancingWeight: wrapperspb.UInt32(h.Weight),
 	}
 }
 
-func socket(addr netip.AddrPort) *corev3.Address {
+func socketAddress(addr netip.AddrPort) *corev3.Address {
 	return &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
 		Address: addr.Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(addr.Port())},
 	}}}
 }
 
-func metadata(h Endpoint, keys Keys) *corev3.Metadata {
+func endpointMetadata(h Endpoint, keys Keys) *corev3.Metadata {
 	filters := make(map[string]*structpb.Struct)
 	// A leaving endpoint gets no tags, so that requests for those tags fall back to other endpoints. Envoy responds
 	// with 503 if all matching endpoints are unhealthy.
@@ -127,7 +127,7 @@ func metadata(h Endpoint, keys Keys) *corev3.Metadata {
 		for k, v := range h.Tags {
 			lb[k] = structpb.NewStringValue(v)
 		}
-		keys.add(lb, h)
+		keys.addTo(lb, h)
 		filters[metadataLB] = &structpb.Struct{Fields: lb}
 	}
 	if h.ID != uuid.Nil {

@@ -16,8 +16,8 @@ import (
 // honour only the weights of localities, so each distinct endpoint weight gets its own locality. The version is the
 // same as for Sotw. The bytes are built on first use.
 func (a *Assignment) GRPC() mem.BufferSlice {
-	a.forGRPC.Do(func() { a.grpc = a.encodeGRPC(a.ranked(byWeight(a.Endpoints))) })
-	return a.grpc
+	a.grpcOnce.Do(func() { a.grpcBytes = a.encodeGRPC(a.applyZonePlaces(groupByWeight(a.Endpoints))) })
+	return a.grpcBytes
 }
 
 // GRPCJava is like GRPC, but for grpc-java. Versions 1.76 to 1.85 ignore an assignment without endpoints and keep
@@ -26,14 +26,14 @@ func (a *Assignment) GRPCJava() mem.BufferSlice {
 	if slices.ContainsFunc(a.Endpoints, func(e Endpoint) bool { return !e.Leaving }) {
 		return a.GRPC()
 	}
-	return a.encodeGRPC(nowhere())
+	return a.encodeGRPC(refusingLocality())
 }
 
 func (a *Assignment) encodeGRPC(endpoints []*endpointv3.LocalityLbEndpoints) mem.BufferSlice {
 	if a.Encode() != nil {
 		return nil
 	}
-	value, err := deterministic.Marshal(&endpointv3.ClusterLoadAssignment{ClusterName: a.Name, Endpoints: endpoints, Policy: policy(a.Dropped)})
+	value, err := deterministic.Marshal(&endpointv3.ClusterLoadAssignment{ClusterName: a.Name, Endpoints: endpoints, Policy: dropPolicy(a.Dropped)})
 	if err != nil { // This cannot happen, because the same endpoints have already been encoded.
 		return nil
 	}
@@ -42,8 +42,8 @@ func (a *Assignment) encodeGRPC(endpoints []*endpointv3.LocalityLbEndpoints) mem
 }
 
 // grpcLocalityKey identifies a locality as gRPC clients see it: the endpoints of a zone that have the same weight.
-type share struct {
-	place
+type grpcLocalityKey struct {
+	localityKey
 	weight uint32
 }
 
@@ -54,12 +54,12 @@ type share struct {
 // grpc-go reconnects to the endpoints of a locality whose name changes (seen with 1.85.0), so a name depends on the
 // rank of the weight rather than its value. Ranks are relative to the usual weight, which is the lowest weight that is
 // not rare. Adding, removing or changing one unusual endpoint therefore does not rename the other localities.
-func subZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) {
-	most := 0
+func nameSubZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) {
+	largest := 0
 	for _, l := range localities {
-		most = max(most, len(l.GetLbEndpoints()))
+		largest = max(largest, len(l.GetLbEndpoints()))
 	}
-	usual := slices.IndexFunc(localities, func(l *endpointv3.LocalityLbEndpoints) bool { return 2*len(l.GetLbEndpoints()) > most })
+	usual := slices.IndexFunc(localities, func(l *endpointv3.LocalityLbEndpoints) bool { return 2*len(l.GetLbEndpoints()) > largest })
 	for i, l := range localities {
 		l.Locality.SubZone = "weight-" + strconv.Itoa(1+i-usual)
 		if unreached {
@@ -70,16 +70,16 @@ func subZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) {
 
 // groupByWeight groups the endpoints into one locality per zone and distinct weight. It also returns the key of each
 // locality.
-func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share) {
-	groups := make(map[share]*endpointv3.LocalityLbEndpoints)
-	var order []share
+func groupByWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []grpcLocalityKey) {
+	groups := make(map[grpcLocalityKey]*endpointv3.LocalityLbEndpoints)
+	var order []grpcLocalityKey
 	total := uint64(0)
 	for _, h := range endpoints {
 		// gRPC clients drop an endpoint as soon as it is absent, so they need not see it as unhealthy first.
 		if h.Leaving {
 			continue
 		}
-		s := share{h.place(), h.Weight}
+		s := grpcLocalityKey{h.localityKey(), h.Weight}
 		if groups[s] == nil {
 			order = append(order, s)
 			groups[s] = &endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{Region: s.Region, Zone: s.Zone}}
@@ -90,8 +90,8 @@ func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share)
 		groups[s].LbEndpoints = append(groups[s].LbEndpoints, e)
 		total += uint64(h.Weight)
 	}
-	slices.SortFunc(order, func(a, b share) int {
-		if c := a.place.compare(b.place); c != 0 {
+	slices.SortFunc(order, func(a, b grpcLocalityKey) int {
+		if c := a.localityKey.compare(b.localityKey); c != 0 {
 			return c
 		}
 		return int(a.weight) - int(b.weight)
@@ -100,24 +100,24 @@ func byWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []share)
 	list, first := make([]*endpointv3.LocalityLbEndpoints, len(order)), 0
 	for i, s := range order {
 		list[i] = groups[s]
-		if last := i == len(order)-1 || order[i+1].place != s.place; last {
-			subZones(list[first:i+1], s.unreached)
+		if last := i == len(order)-1 || order[i+1].localityKey != s.localityKey; last {
+			nameSubZones(list[first:i+1], s.unreached)
 			first = i + 1
 		}
-		list[i].LoadBalancingWeight = wrapperspb.UInt32(scaled(uint64(s.weight)*uint64(len(list[i].LbEndpoints)), total))
+		list[i].LoadBalancingWeight = wrapperspb.UInt32(scaleWeight(uint64(s.weight)*uint64(len(list[i].LbEndpoints)), total))
 	}
 	return list, order
 }
 
 // refusingLocality returns a locality whose only address refuses every connection, since nothing can listen on port 0.
 // Calls fail immediately, except wait-for-ready calls, which keep waiting.
-func nowhere() []*endpointv3.LocalityLbEndpoints {
+func refusingLocality() []*endpointv3.LocalityLbEndpoints {
 	return []*endpointv3.LocalityLbEndpoints{{
 		Locality: &corev3.Locality{SubZone: "no-endpoints"}, LoadBalancingWeight: wrapperspb.UInt32(1),
 		LbEndpoints: []*endpointv3.LbEndpoint{{
 			HealthStatus: corev3.HealthStatus_HEALTHY,
 			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
-				Address: socket(netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)),
+				Address: socketAddress(netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)),
 			}},
 		}},
 	}}
@@ -125,7 +125,7 @@ func nowhere() []*endpointv3.LocalityLbEndpoints {
 
 // scaleWeight scales a weight so that the sum of all weights stays below 2^31, because grpc-java reads larger values as
 // negative.
-func scaled(weight, total uint64) uint32 {
+func scaleWeight(weight, total uint64) uint32 {
 	if total > math.MaxInt32/2 {
 		weight = weight * (math.MaxInt32 / 2) / total
 	}

@@ -57,7 +57,7 @@ func TestGRPCClientsReceiveALocalityForEachWeight(t *testing.T) {
 	s := registrytest.Service("web", "10.0.0.1:1", "10.0.0.1:2", "10.0.0.1:3", "10.0.0.1:4", "10.0.0.1:5")
 	s.Endpoints[2].Weight = 8
 	s.Endpoints[3].Locality = fleet.Locality{Region: "eu", Zone: "a"}
-	endpoints := Staying(s.Endpoints)
+	endpoints := WrapEndpoints(s.Endpoints)
 	endpoints[4].Leaving = true
 	a := New("web", endpoints, nil)
 	got := localities(t, a, a.GRPC())
@@ -76,7 +76,7 @@ func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) 
 			e.Weight = w
 			s.Endpoints = append(s.Endpoints, e)
 		}
-		a := New("web", Staying(s.Endpoints), nil)
+		a := New("web", WrapEndpoints(s.Endpoints), nil)
 		list = make([]string, len(weights))
 		for _, l := range forGRPC(t, a, a.GRPC()).GetEndpoints() {
 			for _, e := range l.GetLbEndpoints() {
@@ -112,7 +112,7 @@ func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) 
 }
 
 func TestJavaClientsReceiveAnAddressThatRefusesInPlaceOfNone(t *testing.T) {
-	leaving := Staying(registrytest.Service("web", "10.0.0.1:1").Endpoints)
+	leaving := WrapEndpoints(registrytest.Service("web", "10.0.0.1:1").Endpoints)
 	leaving[0].Leaving = true
 	for _, a := range []*Assignment{Empty("web"), New("web", leaving, nil)} {
 		if got := localities(t, a, a.GRPC()); len(got) > 0 {
@@ -122,7 +122,7 @@ func TestJavaClientsReceiveAnAddressThatRefusesInPlaceOfNone(t *testing.T) {
 			t.Errorf("%q, want port 0 alone", got)
 		}
 	}
-	some := New("web", Staying(registrytest.Service("web", "10.0.0.1:1").Endpoints), nil)
+	some := New("web", WrapEndpoints(registrytest.Service("web", "10.0.0.1:1").Endpoints), nil)
 	if !slices.Equal(localities(t, some, some.GRPCJava()), localities(t, some, some.GRPC())) {
 		t.Error("with endpoints they do not receive what the others do")
 	}
@@ -139,8 +139,8 @@ func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
 			s.Endpoints = append(s.Endpoints, e)
 		}
 		slices.SortStableFunc(s.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
-		sifted, _ := Sift(s, nil)
-		endpoints := Staying(sifted)
+		sifted, _ := ValidEndpoints(s, nil)
+		endpoints := WrapEndpoints(sifted)
 		for i := range endpoints {
 			endpoints[i].Leaving = rapid.Bool().Draw(t, "leaving")
 			if rapid.Bool().Draw(t, "heavy") { // as thousands of endpoints are together
@@ -176,10 +176,10 @@ func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
 
 func TestSumOfWeightsStaysBelowWhatGRPCClientsTake(t *testing.T) {
 	const total = 100_000 * math.MaxUint16
-	if a, b := scaled(total/2, total), scaled(1, total); a > math.MaxInt32/2 || a < math.MaxInt32/5 || b != 1 {
+	if a, b := scaleWeight(total/2, total), scaleWeight(1, total); a > math.MaxInt32/2 || a < math.MaxInt32/5 || b != 1 {
 		t.Errorf("half is %d and the smallest %d", a, b)
 	}
-	if n := scaled(8, 10); n != 8 {
+	if n := scaleWeight(8, 10); n != 8 {
 		t.Errorf("8 of 10 is %d", n)
 	}
 }

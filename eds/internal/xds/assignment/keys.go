@@ -20,7 +20,7 @@ func KeysOf(sets [][]string) Keys {
 }
 
 // addTo copies the selected fields of an endpoint into its load balancing metadata.
-func (k Keys) add(lb map[string]*structpb.Value, h Endpoint) {
+func (k Keys) addTo(lb map[string]*structpb.Value, h Endpoint) {
 	if k.zone && h.Locality.Zone != "" {
 		lb["az"] = structpb.NewStringValue(h.Locality.Zone)
 	}

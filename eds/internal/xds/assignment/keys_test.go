@@ -10,7 +10,7 @@ import (
 )
 
 func TestFieldsAreInTheMetadataWhereRequestsChooseByThem(t *testing.T) {
-	h := Staying(registrytest.Varied().Endpoints)[0] // a canary in us-b
+	h := WrapEndpoints(registrytest.Varied().Endpoints)[0] // a canary in us-b
 	for _, tt := range []struct {
 		sets [][]string
 		want map[string]any

@@ -14,44 +14,44 @@ import (
 // MetadataFilter describes which endpoint metadata a client uses. The zero value keeps all metadata. Filtering matters
 // because metadata makes up three quarters of an assignment, and Envoy parses all of it on its main thread after every
 // change.
-type Uses struct {
-	some  bool   // If true, only the listed keys are kept.
-	given bool   // True if the operator chose the keys, rather than the client.
-	keys  string // The sorted keys, each enclosed in zero bytes.
+type MetadataFilter struct {
+	enabled bool   // If true, only the listed keys are kept.
+	imposed bool   // True if the operator chose the keys, rather than the client.
+	keys    string // The sorted keys, each enclosed in zero bytes.
 }
 
 // NewMetadataFilter returns a filter that keeps the given keys. They are keys of the "envoy.lb" metadata, or "id" from
 // the "rollcall" metadata.
-func UsesOf(keys []string) Uses {
+func NewMetadataFilter(keys []string) MetadataFilter {
 	all := make([]string, 0, 2*len(keys))
 	for _, key := range keys {
 		all = append(all, key, envoyconfig.HeaderKey(key))
 	}
 	slices.Sort(all)
-	return Uses{some: true, keys: "\x00" + strings.Join(slices.Compact(all), "\x00") + "\x00"}
+	return MetadataFilter{enabled: true, keys: "\x00" + strings.Join(slices.Compact(all), "\x00") + "\x00"}
 }
 
 // Imposed marks the filter as chosen by the operator, for clients that do not declare which metadata they use.
-func (u Uses) Given() Uses {
-	u.given = true
-	return u
+func (f MetadataFilter) Imposed() MetadataFilter {
+	f.imposed = true
+	return f
 }
 
 // Version returns the version that Lean produces for an assignment with version fullVersion. A filter that the client
 // chose does not change the version, because the client has everything that it asked for. An imposed filter does, so
 // that the client receives the rest of the metadata if the operator lifts the filter.
-func (u Uses) Version(whole string) string {
-	if !u.given {
-		return whole
+func (f MetadataFilter) Version(fullVersion string) string {
+	if !f.imposed {
+		return fullVersion
 	}
-	endpoints, digest, _ := ParseVersion(whole)
-	return makeVersion(endpoints, digestOf([]byte(digest+u.keys)))
+	endpoints, digest, _ := ParseVersion(fullVersion)
+	return makeVersion(endpoints, shortDigest([]byte(digest+f.keys)))
 }
 
 // SelectsOnly reports whether the client, according to its filter, selects endpoints only on the given tags and on
 // built-in fields.
-func (u Uses) Within(tags []string) bool {
-	for key := range strings.SplitSeq(u.keys, "\x00") {
+func (f MetadataFilter) SelectsOnly(tags []string) bool {
+	for key := range strings.SplitSeq(f.keys, "\x00") {
 		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) && !slices.Contains(tags, key) {
 			return false
 		}
@@ -61,17 +61,17 @@ func (u Uses) Within(tags []string) bool {
 
 // trim removes the metadata that the client does not use, and a weight of 1, which is Envoy's default. A true canary
 // flag is always kept, because Envoy keeps separate statistics for requests to canaries.
-func (u Uses) trim(e *endpointv3.LbEndpoint) {
+func (f MetadataFilter) trim(e *endpointv3.LbEndpoint) {
 	if e.GetLoadBalancingWeight().GetValue() == 1 {
 		e.LoadBalancingWeight = nil
 	}
 	all := e.GetMetadata().GetFilterMetadata()
-	for filter, data := range all {
+	for namespace, data := range all {
 		maps.DeleteFunc(data.GetFields(), func(key string, v *structpb.Value) bool {
-			return !v.GetBoolValue() && !strings.Contains(u.keys, "\x00"+key+"\x00")
+			return !v.GetBoolValue() && !strings.Contains(f.keys, "\x00"+key+"\x00")
 		})
 		if len(data.GetFields()) == 0 {
-			delete(all, filter)
+			delete(all, namespace)
 		}
 	}
 	if len(all) == 0 {
@@ -82,38 +82,38 @@ func (u Uses) trim(e *endpointv3.LbEndpoint) {
 // Lean returns a copy of a with only the metadata that filter keeps. The copy is built once for all clients with the
 // same filter. Unless the filter is imposed, the version does not change, so a client that received more metadata from
 // another server is not sent the assignment again.
-func (a *Assignment) Lean(u Uses) *Assignment {
-	if !u.some || a.Encode() != nil {
+func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
+	if !filter.enabled || a.Encode() != nil {
 		return a
 	}
 	a.views.mu.Lock()
 	defer a.views.mu.Unlock()
-	if l := a.views.lean[u]; l != nil {
+	if l := a.views.lean[filter]; l != nil {
 		return l
 	}
-	e, err := a.encodeLean(u)
+	e, err := a.encodeLean(filter)
 	if err != nil { // This cannot happen, because the same endpoints have already been encoded.
 		return a
 	}
 	l := New(a.Name, a.Endpoints, nil)
-	l.once.Do(func() { l.keep(e, nil) })
+	l.encodeOnce.Do(func() { l.setEncoding(e, nil) })
 	if a.views.lean == nil {
-		a.views.lean = make(map[Uses]*Assignment)
+		a.views.lean = make(map[MetadataFilter]*Assignment)
 	}
-	a.views.lean[u] = l
+	a.views.lean[filter] = l
 	return l
 }
 
 // encodeLean encodes a with only the metadata that filter keeps. A zone view shares the encoded endpoints of its base
 // assignment.
-func (a *Assignment) encodeLean(u Uses) (*encoding, error) {
-	e := &encoding{version: u.Version(a.encoding.version), policy: a.encoding.policy}
-	if a.views.of != nil {
-		whole := a.views.of.Lean(u).encoding.localities
+func (a *Assignment) encodeLean(filter MetadataFilter) (*encoding, error) {
+	e := &encoding{version: filter.Version(a.encoding.version), policy: a.encoding.policy}
+	if a.views.base != nil {
+		base := a.views.base.Lean(filter).encoding.localities
 		for i, l := range a.encoding.localities {
-			at := *l
-			at.endpoints, at.size = whole[i].endpoints, whole[i].size
-			e.localities = append(e.localities, &at)
+			copied := *l
+			copied.endpoints, copied.size = base[i].endpoints, base[i].size
+			e.localities = append(e.localities, &copied)
 		}
 		e.write(a.Name)
 		return e, nil
@@ -121,12 +121,12 @@ func (a *Assignment) encodeLean(u Uses) (*encoding, error) {
 	chunks, endpoints := make([]*chunk, len(a.encoding.chunks)), a.Endpoints
 	for i, c := range a.encoding.chunks {
 		var err error
-		if chunks[i], err = c.lean(endpoints[:c.size], a.Keys, u); err != nil {
+		if chunks[i], err = c.lean(endpoints[:c.size], a.Keys, filter); err != nil {
 			return nil, err
 		}
 		endpoints = endpoints[c.size:]
 	}
-	groups, err := group(chunks)
+	groups, err := groupByLocality(chunks)
 	if err != nil {
 		return nil, err
 	}
@@ -136,10 +136,10 @@ func (a *Assignment) encodeLean(u Uses) (*encoding, error) {
 }
 
 // lean returns a copy of c with only the metadata that filter keeps. The copy is cached.
-func (c *chunk) lean(endpoints []Endpoint, keys Keys, u Uses) (*chunk, error) {
+func (c *chunk) lean(endpoints []Endpoint, keys Keys, filter MetadataFilter) (*chunk, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l := c.forms[u]; l != nil {
+	if l := c.leanCopies[filter]; l != nil {
 		return l, nil
 	}
 	l := &chunk{size: c.size, pieces: slices.Clone(c.pieces)}
@@ -148,17 +148,17 @@ func (c *chunk) lean(endpoints []Endpoint, keys Keys, u Uses) (*chunk, error) {
 	}
 	for _, h := range endpoints {
 		e := lbEndpoint(h, keys)
-		u.trim(e)
+		filter.trim(e)
 		b, err := deterministic.Marshal(e)
 		if err != nil {
 			return nil, err
 		}
-		p := l.piece(h.place())
-		p.bytes = append(appendHead(p.bytes, fieldLbEndpoints, len(b)), b...)
+		p := l.pieceFor(h.localityKey())
+		p.bytes = append(appendFieldHeader(p.bytes, fieldLbEndpoints, len(b)), b...)
 	}
-	if c.forms == nil {
-		c.forms = make(map[Uses]*chunk, 1)
+	if c.leanCopies == nil {
+		c.leanCopies = make(map[MetadataFilter]*chunk, 1)
 	}
-	c.forms[u] = l
+	c.leanCopies[filter] = l
 	return l, nil
 }

@@ -49,9 +49,9 @@ func TestEndpointHasTheMetadataThatTheClientUses(t *testing.T) {
 		"the id":            {[]string{"id"}, map[string]map[string]any{"envoy.lb": {"canary": true}, "rollcall": {"id": service.Endpoints[0].ID.String()}}},
 		"fields by headers": {[]string{"canary", "az"}, map[string]map[string]any{"envoy.lb": {"canary": true, "x-rollcall-tag-canary": "true", "az": "us-b"}}},
 	} {
-		a := New("web", Staying(service.Endpoints), nil)
+		a := New("web", WrapEndpoints(service.Endpoints), nil)
 		a.Keys = keys
-		cla := read(t, a.Lean(UsesOf(tt.uses)))
+		cla := read(t, a.Lean(NewMetadataFilter(tt.uses)))
 		got := make(map[string]map[string]any)
 		for filter, data := range cla.GetEndpoints()[2].GetLbEndpoints()[0].GetMetadata().GetFilterMetadata() {
 			got[filter] = data.AsMap()
@@ -75,8 +75,8 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 			if len(a.Endpoints) > 0 && rapid.Bool().Draw(t, "unreached") {
 				a.Unreached = []Unreached{{a.Endpoints[0].Addr, c.Locality}}
 			}
-			uses := UsesOf(rapid.SampledFrom([][]string{nil, {"version"}}).Draw(t, "uses"))
-			whole, lean := a.For(c), a.For(c).Lean(uses)
+			uses := NewMetadataFilter(rapid.SampledFrom([][]string{nil, {"version"}}).Draw(t, "uses"))
+			whole, lean := a.ZoneView(c), a.ZoneView(c).Lean(uses)
 			want, got := read(t, whole), read(t, lean)
 			for _, l := range want.GetEndpoints() {
 				for _, e := range l.GetLbEndpoints() {
@@ -86,10 +86,10 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 			if !proto.Equal(want, got) || lean.Version() != whole.Version() {
 				t.Fatalf("a client receives %v as %s\nwant %v as %s", got, lean.Version(), want, whole.Version())
 			}
-			if b, err := deterministic.Marshal(want); err != nil || !bytes.Equal(b, lean.encoded().value.Materialize()) {
+			if b, err := deterministic.Marshal(want); err != nil || !bytes.Equal(b, lean.ensureEncoded().value.Materialize()) {
 				t.Fatalf("it is not encoded as protobuf does: %v", err)
 			}
-			if given := a.For(c).Lean(uses.Given()).Version(); given == whole.Version() || given != uses.Given().Version(whole.Version()) {
+			if given := a.ZoneView(c).Lean(uses.Imposed()).Version(); given == whole.Version() || given != uses.Imposed().Version(whole.Version()) {
 				t.Fatalf("a client that may use more receives %s, and all as %s", given, whole.Version())
 			}
 			before = a
@@ -100,15 +100,15 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 func TestLeanEndpointsAreEncodedOnceForAllZonesAndChanges(t *testing.T) {
 	endpoints := zoned(500, "eu/a", "eu/b")
 	a := New("web", endpoints, nil)
-	u := UsesOf(nil)
+	u := NewMetadataFilter(nil)
 	lean := a.Lean(u)
-	if lean != a.Lean(UsesOf([]string{})) {
+	if lean != a.Lean(NewMetadataFilter([]string{})) {
 		t.Error("it is made for each client")
 	}
 	if all, less := a.Delta().Len(), lean.Delta().Len(); less > all/2 {
 		t.Errorf("it has %d bytes of %d", less, all)
 	}
-	zone := a.For(inZone("eu", "b")).Lean(u)
+	zone := a.ZoneView(inZone("eu", "b")).Lean(u)
 	for i, l := range lean.encoding.localities {
 		if &l.endpoints[0] != &zone.encoding.localities[i].endpoints[0] {
 			t.Error("a zone has endpoints of its own")
@@ -123,7 +123,7 @@ func TestLeanEndpointsAreEncodedOnceForAllZonesAndChanges(t *testing.T) {
 	}
 	fresh := 0
 	for _, c := range b.encoding.chunks {
-		if c.forms[u] == nil {
+		if c.leanCopies[u] == nil {
 			fresh++
 		}
 	}

@@ -18,40 +18,40 @@ type Aperture struct {
 	Tags  []string     // Tags lists the tags that requests can select endpoints on.
 	Split *split.Split // Split is the service's traffic split, or nil.
 
-	mu     sync.Mutex
-	last   map[int]*stock // The latest source for each part size.
-	newest *stock         // The latest source of any size.
+	mu           sync.Mutex
+	latestBySize map[int]*partSource // The latest source for each part size.
+	latest       *partSource         // The latest source of any size.
 }
 
 // Equal reports whether a and b produce the same parts. Either may be nil.
-func (a *Aperture) Same(b *Aperture) bool {
+func (a *Aperture) Equal(b *Aperture) bool {
 	return a == b || a != nil && b != nil && a.Size == b.Size && slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
 }
 
 // HasParts reports whether a has an aperture and more endpoints than the minimum size of a part.
-func (a *Assignment) Parted() bool { return a.Aperture != nil && len(a.Endpoints) > a.Aperture.Size }
+func (a *Assignment) HasParts() bool { return a.Aperture != nil && len(a.Endpoints) > a.Aperture.Size }
 
 // partSource holds the material from which all parts of one size are assembled. Each endpoint has the weight that it
 // takes in a part, and is encoded as a chunk of its own.
-type stock struct {
-	layout    *aperture.Layout
-	endpoints []Endpoint
-	chunks    []*chunk
-	prints    []uint64 // One fingerprint per chunk.
-	count     int      // Approximate size of the whole service, as reported in versions.
+type partSource struct {
+	layout       *aperture.Layout
+	endpoints    []Endpoint
+	chunks       []*chunk
+	fingerprints []uint64 // One fingerprint per chunk.
+	serviceSize  int      // Approximate size of the whole service, as reported in versions.
 }
 
 // Part is the subset of an assignment's endpoints that one client receives.
 type Part struct {
-	of      *Assignment
-	stock   *stock
-	indexes []int32
+	assignment *Assignment
+	source     *partSource
+	indexes    []int32
 }
 
 // Part returns the client's part of a, with at least size endpoints. The assignment must have an Aperture. Part can be
 // slow, so the caller must not hold a lock that the registry's goroutine needs.
 func (a *Assignment) Part(c aperture.Client, size int) (Part, error) {
-	s, err := a.stock(size)
+	s, err := a.partSource(size)
 	if err != nil {
 		return Part{}, err
 	}
@@ -59,66 +59,66 @@ func (a *Assignment) Part(c aperture.Client, size int) (Part, error) {
 }
 
 // Fingerprint returns a hash of the part's endpoints without encoding the part.
-func (p Part) Print() uint64 {
-	sum := uint64(p.stock.count)
+func (p Part) Fingerprint() uint64 {
+	sum := uint64(p.source.serviceSize)
 	for _, i := range p.indexes {
-		sum += p.stock.prints[i]
+		sum += p.source.fingerprints[i]
 	}
 	return sum
 }
 
 // Endpoints returns the part's endpoints, sorted by address.
-func (p Part) Endpoints() []Endpoint { return pick(p.stock.endpoints, p.indexes) }
+func (p Part) Endpoints() []Endpoint { return pick(p.source.endpoints, p.indexes) }
 
 func pick[T any](all []T, indexes []int32) []T {
-	some := make([]T, len(indexes))
+	picked := make([]T, len(indexes))
 	for n, i := range indexes {
-		some[n] = all[i]
+		picked[n] = all[i]
 	}
-	return some
+	return picked
 }
 
 // Assignment returns the part in the form that clients receive. The result is not cached, because with a thousand
 // clients the parts would take a hundred times as much memory as the whole service.
 func (p Part) Assignment() *Assignment {
-	a := New(p.of.Name, p.Endpoints(), nil)
-	a.Settings = p.of.Settings
+	a := New(p.assignment.Name, p.Endpoints(), nil)
+	a.Settings = p.assignment.Settings
 	a.Aperture = nil
-	a.once.Do(func() { a.keep(a.encodeOf(pick(p.stock.chunks, p.indexes), p.stock.count)) })
+	a.encodeOnce.Do(func() { a.setEncoding(a.encodeFromChunks(pick(p.source.chunks, p.indexes), p.source.serviceSize)) })
 	return a
 }
 
 // partSource returns the source for parts of the given size, and builds it on first use.
-func (a *Assignment) stock(size int) (*stock, error) {
+func (a *Assignment) partSource(size int) (*partSource, error) {
 	a.Aperture.mu.Lock()
 	defer a.Aperture.mu.Unlock()
-	if s := a.stocks[size]; s != nil {
+	if s := a.partSources[size]; s != nil {
 		return s, nil
 	}
-	s, err := a.newStock(size, cmp.Or(a.Aperture.last[size], a.Aperture.newest, &stock{}))
+	s, err := a.newPartSource(size, cmp.Or(a.Aperture.latestBySize[size], a.Aperture.latest, &partSource{}))
 	if err != nil {
 		return nil, err
 	}
-	if a.stocks == nil {
-		a.stocks = make(map[int]*stock, 1)
+	if a.partSources == nil {
+		a.partSources = make(map[int]*partSource, 1)
 	}
-	if a.Aperture.last == nil {
-		a.Aperture.last = make(map[int]*stock, 1)
+	if a.Aperture.latestBySize == nil {
+		a.Aperture.latestBySize = make(map[int]*partSource, 1)
 	}
-	a.stocks[size], a.Aperture.last[size], a.Aperture.newest = s, s, s
+	a.partSources[size], a.Aperture.latestBySize[size], a.Aperture.latest = s, s, s
 	return s, nil
 }
 
 // newPartSource builds the source for parts of the given size. It encodes only the endpoints that previous does not
 // contain.
-func (a *Assignment) newStock(size int, before *stock) (*stock, error) {
+func (a *Assignment) newPartSource(size int, previous *partSource) (*partSource, error) {
 	n := len(a.Endpoints)
-	s := &stock{
-		layout:    aperture.NewLayout(a.Aperture.grouped(a.Endpoints), size),
-		endpoints: slices.Clone(a.Endpoints),
-		chunks:    make([]*chunk, n),
-		prints:    make([]uint64, n),
-		count:     roughly(countStaying(a.Endpoints)),
+	s := &partSource{
+		layout:       aperture.NewLayout(a.Aperture.groupEndpoints(a.Endpoints), size),
+		endpoints:    slices.Clone(a.Endpoints),
+		chunks:       make([]*chunk, n),
+		fingerprints: make([]uint64, n),
+		serviceSize:  roundDownCount(countStaying(a.Endpoints)),
 	}
 	old := 0
 	for i := range s.endpoints {
@@ -127,25 +127,25 @@ func (a *Assignment) newStock(size int, before *stock) (*stock, error) {
 			h.Endpoint = new(*h.Endpoint)
 			h.Weight = weight
 		}
-		for old < len(before.endpoints) && before.endpoints[old].Addr.Compare(h.Addr) < 0 {
+		for old < len(previous.endpoints) && previous.endpoints[old].Addr.Compare(h.Addr) < 0 {
 			old++
 		}
-		if old < len(before.endpoints) && sameServed(before.endpoints[old], *h) {
-			*h, s.chunks[i], s.prints[i] = before.endpoints[old], before.chunks[old], before.prints[old]
+		if old < len(previous.endpoints) && sameEndpoint(previous.endpoints[old], *h) {
+			*h, s.chunks[i], s.fingerprints[i] = previous.endpoints[old], previous.chunks[old], previous.fingerprints[old]
 			continue
 		}
 		c, err := newChunk(s.endpoints[i:i+1], a.Keys)
 		if err != nil {
 			return nil, err
 		}
-		s.chunks[i], s.prints[i] = c, printOf(c.pieces[0])
+		s.chunks[i], s.fingerprints[i] = c, fingerprintOf(c.pieces[0])
 	}
 	return s, nil
 }
 
 // roundDownCount rounds n down by at most an eighth. A part's version tells a newly started server how large the
 // service was, but must not change every time an endpoint outside the part is added or removed.
-func roughly(n int) int {
+func roundDownCount(n int) int {
 	step := 0
 	for next := 1; next <= n; next += next/8 + 1 {
 		step = next
@@ -154,22 +154,22 @@ func roughly(n int) int {
 }
 
 // fingerprintOf hashes an endpoint's encoded bytes together with its locality, which the bytes do not include.
-func printOf(p piece) uint64 {
+func fingerprintOf(p piece) uint64 {
 	return binary.BigEndian.Uint64(appendDigest(nil, slices.Concat(p.digest[:], []byte(p.Region+"\x00"+p.Zone))))
 }
 
 // groupEndpoints assigns each endpoint to a group, so that the endpoints in a group are interchangeable for every
 // request.
-func (a *Aperture) grouped(endpoints []Endpoint) []aperture.Endpoint {
-	type kind struct {
+func (a *Aperture) groupEndpoints(endpoints []Endpoint) []aperture.Endpoint {
+	type groupKey struct {
 		fleet.Locality
 		canary bool
 		share  int
 		tags   string
 	}
-	groups, list := make(map[kind]int), make([]aperture.Endpoint, len(endpoints))
+	groups, list := make(map[groupKey]int), make([]aperture.Endpoint, len(endpoints))
 	for i, h := range endpoints {
-		k := kind{Locality: h.Locality, canary: h.Canary}
+		k := groupKey{Locality: h.Locality, canary: h.Canary}
 		if a.Split != nil {
 			k.share = a.Split.Of(a.Split.Value(&h.Endpoint.Endpoint))
 		}

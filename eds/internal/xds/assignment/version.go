@@ -16,9 +16,9 @@ import (
 const (
 	encodingRevision = "1"
 
-	digestSize   = 16 // In hexadecimal digits.
-	maxRevision  = 3
-	maxEndpoints = 9
+	digestSize        = 16 // In hexadecimal digits.
+	maxRevisionDigits = 3
+	maxCountDigits    = 9
 )
 
 func makeVersion(endpoints int, digest string) string {
@@ -27,8 +27,8 @@ func makeVersion(endpoints int, digest string) string {
 
 // ParseVersion parses a version that a client reports. hasCount is false if the version contains no endpoint count,
 // which means that it comes from an old build or from a different control plane.
-func ParseVersion(version string) (endpoints int, digest string, counted bool) {
-	if len(version) > maxRevision+maxEndpoints+digestSize+2 {
+func ParseVersion(version string) (endpoints int, digest string, hasCount bool) {
+	if len(version) > maxRevisionDigits+maxCountDigits+digestSize+2 {
 		return 0, "", false
 	}
 	parts := strings.Split(version, "-")
@@ -36,15 +36,15 @@ func ParseVersion(version string) (endpoints int, digest string, counted bool) {
 	if b, err := hex.DecodeString(digest); err != nil || 2*len(b) != digestSize {
 		return 0, "", false
 	}
-	if len(parts) != 3 || !isCount(parts[0], maxRevision) || !isCount(parts[1], maxEndpoints) {
+	if len(parts) != 3 || !isCount(parts[0], maxRevisionDigits) || !isCount(parts[1], maxCountDigits) {
 		return 0, digest, false
 	}
 	endpoints, err := strconv.Atoi(parts[1])
 	return endpoints, digest, err == nil
 }
 
-func isCount(s string, digits int) bool {
-	return s != "" && len(s) <= digits && strings.Trim(s, "0123456789") == ""
+func isCount(s string, maxDigits int) bool {
+	return s != "" && len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
 }
 
 // CombinedVersion returns a version for several assignments together. A single assignment keeps its own version, so
@@ -61,5 +61,5 @@ func CombinedVersion(as []*Assignment) string {
 		b = append(slices.Grow(b, len(as)*digestSize-len(b)), digest...)
 		total += endpoints
 	}
-	return makeVersion(total, digestOf(b))
+	return makeVersion(total, shortDigest(b))
 }

@@ -15,23 +15,23 @@ import (
 // views caches the variants of an assignment that different clients receive. A zone view is the variant for clients in
 // one zone: it has its own priorities and locality weights, but shares the encoded endpoints.
 type views struct {
-	mu     sync.Mutex
-	made   map[zoneaware.Client]*Assignment
-	marked map[fleet.Locality]*Assignment // Variants for the zones that cannot reach some endpoints.
-	lean   map[Uses]*Assignment           // Variants for clients that use less metadata.
+	mu            sync.Mutex
+	byClient      map[zoneaware.Client]*Assignment
+	withUnreached map[fleet.Locality]*Assignment // Variants for the zones that cannot reach some endpoints.
+	lean          map[MetadataFilter]*Assignment // Variants for clients that use less metadata.
 	// The priority and weight of each locality. Nil unless this assignment is a zone view.
-	places map[place]zoneaware.Place
+	places map[localityKey]zoneaware.Place
 	// The assignment whose endpoints this zone view shares. Nil unless this is a zone view.
-	of *Assignment
+	base *Assignment
 }
 
 // ZoneView returns the assignment as a zone-aware client receives it, or a itself if the client has no preference among
 // the endpoints. A view's version is also derived from its content. Unless a is already encoded, the caller must not
 // hold a lock that the registry's goroutine needs.
-func (a *Assignment) For(c zoneaware.Client) *Assignment {
+func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
 	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.Prefers() {
-		return a.mark(c.Locality).For(c)
+		return a.withUnreached(c.Locality).ZoneView(c)
 	}
 	if !c.Prefers() || a.Encode() != nil {
 		return a
@@ -45,25 +45,25 @@ func (a *Assignment) For(c zoneaware.Client) *Assignment {
 	}
 	a.views.mu.Lock()
 	defer a.views.mu.Unlock()
-	if v := a.views.made[c]; v != nil {
+	if v := a.views.byClient[c]; v != nil {
 		return v
 	}
 	v := a
 	if places := c.Places(groups); places != nil {
-		v = a.view(places)
+		v = a.newZoneView(places)
 	}
-	if a.views.made == nil {
-		a.views.made = make(map[zoneaware.Client]*Assignment)
+	if a.views.byClient == nil {
+		a.views.byClient = make(map[zoneaware.Client]*Assignment)
 	}
-	a.views.made[c] = v
+	a.views.byClient[c] = v
 	return v
 }
 
 // withUnreached returns a copy of a in which the endpoints that the zone cannot reach are marked.
-func (a *Assignment) mark(zone fleet.Locality) *Assignment {
+func (a *Assignment) withUnreached(zone fleet.Locality) *Assignment {
 	a.views.mu.Lock()
 	defer a.views.mu.Unlock()
-	if m := a.views.marked[zone]; m != nil {
+	if m := a.views.withUnreached[zone]; m != nil {
 		return m
 	}
 	endpoints := slices.Clone(a.Endpoints)
@@ -72,57 +72,57 @@ func (a *Assignment) mark(zone fleet.Locality) *Assignment {
 	}
 	m := New(a.Name, endpoints, a)
 	m.Settings = Settings{Near: a.Near, Keys: a.Keys, Dropped: a.Dropped}
-	if a.views.marked == nil {
-		a.views.marked = make(map[fleet.Locality]*Assignment)
+	if a.views.withUnreached == nil {
+		a.views.withUnreached = make(map[fleet.Locality]*Assignment)
 	}
-	a.views.marked[zone] = m
+	a.views.withUnreached[zone] = m
 	return m
 }
 
 // newZoneView returns a view of a whose localities have the given priorities and weights.
-func (a *Assignment) view(places []zoneaware.Place) *Assignment {
+func (a *Assignment) newZoneView(places []zoneaware.Place) *Assignment {
 	v := New(a.Name, a.Endpoints, nil)
-	v.Dropped, v.views.of = a.Dropped, a
-	v.views.places = make(map[place]zoneaware.Place, len(places))
-	v.once.Do(func() {
+	v.Dropped, v.views.base = a.Dropped, a
+	v.views.places = make(map[localityKey]zoneaware.Place, len(places))
+	v.encodeOnce.Do(func() {
 		v.encoding = &encoding{localities: make([]*locality, len(places)), policy: a.encoding.policy}
 		endpoints, digest, _ := ParseVersion(a.encoding.version)
 		content := []byte(digest)
 		for i, l := range a.encoding.localities {
-			at := *l
-			if v.err = at.frame(places[i]); v.err != nil {
+			copied := *l
+			if v.err = copied.encodeHeadAndTail(places[i]); v.err != nil {
 				return
 			}
-			v.encoding.localities[i], v.views.places[placeOf(l.Group)] = &at, places[i]
-			content = appendDigest(content, at.tail)
+			v.encoding.localities[i], v.views.places[localityKeyOf(l.Group)] = &copied, places[i]
+			content = appendDigest(content, copied.tail)
 		}
-		v.encoding.version = makeVersion(endpoints, digestOf(content))
+		v.encoding.version = makeVersion(endpoints, shortDigest(content))
 		if a.Dropped == 0 { // Otherwise dropPolicy has already set a large overprovisioning factor.
-			if v.encoding.policy, v.err = deterministic.Marshal(provision(v.encoding.localities)); v.err != nil {
+			if v.encoding.policy, v.err = deterministic.Marshal(overprovisioningPolicy(v.encoding.localities)); v.err != nil {
 				return
 			}
 		}
 		v.encoding.write(v.Name)
-		v.done.Store(true)
+		v.isEncoded.Store(true)
 	})
 	return v
 }
 
 // defaultOverprovisioning is Envoy's default overprovisioning factor, in percent. With this value, a priority or
 // locality keeps all its traffic while more than 71% of its endpoints are healthy.
-const envoysFactor = 140
+const defaultOverprovisioning = 140
 
 // overprovisioningPolicy raises the overprovisioning factor so that leaving endpoints have the same effect as absent
 // ones. Otherwise Envoy would count them as unhealthy, and shift some requests to another zone until they are removed.
 // It returns nil if the default is sufficient.
-func provision(localities []*locality) *endpointv3.ClusterLoadAssignment {
-	factor := envoysFactor
+func overprovisioningPolicy(localities []*locality) *endpointv3.ClusterLoadAssignment {
+	factor := defaultOverprovisioning
 	for _, l := range localities {
 		if l.Endpoints > 0 {
-			factor = max(factor, (envoysFactor*(l.Endpoints+l.leaving)+l.Endpoints-1)/l.Endpoints)
+			factor = max(factor, (defaultOverprovisioning*(l.Endpoints+l.leaving)+l.Endpoints-1)/l.Endpoints)
 		}
 	}
-	if factor == envoysFactor {
+	if factor == defaultOverprovisioning {
 		return nil
 	}
 	return &endpointv3.ClusterLoadAssignment{Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(uint32(factor))}}
@@ -130,18 +130,18 @@ func provision(localities []*locality) *endpointv3.ClusterLoadAssignment {
 
 // applyZonePlaces gives each gRPC locality the priority of its zone and a proportional share of the zone's weight. A
 // zone can have several gRPC localities.
-func (a *Assignment) ranked(list []*endpointv3.LocalityLbEndpoints, of []share) []*endpointv3.LocalityLbEndpoints {
+func (a *Assignment) applyZonePlaces(list []*endpointv3.LocalityLbEndpoints, keys []grpcLocalityKey) []*endpointv3.LocalityLbEndpoints {
 	if a.views.places == nil {
 		return list
 	}
-	weights := make(map[place]uint64)
+	weights := make(map[localityKey]uint64)
 	for i, l := range list {
-		weights[of[i].place] += uint64(l.GetLoadBalancingWeight().GetValue())
+		weights[keys[i].localityKey] += uint64(l.GetLoadBalancingWeight().GetValue())
 	}
 	for i, l := range list {
-		at := a.views.places[of[i].place]
-		weight := uint64(at.Weight) * uint64(l.GetLoadBalancingWeight().GetValue()) / weights[of[i].place]
-		l.Priority, l.LoadBalancingWeight = at.Priority, wrapperspb.UInt32(uint32(max(1, weight)))
+		zonePlace := a.views.places[keys[i].localityKey]
+		weight := uint64(zonePlace.Weight) * uint64(l.GetLoadBalancingWeight().GetValue()) / weights[keys[i].localityKey]
+		l.Priority, l.LoadBalancingWeight = zonePlace.Priority, wrapperspb.UInt32(uint32(max(1, weight)))
 	}
 	return list
 }

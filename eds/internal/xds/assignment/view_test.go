@@ -23,7 +23,7 @@ func zoned(n int, zones ...string) []Endpoint {
 	for i, h := range s.Endpoints {
 		h.Locality.Region, h.Locality.Zone, _ = strings.Cut(zones[i%len(zones)], "/")
 	}
-	return Staying(s.Endpoints)
+	return WrapEndpoints(s.Endpoints)
 }
 
 func inZone(region, zone string) zoneaware.Client {
@@ -40,9 +40,9 @@ func ranks(cla *endpointv3.ClusterLoadAssignment) (list []string) {
 
 func TestEachZoneReceivesItsOwnEndpointsFirst(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil)
-	v := a.For(inZone("eu", "b"))
+	v := a.ZoneView(inZone("eu", "b"))
 	var cla endpointv3.ClusterLoadAssignment
-	if err := proto.Unmarshal(v.encoded().value.Materialize(), &cla); err != nil {
+	if err := proto.Unmarshal(v.ensureEncoded().value.Materialize(), &cla); err != nil {
 		t.Fatal(err)
 	}
 	if got := ranks(&cla); !slices.Equal(got, []string{"eu/a 1:100", "eu/b 0:100", "us/a 2:100"}) {
@@ -54,10 +54,10 @@ func TestEachZoneReceivesItsOwnEndpointsFirst(t *testing.T) {
 	if err := v.Check(); err != nil {
 		t.Error(err)
 	}
-	if a.Version() == v.Version() || v.Version() == a.For(inZone("eu", "a")).Version() {
+	if a.Version() == v.Version() || v.Version() == a.ZoneView(inZone("eu", "a")).Version() {
 		t.Error("two zones have one version")
 	}
-	if again := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil).For(inZone("eu", "b")); again.Version() != v.Version() {
+	if again := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil).ZoneView(inZone("eu", "b")); again.Version() != v.Version() {
 		t.Error("two servers have two versions")
 	}
 }
@@ -70,9 +70,9 @@ func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
 	}
 	plain, here := made(), inZone("eu", "a")
 	a := made(Unreached{plain.Endpoints[0].Addr, here.Locality})
-	v := a.For(here)
+	v := a.ZoneView(here)
 	var cla endpointv3.ClusterLoadAssignment
-	if err := proto.Unmarshal(v.encoded().value.Materialize(), &cla); err != nil {
+	if err := proto.Unmarshal(v.ensureEncoded().value.Materialize(), &cla); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{"eu/a 0:100", "eu/a 2:100", "eu/b 1:100"}
@@ -83,11 +83,11 @@ func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
 	if got := ranks(grpc); !slices.Equal(got, want) || grpc.GetEndpoints()[0].GetLocality().GetSubZone() == grpc.GetEndpoints()[1].GetLocality().GetSubZone() {
 		t.Errorf("a gRPC client in the zone receives %s", got)
 	}
-	if a.Same(plain) {
+	if a.Equal(plain) {
 		t.Error("it is the same as one that all clients reach")
 	}
 	for name, c := range map[string]zoneaware.Client{"in another zone": inZone("eu", "b"), "without a zone": inZone("", ""), "that prefers none": {Scope: zoneaware.Off, Locality: here.Locality}} {
-		if a.For(c).Version() != plain.For(c).Version() {
+		if a.ZoneView(c).Version() != plain.ZoneView(c).Version() {
 			t.Errorf("clients %s receive something else", name)
 		}
 	}
@@ -96,12 +96,12 @@ func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
 func TestEndpointsThatLeaveCountAsAbsent(t *testing.T) {
 	endpoints := zoned(4, "eu/a", "eu/b")
 	factor := func() uint32 {
-		v := New("web", endpoints, nil).For(inZone("eu", "a"))
+		v := New("web", endpoints, nil).ZoneView(inZone("eu", "a"))
 		var cla endpointv3.ClusterLoadAssignment
-		if err := proto.Unmarshal(v.encoded().value.Materialize(), &cla); err != nil || len(cla.GetEndpoints()) != 2 {
+		if err := proto.Unmarshal(v.ensureEncoded().value.Materialize(), &cla); err != nil || len(cla.GetEndpoints()) != 2 {
 			t.Fatalf("%v: %v", err, &cla)
 		}
-		if b, err := deterministic.Marshal(&cla); err != nil || !bytes.Equal(b, v.encoded().value.Materialize()) {
+		if b, err := deterministic.Marshal(&cla); err != nil || !bytes.Equal(b, v.ensureEncoded().value.Materialize()) {
 			t.Errorf("it is not encoded as protobuf does: %v", err)
 		}
 		return cla.GetPolicy().GetOverprovisioningFactor().GetValue()
@@ -120,7 +120,7 @@ func TestClientWithoutPreferenceReceivesTheAssignmentItself(t *testing.T) {
 	off := inZone("eu", "a")
 	off.Scope = zoneaware.Off
 	for _, c := range []zoneaware.Client{{}, off, {Scope: zoneaware.Zone}, inZone("asia", "a"), inZone("eu", "c")} {
-		if a.For(c) != a {
+		if a.ZoneView(c) != a {
 			t.Errorf("%v receives another one", c)
 		}
 	}
@@ -129,8 +129,8 @@ func TestClientWithoutPreferenceReceivesTheAssignmentItself(t *testing.T) {
 // A service of 10,000 endpoints has 2 MB: a view of it is a few heads.
 func TestZonesShareTheBytesOfEndpoints(t *testing.T) {
 	a := New("web", zoned(1_000, "eu/a", "eu/b"), nil)
-	v := a.For(inZone("eu", "a"))
-	if v != a.For(inZone("eu", "a")) {
+	v := a.ZoneView(inZone("eu", "a"))
+	if v != a.ZoneView(inZone("eu", "a")) {
 		t.Error("a view is made for each client")
 	}
 	own := 0
@@ -150,12 +150,12 @@ func TestViewsDifferInPrioritiesAndWeightsAlone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := New("web", anyHosts(t), nil)
 		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
-		v := a.For(c)
+		v := a.ZoneView(c)
 		var plain, seen endpointv3.ClusterLoadAssignment
 		var delta discoveryv3.DeltaDiscoveryResponse
 		var sotw discoveryv3.DiscoveryResponse
 		for b, m := range map[*[]byte]proto.Message{
-			new(a.encoded().value.Materialize()): &plain, new(v.encoded().value.Materialize()): &seen,
+			new(a.ensureEncoded().value.Materialize()): &plain, new(v.ensureEncoded().value.Materialize()): &seen,
 			new(v.Delta().Materialize()): &delta, new(v.Sotw().Materialize()): &sotw,
 		} {
 			if err := proto.Unmarshal(*b, m); err != nil {
@@ -166,7 +166,7 @@ func TestViewsDifferInPrioritiesAndWeightsAlone(t *testing.T) {
 		if resource.GetVersion() != v.Version() || resource.GetName() != "web" || !proto.Equal(resource.GetResource(), sotw.GetResources()[0]) {
 			t.Fatalf("delta has %v, state of the world %v", resource, sotw.GetResources())
 		}
-		if !bytes.Equal(resource.GetResource().GetValue(), v.encoded().value.Materialize()) {
+		if !bytes.Equal(resource.GetResource().GetValue(), v.ensureEncoded().value.Materialize()) {
 			t.Fatal("delta has another assignment")
 		}
 		priorities := make(map[uint32]bool)

@@ -134,5 +134,5 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 }
 
 func mustEncode(name string, addrs ...string) *resource {
-	return &resource{Assignment: assignment.New(name, assignment.Staying(service(name, addrs...).Endpoints), nil)}
+	return &resource{Assignment: assignment.New(name, assignment.WrapEndpoints(service(name, addrs...).Endpoints), nil)}
 }

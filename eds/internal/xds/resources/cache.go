@@ -124,7 +124,7 @@ func (c *Cache) gathered(names []string) Push {
 func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*Watcher {
 	e := c.entry(r.Name)
 	differs, discovered := !e.current.same(r), known && !e.known
-	sent := r.Assignment == e.current.Assignment && r.Encoded()
+	sent := r.Assignment == e.current.Assignment && r.IsEncoded()
 	before := e.current.Assignment
 	e.current, e.known = r, known
 	c.reseat(e, before)

@@ -45,7 +45,7 @@ func TestUpdateEncodesNothing(t *testing.T) {
 		t.Fatal("nothing is there")
 	}
 	for i, a := range passed {
-		if latest := i == len(passed)-1; a.Encoded() != latest {
+		if latest := i == len(passed)-1; a.IsEncoded() != latest {
 			t.Errorf("assignment %d of %d is encoded: %t", i+1, len(passed), !latest)
 		}
 	}

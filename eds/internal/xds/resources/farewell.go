@@ -19,7 +19,7 @@ func (p *Publisher) release(now time.Time) {
 	acked := p.Ledger.AckedByAll(slices.Collect(maps.Keys(p.leaving)))
 	for name, sv := range p.leaving {
 		known := func(_ netip.AddrPort, seq uint64) bool { return seq <= acked[name] }
-		if sv.current.Parted() {
+		if sv.current.HasParts() {
 			known = p.Ledger.Streams(name).Know
 		}
 		if sv.release(now, known) {

@@ -83,7 +83,7 @@ func (e *entry) seat(w *Watcher) *seat {
 // sit gives w a seat, if the service has parts. A client that may not read it is no client of its endpoints, and one that chooses by
 // further tags might find none of their values in its part. The caller holds mu, and calls resize.
 func (e *entry) sit(w *Watcher) {
-	if w.Who == 0 || !e.current.Parted() || w.client.Denied(e.current.Name) != "" || !w.Uses.Within(e.current.Aperture.Tags) {
+	if w.Who == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Uses.SelectsOnly(e.current.Aperture.Tags) {
 		return
 	}
 	key := crowdOf(w, e.current.Assignment)
@@ -121,7 +121,7 @@ func (c *Cache) exit(e *entry, w *Watcher) {
 
 // reseat follows a change of a service, which was as before says. The caller holds mu.
 func (c *Cache) reseat(e *entry, before *assignment.Assignment) {
-	if parted := e.current.Parted(); parted != before.Parted() || parted && before.Near != e.current.Near {
+	if parted := e.current.HasParts(); parted != before.HasParts() || parted && before.Near != e.current.Near {
 		e.crowds = nil
 		for _, w := range e.watchers {
 			w.seats.Delete(before.Name)
@@ -227,7 +227,7 @@ func (c *Cache) endQueue() {
 
 // part returns what the client of w has of a; false where that is all of it.
 func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
-	if !a.Parted() {
+	if !a.HasParts() {
 		return assignment.Part{}, false
 	}
 	s := w.seat(a.Name)
@@ -250,7 +250,7 @@ func (w *Watcher) item(a *assignment.Assignment) ledger.Item {
 	if s == nil || !some || w.client.Denied(a.Name) != "" {
 		return ledger.Item{Name: a.Name, Version: w.version(a)}
 	}
-	if last := s.last.Load(); last != nil && last.print == p.Print() && last.settings.Same(a.Settings) {
+	if last := s.last.Load(); last != nil && last.print == p.Fingerprint() && last.settings.Equal(a.Settings) {
 		return last.item
 	}
 	return ledger.Item{Name: a.Name, Part: &addresses{p.Endpoints()}}
@@ -258,7 +258,7 @@ func (w *Watcher) item(a *assignment.Assignment) ledger.Item {
 
 // collect returns what the client of w receives of a, and which endpoints these are if it has a seat.
 func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, ledger.Part) {
-	if !a.Parted() {
+	if !a.HasParts() {
 		return w.view(a), nil
 	}
 	p, some := w.part(a)
@@ -271,7 +271,7 @@ func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, led
 	}
 	view := w.view(p.Assignment())
 	item := ledger.Item{Name: a.Name, Version: view.Version(), Part: &addresses{view.Endpoints}}
-	s.last.Store(&collected{p.Print(), a.Settings, item})
+	s.last.Store(&collected{p.Fingerprint(), a.Settings, item})
 	return view, item.Part
 }
 

@@ -242,8 +242,8 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 func TestClientThatChoosesByFurtherTagsHasAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, crowd(100, 1))
-		s.join(1, "", func(c *taker) { c.Uses = assignment.UsesOf([]string{"stage", "version"}) })
-		s.join(200, "", func(c *taker) { c.Uses = assignment.UsesOf([]string{"stage", "canary", "id"}) })
+		s.join(1, "", func(c *taker) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "version"}) })
+		s.join(200, "", func(c *taker) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
 		if further, known := len(s.clients[0].has.Endpoints), len(s.clients[1].has.Endpoints); further != 100 || known != 25 {
 			t.Errorf("it has %d endpoints and the others %d, want 100 and 25", further, known)
 		}

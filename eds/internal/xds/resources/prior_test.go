@@ -27,7 +27,7 @@ func five(n int) registry.Service {
 
 // held is the version of five(n).
 func held(n int) string {
-	return assignment.New("web", assignment.Staying(five(n).Endpoints), nil).Version()
+	return assignment.New("web", assignment.WrapEndpoints(five(n).Endpoints), nil).Version()
 }
 
 // remembering runs a test in virtual time, with a server that has just started.

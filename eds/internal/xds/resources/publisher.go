@@ -122,15 +122,15 @@ func (p *Publisher) want(service registry.Service, now time.Time, farewell time.
 	}
 	sv.known = true
 	settings := p.settings(service)
-	same := !fresh && sv.settings.Same(settings)
+	same := !fresh && sv.settings.Equal(settings)
 	if !same {
 		sv.settings = settings
 	}
-	if same && (service.Same(sv.offered) || sv.bad == "" && assignment.Offers(service, sv.wanted)) {
+	if same && (service.Same(sv.offered) || sv.bad == "" && assignment.ServesSame(service, sv.wanted)) {
 		return nil
 	}
 	sv.offered = service
-	endpoints, bad := assignment.Sift(service, sv.wanted)
+	endpoints, bad := assignment.ValidEndpoints(service, sv.wanted)
 	p.leftOut(sv, bad)
 	if same && assignment.SameEndpoints(endpoints, sv.wanted) {
 		return nil
@@ -218,11 +218,11 @@ func (p *Publisher) Preview(service registry.Service) (version string, clients i
 	if clients = p.Ledger.Subscribers(service.Name); clients == 0 {
 		return "", 0
 	}
-	endpoints, _ := assignment.Sift(service, nil) // what is left out is logged once it is real
+	endpoints, _ := assignment.ValidEndpoints(service, nil) // what is left out is logged once it is real
 	current := p.Cache.gathered([]string{service.Name}).resources[0].Assignment
-	next := assignment.New(service.Name, assignment.Staying(endpoints), current)
+	next := assignment.New(service.Name, assignment.WrapEndpoints(endpoints), current)
 	next.Settings = p.settings(service)
-	if next.Same(current) {
+	if next.Equal(current) {
 		return current.Version(), 0
 	}
 	return next.Version(), clients

@@ -48,9 +48,9 @@ func (s *serving) build() *resource {
 	if s.current != nil {
 		before = s.current.Assignment
 	}
-	a := assignment.New(s.name, assignment.Staying(s.wanted), before)
+	a := assignment.New(s.name, assignment.WrapEndpoints(s.wanted), before)
 	a.Settings = s.settings
-	if before != nil && before.Same(a) {
+	if before != nil && before.Equal(a) {
 		a = before
 	}
 	r := &resource{Assignment: a, leaving: slices.Clone(s.leaving), gone: slices.Clone(s.gone), canWait: !s.hurries}
@@ -63,7 +63,7 @@ func (s *serving) build() *resource {
 
 // same reports whether every stream receives the same from r as from o.
 func (r *resource) same(o *resource) bool {
-	return r.Assignment.Same(o.Assignment) && slices.EqualFunc(r.leaving, o.leaving, func(a, b departure) bool {
+	return r.Assignment.Equal(o.Assignment) && slices.EqualFunc(r.leaving, o.leaving, func(a, b departure) bool {
 		return a.seq == b.seq && a.Addr == b.Addr && a.ID == b.ID
 	})
 }

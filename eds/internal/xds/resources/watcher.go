@@ -38,10 +38,12 @@ type Holder interface {
 // Form is what an assignment depends on that a client receives.
 type Form struct {
 	At   zoneaware.Client
-	Uses assignment.Uses
+	Uses assignment.MetadataFilter
 }
 
-func (f Form) of(a *assignment.Assignment) *assignment.Assignment { return a.For(f.At).Lean(f.Uses) }
+func (f Form) of(a *assignment.Assignment) *assignment.Assignment {
+	return a.ZoneView(f.At).Lean(f.Uses)
+}
 
 // Watcher is the interest of one stream.
 type Watcher struct {
@@ -160,7 +162,7 @@ func (w *Watcher) version(a *assignment.Assignment) string {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name).Version()
 	}
-	return w.Uses.Version(a.For(w.At).Version())
+	return w.Uses.Version(a.ZoneView(w.At).Version())
 }
 
 // has reports whether a client that came with a version has what it would receive, or more.
