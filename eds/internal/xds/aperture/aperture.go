@@ -1,18 +1,20 @@
-// Package aperture chooses the part of a large service that one client uses. It is pure and counts in whole
-// numbers, so that every EDS server chooses alike.
+// Package aperture chooses which endpoints of a large service each client uses, a technique also known as subsetting. A
+// client's subset is called its part. Packages assignment and resources call it. It is pure and uses only integer
+// arithmetic, so every EDS server makes the same choice.
 //
 // # Rendezvous hashing
 //
-// Each client ranks the endpoints by a hash of itself and their addresses, and has the first ones (Thaler and
-// Ravishankar, 1998). So an endpoint that joins or leaves concerns the clients that have it, a client that joins or
-// leaves concerns no other, and a larger part contains each smaller one. Subsets that are dealt out in turns spread
-// clients more evenly, but need each client's number among all, on which EDS servers would have to agree.
+// Each client ranks the endpoints by a hash of its own identity and their address, and takes those that rank first
+// (Thaler and Ravishankar, 1998). As a result, adding or removing an endpoint affects only the clients that use it,
+// adding or removing a client affects no other client, and a larger part contains every smaller one. Round-robin
+// (deterministic) subsetting would spread clients more evenly, but it needs an index for each client, which the EDS
+// servers would have to agree on.
 //
 // # Groups
 //
-// Endpoints that requests can tell apart, such as those of two zones, are ranked apart, and each group is in each
-// part. One that has more than its proportion of a part has lower weights there, so that its share of the requests
-// is the same as in the whole service.
+// Endpoints that requests can distinguish, such as those in different zones, form separate groups. Each group is ranked
+// separately and is represented in every part. If a group is overrepresented in a part, its weights are scaled down so
+// that it gets the same share of requests as in the whole service.
 package aperture
 
 import (
@@ -24,32 +26,34 @@ import (
 	"slices"
 )
 
-// leastOfGroup is how many endpoints of each group a part has at least.
+// minPerGroup is the minimum number of endpoints that each group contributes to a part.
 const leastOfGroup = 3
 
-// Client tells a client from others.
+// Client is a hash that identifies a client.
 type Client uint64
 
-// ClientOf returns the client with a node id on a machine. Many Envoys have the id that their bootstrap came with.
+// ClientOf identifies a client by its node ID and machine. The node ID is not enough, because many Envoys keep the ID
+// from a shared bootstrap.
 func ClientOf(node string, machine netip.Addr) Client {
 	sum := sha256.Sum256(append(machine.AppendTo(nil), "\x00"+node...))
 	return Client(binary.BigEndian.Uint64(sum[:]))
 }
 
-// Endpoint is what counts of one endpoint.
+// Endpoint holds the properties of an endpoint that affect the choice of parts.
 type Endpoint struct {
-	Addr    netip.AddrPort
-	Group   int // from 0 on, without gaps
-	Weight  uint32
-	Leaving bool // it takes no place in a part, and is beside those that had it
+	Addr   netip.AddrPort
+	Group  int // Groups are numbered consecutively from 0.
+	Weight uint32
+	// A leaving endpoint does not count toward the size of a part, but remains in the parts that contained it.
+	Leaving bool
 }
 
-// Layout is what all parts of one size have in common. It never changes.
+// Layout holds what all parts of one size have in common. It is immutable.
 type Layout struct {
 	members []member
 	groups  []group
-	size    int // of a part, without those that leave
-	shift   int // by which scaled weights are divided; -1: weights stay as they are
+	size    int // Number of endpoints in a part, excluding leaving endpoints.
+	shift   int // Right shift applied to scaled weights, or -1 if weights are not scaled.
 }
 
 type member struct {
@@ -59,12 +63,13 @@ type member struct {
 }
 
 type group struct {
-	keys  []uint64 // of those that stay
-	quota int      // how many of them a part has
-	scale uint64   // of their weights, in parts of fullScale
+	keys  []uint64 // Hashes of the endpoints that are not leaving.
+	quota int      // Number of the group's endpoints in each part.
+	scale uint64   // Multiplier for the group's weights, where fullScale means 1.
 }
 
-// NewLayout returns the layout of parts that have at least size endpoints, or all that there are.
+// NewLayout returns the layout for parts of at least size endpoints. If there are fewer endpoints, a part has all of
+// them.
 func NewLayout(endpoints []Endpoint, size int) *Layout {
 	l := &Layout{members: make([]member, len(endpoints)), shift: -1}
 	staying, weights := 0, uint64(0)
@@ -86,18 +91,19 @@ func NewLayout(endpoints []Endpoint, size int) *Layout {
 		g.allot(uint64(min(size, staying)), uint64(staying))
 		l.size += g.quota
 		if g.scale < fullScale {
-			l.shift = max(0, bits.Len64(weights*fullScale)-31) // Envoy sums weights in 32 bits, grpc-java in 31
+			// Envoy sums weights in 32 bits, and grpc-java in 31 bits.
+			l.shift = max(0, bits.Len64(weights*fullScale)-31)
 		}
 	}
 	return l
 }
 
 const (
-	whole     = 1 << 24 // as a fraction
+	whole     = 1 << 24 // The value 1 in fixed-point fractions.
 	fullScale = 1 << 10
 )
 
-// allot gives g its place in parts of a size, of so many endpoints.
+// setQuota sets the group's quota and weight scale for parts that take size endpoints out of total.
 func (g *group) allot(size, of uint64) {
 	n := uint64(len(g.keys))
 	quota := min(n, max(leastOfGroup, (size*coarse(n, of)+whole-1)/whole))
@@ -107,8 +113,9 @@ func (g *group) allot(size, of uint64) {
 	}
 }
 
-// coarse rounds a fraction up, in steps of 2 %, and returns it in parts of whole. Each change of a quota or a weight concerns all
-// clients, so these must not follow each endpoint that joins. No step is near a half, a third, a quarter or a fifth.
+// roundUpFraction rounds numerator/denominator up in steps of 2%, and returns it as a fraction of fixedPointOne.
+// Changing a quota or a weight affects every client, so these values must not change each time an endpoint is added. No
+// step lies close to 1/2, 1/3, 1/4 or 1/5.
 func coarse(part, of uint64) uint64 {
 	step := uint64(whole)
 	for next := step * 49 / 50; next*of >= part*whole; next = next * 49 / 50 {
@@ -117,7 +124,7 @@ func coarse(part, of uint64) uint64 {
 	return step
 }
 
-// Weight returns the weight in a part of the endpoint at index i, whose own weight is own.
+// Weight returns the weight that the endpoint at index i has within a part, given its configured weight.
 func (l *Layout) Weight(i int, own uint32) uint32 {
 	if l.shift < 0 {
 		return own
@@ -125,8 +132,8 @@ func (l *Layout) Weight(i int, own uint32) uint32 {
 	return uint32(max(1, uint64(own)*l.groups[l.members[i].group].scale>>l.shift))
 }
 
-// Part returns the indexes of the endpoints that a client has, in order. Those that leave are left out where they are
-// half of the part: Envoy would use them again (its panic threshold).
+// Part returns the indexes of the client's endpoints in ascending order. Leaving endpoints are omitted if they make up
+// half of the part, because Envoy would reach its panic threshold and send them traffic again.
 func (l *Layout) Part(c Client) []int32 {
 	last := make([]uint64, len(l.groups))
 	for i := range l.groups {
@@ -144,7 +151,8 @@ func (l *Layout) Part(c Client) []int32 {
 	return part
 }
 
-// last returns the rank of the last endpoint of g that a client has. It sorts only those whose ranks begin with the same byte.
+// cutoffRank returns the highest rank among the group's endpoints in the client's part. It is a radix selection, which
+// sorts only the ranks that share their first byte with the result.
 func (g *group) last(c Client) uint64 {
 	if g.quota == len(g.keys) {
 		return math.MaxUint64
@@ -169,13 +177,14 @@ func (g *group) last(c Client) uint64 {
 
 func (c Client) rank(key uint64) uint64 { return mix(uint64(c) ^ key) }
 
-// keyOf goes by the address: a process that is started again there has the same clients.
+// hashAddress returns an endpoint's hash key. It depends only on the address, so a process that restarts at the same
+// address keeps its clients.
 func keyOf(addr netip.AddrPort) uint64 {
 	ip := addr.Addr().As16()
 	return mix(mix(mix(binary.BigEndian.Uint64(ip[:8]))^binary.BigEndian.Uint64(ip[8:])) ^ uint64(addr.Port()))
 }
 
-// mix is the last step of SplitMix64 (Steele, Lea and Flood, 2014): each bit of x changes half of all bits.
+// mix is the finalizer of SplitMix64 (Steele, Lea and Flood, 2014). Each input bit flips about half of the output bits.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

@@ -1,15 +1,16 @@
 package aperture
 
-// leastClients is how many clients of a Crowd each endpoint has.
+// minClientsPerEndpoint is the number of clients from a Population that each endpoint should have.
 const leastClients = 20
 
-// Crowd is clients that together use all endpoints of a service. The fewer they are, the larger their parts. Each EDS
-// server counts its own clients: those of others only add to what an endpoint has. The zero Crowd has no client.
+// Population is a set of clients that together must cover all endpoints of a service. The fewer clients there are, the
+// larger each part has to be. Each EDS server counts only its own clients, which is safe because the clients of other
+// servers can only add coverage. The zero value is empty.
 type Crowd struct {
-	same    map[Client]int // how many there are of each
+	same    map[Client]int // Number of clients with each identity.
 	all     int
-	squares int // of the numbers in same
-	size    int // of a part, as Size returned it last
+	squares int // Sum of the squares of counts.
+	size    int // The part size that PartSize chose last.
 }
 
 // Join adds a client.
@@ -21,7 +22,7 @@ func (c *Crowd) Join(client Client) {
 	c.same[client]++
 }
 
-// Leave takes a client out that has joined, and reports whether it was the last one.
+// Leave removes a client that has joined, and reports whether it was the last.
 func (c *Crowd) Leave(client Client) (last bool) {
 	c.same[client]--
 	c.all, c.squares = c.all-1, c.squares-2*c.same[client]-1
@@ -31,10 +32,12 @@ func (c *Crowd) Leave(client Client) (last bool) {
 	return c.all == 0
 }
 
-// Size returns how many of so many endpoints each client is to have, where least are asked for; 0 for all. Another size concerns all
-// clients. So it has few steps, and shrinks only where it still could with a sixteenth of the clients less.
+// PartSize returns how many endpoints each client should get, which is at least minSize, or 0 if clients need all
+// endpoints. Changing the size affects every client, so it moves in large steps and has hysteresis: it shrinks only if
+// the smaller size would still suffice with 1/16 fewer clients.
 func (c *Crowd) Size(least, endpoints int) int {
-	clients := c.all * c.all / max(1, c.squares) // those that cannot be told apart have the same part, and count for less
+	// Clients with the same identity get the same part, so they count for less.
+	clients := c.all * c.all / max(1, c.squares)
 	needed, ample := enough(least, endpoints, clients), enough(least, endpoints, clients*15/16)
 	size := needed
 	for size < min(c.size, ample) {
@@ -48,13 +51,15 @@ func (c *Crowd) Size(least, endpoints int) int {
 
 func larger(size int) int { return size + (size+1)/2 }
 
-// enough returns the first step from least on with which each endpoint has leastClients. How many it has is binomial:
-// the mean has to be four standard deviations above that, which leaves fewer than one endpoint in 100,000 below.
+// sufficientSize returns the first step, starting at minSize, that gives each endpoint minClientsPerEndpoint clients.
+// The number of clients per endpoint is binomially distributed. Its mean must be four standard deviations above the
+// minimum, which leaves fewer than one endpoint in 100,000 below it.
 func enough(least, endpoints, clients int) int {
 	size := least
 	for ; size < endpoints; size = larger(size) {
 		n, k, of := int64(clients), int64(size), int64(endpoints)
-		above := n*k - leastClients*of // times of, as is the deviation
+		// Both this margin and the deviation are multiplied by total, to stay in integers.
+		above := n*k - leastClients*of
 		if above > 0 && above >= 16*n*k*(of-k)/above {
 			break
 		}
