@@ -27,7 +27,7 @@ import (
 )
 
 // minPerGroup is the minimum number of endpoints that each group contributes to a part.
-const leastOfGroup = 3
+const minPerGroup = 3
 
 // Client is a hash that identifies a client.
 type Client uint64
@@ -50,13 +50,13 @@ type Endpoint struct {
 
 // Layout holds what all parts of one size have in common. It is immutable.
 type Layout struct {
-	members []member
-	groups  []group
-	size    int // Number of endpoints in a part, excluding leaving endpoints.
-	shift   int // Right shift applied to scaled weights, or -1 if weights are not scaled.
+	endpoints []hashedEndpoint
+	groups    []group
+	size      int // Number of endpoints in a part, excluding leaving endpoints.
+	shift     int // Right shift applied to scaled weights, or -1 if weights are not scaled.
 }
 
-type member struct {
+type hashedEndpoint struct {
 	key     uint64
 	group   int32
 	leaving bool
@@ -71,15 +71,15 @@ type group struct {
 // NewLayout returns the layout for parts of at least size endpoints. If there are fewer endpoints, a part has all of
 // them.
 func NewLayout(endpoints []Endpoint, size int) *Layout {
-	l := &Layout{members: make([]member, len(endpoints)), shift: -1}
+	l := &Layout{endpoints: make([]hashedEndpoint, len(endpoints)), shift: -1}
 	staying, weights := 0, uint64(0)
 	for i, e := range endpoints {
-		l.members[i] = member{keyOf(e.Addr), int32(e.Group), e.Leaving}
+		l.endpoints[i] = hashedEndpoint{hashAddress(e.Addr), int32(e.Group), e.Leaving}
 		for len(l.groups) <= e.Group {
 			l.groups = append(l.groups, group{scale: fullScale})
 		}
 		if weights += uint64(e.Weight); !e.Leaving {
-			l.groups[e.Group].keys = append(l.groups[e.Group].keys, l.members[i].key)
+			l.groups[e.Group].keys = append(l.groups[e.Group].keys, l.endpoints[i].key)
 			staying++
 		}
 	}
@@ -88,7 +88,7 @@ func NewLayout(endpoints []Endpoint, size int) *Layout {
 		if len(g.keys) == 0 {
 			continue
 		}
-		g.allot(uint64(min(size, staying)), uint64(staying))
+		g.setQuota(uint64(min(size, staying)), uint64(staying))
 		l.size += g.quota
 		if g.scale < fullScale {
 			// Envoy sums weights in 32 bits, and grpc-java in 31 bits.
@@ -99,61 +99,61 @@ func NewLayout(endpoints []Endpoint, size int) *Layout {
 }
 
 const (
-	whole     = 1 << 24 // The value 1 in fixed-point fractions.
-	fullScale = 1 << 10
+	fixedPointOne = 1 << 24 // The value 1 in fixed-point fractions.
+	fullScale     = 1 << 10
 )
 
 // setQuota sets the group's quota and weight scale for parts that take size endpoints out of total.
-func (g *group) allot(size, of uint64) {
+func (g *group) setQuota(size, total uint64) {
 	n := uint64(len(g.keys))
-	quota := min(n, max(leastOfGroup, (size*coarse(n, of)+whole-1)/whole))
+	quota := min(n, max(minPerGroup, (size*roundUpFraction(n, total)+fixedPointOne-1)/fixedPointOne))
 	g.quota = int(quota)
-	if due, has := n*size, quota*of; 25*due < 24*has {
-		g.scale = max(1, (coarse(due, has)*fullScale+whole/2)/whole)
+	if fair, actual := n*size, quota*total; 25*fair < 24*actual {
+		g.scale = max(1, (roundUpFraction(fair, actual)*fullScale+fixedPointOne/2)/fixedPointOne)
 	}
 }
 
 // roundUpFraction rounds numerator/denominator up in steps of 2%, and returns it as a fraction of fixedPointOne.
 // Changing a quota or a weight affects every client, so these values must not change each time an endpoint is added. No
 // step lies close to 1/2, 1/3, 1/4 or 1/5.
-func coarse(part, of uint64) uint64 {
-	step := uint64(whole)
-	for next := step * 49 / 50; next*of >= part*whole; next = next * 49 / 50 {
+func roundUpFraction(numerator, denominator uint64) uint64 {
+	step := uint64(fixedPointOne)
+	for next := step * 49 / 50; next*denominator >= numerator*fixedPointOne; next = next * 49 / 50 {
 		step = next
 	}
 	return step
 }
 
 // Weight returns the weight that the endpoint at index i has within a part, given its configured weight.
-func (l *Layout) Weight(i int, own uint32) uint32 {
+func (l *Layout) Weight(i int, configured uint32) uint32 {
 	if l.shift < 0 {
-		return own
+		return configured
 	}
-	return uint32(max(1, uint64(own)*l.groups[l.members[i].group].scale>>l.shift))
+	return uint32(max(1, uint64(configured)*l.groups[l.endpoints[i].group].scale>>l.shift))
 }
 
 // Part returns the indexes of the client's endpoints in ascending order. Leaving endpoints are omitted if they make up
 // half of the part, because Envoy would reach its panic threshold and send them traffic again.
 func (l *Layout) Part(c Client) []int32 {
-	last := make([]uint64, len(l.groups))
+	cutoffs := make([]uint64, len(l.groups))
 	for i := range l.groups {
-		last[i] = l.groups[i].last(c)
+		cutoffs[i] = l.groups[i].cutoffRank(c)
 	}
 	part := make([]int32, 0, l.size+1)
-	for i, m := range l.members {
-		if c.rank(m.key) <= last[m.group] {
+	for i, m := range l.endpoints {
+		if c.rank(m.key) <= cutoffs[m.group] {
 			part = append(part, int32(i))
 		}
 	}
 	if len(part) >= 2*l.size {
-		part = slices.DeleteFunc(part, func(i int32) bool { return l.members[i].leaving })
+		part = slices.DeleteFunc(part, func(i int32) bool { return l.endpoints[i].leaving })
 	}
 	return part
 }
 
 // cutoffRank returns the highest rank among the group's endpoints in the client's part. It is a radix selection, which
 // sorts only the ranks that share their first byte with the result.
-func (g *group) last(c Client) uint64 {
+func (g *group) cutoffRank(c Client) uint64 {
 	if g.quota == len(g.keys) {
 		return math.MaxUint64
 	}
@@ -161,25 +161,25 @@ func (g *group) last(c Client) uint64 {
 	for _, key := range g.keys {
 		counts[c.rank(key)>>56]++
 	}
-	first, left := uint64(0), g.quota
-	for ; left > counts[first]; first++ {
-		left -= counts[first]
+	bucket, remaining := uint64(0), g.quota
+	for ; remaining > counts[bucket]; bucket++ {
+		remaining -= counts[bucket]
 	}
-	ranks := make([]uint64, 0, counts[first])
+	ranks := make([]uint64, 0, counts[bucket])
 	for _, key := range g.keys {
-		if rank := c.rank(key); rank>>56 == first {
+		if rank := c.rank(key); rank>>56 == bucket {
 			ranks = append(ranks, rank)
 		}
 	}
 	slices.Sort(ranks)
-	return ranks[left-1]
+	return ranks[remaining-1]
 }
 
 func (c Client) rank(key uint64) uint64 { return mix(uint64(c) ^ key) }
 
 // hashAddress returns an endpoint's hash key. It depends only on the address, so a process that restarts at the same
 // address keeps its clients.
-func keyOf(addr netip.AddrPort) uint64 {
+func hashAddress(addr netip.AddrPort) uint64 {
 	ip := addr.Addr().As16()
 	return mix(mix(mix(binary.BigEndian.Uint64(ip[:8]))^binary.BigEndian.Uint64(ip[8:])) ^ uint64(addr.Port()))
 }

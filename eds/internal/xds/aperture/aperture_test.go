@@ -163,8 +163,8 @@ func TestWeightsOfAPartFitThirtyOneBits(t *testing.T) {
 	}
 }
 
-func crowdOf(clients int) *aperture.Crowd {
-	c := new(aperture.Crowd)
+func crowdOf(clients int) *aperture.Population {
+	c := new(aperture.Population)
 	for i := range clients {
 		c.Join(client(i))
 	}
@@ -174,7 +174,7 @@ func crowdOf(clients int) *aperture.Crowd {
 func TestPartsGrowUntilEachEndpointHasTwentyClients(t *testing.T) {
 	list := service(2000)
 	for clients, want := range map[int]int{1: 0, 20: 0, 50: 1520, 100: 1013, 300: 300, 500: 200, 1000: 200} {
-		size := crowdOf(clients).Size(200, len(list))
+		size := crowdOf(clients).PartSize(200, len(list))
 		if size != want {
 			t.Errorf("each of %d clients has %d endpoints, want %d", clients, size, want)
 		}
@@ -192,7 +192,7 @@ func TestClientsThatCannotBeToldApartHaveAllEndpoints(t *testing.T) {
 	for range 900 {
 		c.Join(client(0))
 	}
-	if size := c.Size(1000, 10_000); size != 0 {
+	if size := c.PartSize(1000, 10_000); size != 0 {
 		t.Errorf("each has %d endpoints", size)
 	}
 }
@@ -200,14 +200,14 @@ func TestClientsThatCannotBeToldApartHaveAllEndpoints(t *testing.T) {
 func TestClientThatLeavesAndReturnsChangesPartsOnceAtMost(t *testing.T) {
 	for clients := 20; clients < 600; clients++ {
 		c := crowdOf(clients)
-		last, changes := c.Size(1000, 10_000), 0
+		last, changes := c.PartSize(1000, 10_000), 0
 		for i := range 6 {
 			if i%2 == 0 {
 				c.Leave(client(0))
 			} else {
 				c.Join(client(0))
 			}
-			if size := c.Size(1000, 10_000); size != last {
+			if size := c.PartSize(1000, 10_000); size != last {
 				last, changes = size, changes+1
 			}
 		}

@@ -20,8 +20,8 @@ import (
 
 // sizedCrowd is the streams of a service that prefer the same endpoints.
 type sizedCrowd struct {
-	aperture.Crowd              // guarded by cache.mu
-	size           atomic.Int64 // of their parts; 0 for all endpoints
+	aperture.Population              // guarded by cache.mu
+	size                atomic.Int64 // of their parts; 0 for all endpoints
 }
 
 // seat is the place of a stream in a crowd.
@@ -135,7 +135,7 @@ func (c *Cache) reseat(e *entry, before *assignment.Assignment) {
 
 // resize has the parts of a crowd follow how many its clients and the endpoints are. The caller holds mu.
 func (c *Cache) resize(e *entry, of *sizedCrowd) {
-	size := int64(of.Size(e.current.Aperture.Size, len(e.current.Endpoints)))
+	size := int64(of.PartSize(e.current.Aperture.Size, len(e.current.Endpoints)))
 	if of.size.Swap(size) == size {
 		return
 	}
