@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// Find returns the resource with a name; nil if there is none.
+// Find returns the resource with the given name, or nil if there is none.
 func (s Set) Find(name string) *Resource {
 	if i, ok := s.search(name); ok {
 		return s.Resources[i]
@@ -14,19 +14,20 @@ func (s Set) Find(name string) *Resource {
 	return nil
 }
 
-// Has reports whether s has a resource in this version.
+// Has reports whether s contains the same version of r.
 func (s Set) Has(r *Resource) bool {
 	same := s.Find(r.Name)
 	return same != nil && same.Version == r.Version
 }
 
-// Except returns s with what has changed since before, but for the resources that left returns
-// true for: these are as before has them.
+// HoldBack returns s, except that new or changed resources for which shouldHold returns true stay as they are in
+// before. A held resource that before does not contain is omitted.
 func (s Set) Except(before Set, left func(*Resource) bool) Set {
 	if s.Version == before.Version {
 		return s
 	}
-	var old map[string]*Resource // by name; nil for what before does not have
+	// Previous versions of the held resources, by name. The value is nil for a new resource.
+	var old map[string]*Resource
 	changed := before.Version == ""
 	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
 		switch {

@@ -17,10 +17,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// patience returns for how long Envoy waits for the endpoints of a cluster that is new or has changed,
-// where there are so many services: when it starts, it makes all clusters before it reads any endpoints.
-// Over delta ADS it then uses those that it has. Each step changes all clusters, so there are few, and a
-// service that comes and goes takes none: it stays as it was before until half of the services are gone.
+// fetchTimeout returns the initial_fetch_timeout for clusters: how long Envoy waits for the endpoints of a new or
+// changed cluster. It grows with the number of services, because a starting Envoy creates all clusters before it reads
+// any endpoints. Over delta ADS, Envoy uses the endpoints that it already has when the timeout expires.
+//
+// Changing the timeout changes every cluster, so it moves in large steps and has hysteresis: it keeps its previous
+// value until half of the services are gone.
 func patience(services int, before time.Duration) time.Duration {
 	return max(patienceFor(services), min(before, patienceFor(2*services)))
 }
@@ -38,8 +40,8 @@ const (
 	patienceStep      = 4
 )
 
-// settings are what a cluster is made of: the operator's or the fleet's, never a single
-// member's.
+// settings holds the inputs to a service's cluster. They come from the operator or from the fleet as a whole, never
+// from a single member.
 type settings struct {
 	name, protocol, policy string
 	near                   zoneaware.Scope
@@ -49,22 +51,22 @@ func settingsOf(s *registry.Service) settings {
 	return settings{name: s.Name, protocol: s.Protocol, policy: s.Policy, near: s.Near}
 }
 
-// SameCluster reports whether a service has the same cluster in both of its states.
+// SameCluster reports whether two states of a service produce the same cluster.
 func SameCluster(a, b *registry.Service) bool { return settingsOf(a) == settingsOf(b) }
 
 func (s settings) are(of registry.Service) bool { return s == settingsOf(&of) }
 
 func (s settings) compare(name string) int { return strings.Compare(s.name, name) }
 
-// service is one that has a cluster.
+// service holds the cluster of a service and the inputs that it was built from.
 type service struct {
 	settings
 	patience time.Duration
-	cluster  *Resource // nil if Envoy would reject it
+	cluster  *Resource // Nil if Envoy would reject the cluster.
 }
 
-// services returns those with these settings, sorted by name. What stays as it was is taken
-// from before.
+// buildServices builds a service for each entry of list, which is sorted by name. Unchanged services are reused from
+// before.
 func (m *maker) services(before []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {
@@ -85,7 +87,7 @@ func (m *maker) service(s settings) *service {
 	}
 	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.patience), envoyconfig.DefaultConnectTimeout)
 	envoyconfig.Unlimit(cluster)
-	// It makes gRPC clients report their requests. Envoy does so where its bootstrap says.
+	// This makes gRPC clients send load reports. Envoy sends them only if its bootstrap says so.
 	cluster.LrsServer = &corev3.ConfigSource{ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}}}
 	if s.protocol == "h2" {
 		m.SpeakHTTP2(cluster, &corev3.Http2ProtocolOptions{})
@@ -104,7 +106,7 @@ func (m *maker) service(s settings) *service {
 	return made
 }
 
-// policies are the ways to choose an endpoint, as operators name them.
+// lbPolicies maps the policy names that operators use to Envoy's load balancing policies.
 var policies = map[string]clusterv3.Cluster_LbPolicy{
 	"":              clusterv3.Cluster_ROUND_ROBIN,
 	"round_robin":   clusterv3.Cluster_ROUND_ROBIN,

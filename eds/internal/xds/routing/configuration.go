@@ -7,13 +7,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// RoutesName is the name of the only RouteConfiguration that has routes. Listeners of users may ask for it.
+// RoutesName is the name of the only RouteConfiguration that contains routes. Users' own listeners may subscribe to it.
 const RoutesName = envoyconfig.RoutesName
 
-const fieldVirtualHosts protowire.Number = 2 // of RouteConfiguration
+const fieldVirtualHosts protowire.Number = 2 // In RouteConfiguration.
 
-// RoutesOf joins virtual hosts, as Table.Hosts has them, to the only RouteConfiguration. It has
-// their version.
+// RoutesOf combines virtual hosts, such as those in Table.Hosts, into the RouteConfiguration named RoutesName. The
+// result has the same version as hosts.
 func RoutesOf(hosts Set) Set {
 	head := new(maker).encode(&routev3.RouteConfiguration{Name: RoutesName, IgnorePortInHostMatching: true})
 	size := len(head)
@@ -27,14 +27,15 @@ func RoutesOf(hosts Set) Set {
 	return SetOf([]*Resource{newResource(RoutesURL, RoutesName, hosts.Version, b)})
 }
 
-// NoRoutes returns a RouteConfiguration with a name that a listener asks for, and that does not exist.
-// Envoy opens the listener once it has it, and answers 404.
+// EmptyRoutes returns an empty RouteConfiguration for a listener that subscribes to an unknown name. Once Envoy has
+// received it, the listener opens and responds with 404.
 func NoRoutes(name string) *Resource {
 	b := new(maker).encode(&routev3.RouteConfiguration{Name: name})
 	return newResource(RoutesURL, name, versionOf(0, b), b)
 }
 
-// newHost returns a virtual host with so many rules. It is sent as a part of RoutesOf alone.
+// newHostResource returns the resource for an encoded virtual host with the given number of rules. A virtual host is
+// never sent by itself, only as part of the result of RoutesOf.
 func newHost(name string, rules int, message []byte) *Resource {
 	return &Resource{Name: name, Version: versionOf(rules, message), host: message}
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// Listeners returns listeners at these addresses, which take their routes from RoutesName, and where
-// requests may choose endpoints by sets of tags. What they contain depends on nothing else: a
-// listener that changes drains its connections.
+// Listeners returns listeners for the given addresses. They take their routes from RoutesName, and let requests select
+// endpoints on the tags in subsets. Their content depends on nothing else, because Envoy drains the connections of a
+// listener whenever it changes.
 func Listeners(at []netip.AddrPort, subsets [][]string) (Set, error) {
 	var m maker
 	list := make([]*Resource, 0, len(at))
 	for _, addr := range at {
-		ip := addr.Addr().Unmap() // Envoy would listen with IPv6
+		ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
 		manager := m.ConnectionManager()
 		m.ChooseByHeader(manager, subsets)
 		envoyconfig.FollowRoutes(manager)
@@ -31,10 +31,9 @@ func Listeners(at []netip.AddrPort, subsets [][]string) (Set, error) {
 	return SetOf(list), m.err()
 }
 
-// APIListeners returns what gRPC clients without a proxy ask for first: a listener named as
-// the target of a channel, "xds:///payments" or "xds:///payments:80", which leads all calls to
-// the cluster of that service. Those that before has, which APIListeners returned, are taken from
-// there.
+// APIListeners returns the listeners for proxyless gRPC clients, which request them before anything else. Each listener
+// is named after a channel's target, as in "xds:///payments" or "xds:///payments:80", and routes all calls to that
+// service's cluster. Listeners are reused from before, which is an earlier result of APIListeners.
 func APIListeners(targets []string, before Set) Set {
 	var m maker
 	list := make([]*Resource, 0, len(targets))

@@ -10,11 +10,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// maker encodes resources, and joins the errors in doing so.
+// builder builds and encodes resources, and accumulates any errors.
 type maker struct {
 	envoyconfig.Packer
 	options  Options
-	patience time.Duration // of Envoys that wait for the endpoints of a cluster
+	patience time.Duration // How long Envoy waits for the endpoints of a cluster.
 }
 
 func (m *maker) err() error {
@@ -24,14 +24,14 @@ func (m *maker) err() error {
 	return fmt.Errorf("make clusters and routes: %w", m.Err)
 }
 
-// encode encodes a message; nil if it cannot.
+// encode returns the encoded message, or nil after recording an error.
 func (m *maker) encode(message proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
 	m.Err = errors.Join(m.Err, err)
 	return b
 }
 
-// finish makes the resources of a table from its services and hosts.
+// fillResourceSets derives the exported resource sets of a table from its services and hosts.
 func finish(t *Table) *Table {
 	var clusters, hosts []*Resource
 	for _, s := range t.services {

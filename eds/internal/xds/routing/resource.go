@@ -14,43 +14,43 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// The type URLs of what this package makes.
+// The xDS type URLs of the resources that this package builds.
 const (
 	ClusterURL  = "type.googleapis.com/envoy.config.cluster.v3.Cluster"
 	RoutesURL   = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration"
 	ListenerURL = "type.googleapis.com/envoy.config.listener.v3.Listener"
 )
 
-// Wildcard is the name that stands for all resources.
+// Wildcard is the resource name that subscribes to all resources.
 const Wildcard = "*"
 
-// The numbers of the fields that are written here, from their .proto files.
+// Numbers of the protobuf fields that this package writes by hand, taken from the .proto files.
 const (
-	fieldAnyType   protowire.Number = 1 // of Any
+	fieldAnyType   protowire.Number = 1 // In Any.
 	fieldAnyValue  protowire.Number = 2
-	fieldRevision  protowire.Number = 1 // of Resource: its version
+	fieldRevision  protowire.Number = 1 // In Resource.
 	fieldName      protowire.Number = 3
-	fieldResources protowire.Number = 2 // of both kinds of response; "resource" of Resource has the same
+	fieldResources protowire.Number = 2 // In both response types. Resource.resource has the same number.
 )
 
-// Resource is an encoded resource, and never changes. All clients share its bytes.
+// Resource is an encoded xDS resource. It is immutable, and all clients share its bytes.
 type Resource struct {
 	Name     string
 	Version  string
-	Clusters []string // that a virtual host leads to, sorted
+	Clusters []string // Clusters lists the clusters that a virtual host routes to, sorted by name.
 
 	delta mem.Buffer
 	sotw  mem.Buffer
-	host  []byte // the message of a virtual host, which has neither of them
+	host  []byte // The encoded message of a virtual host, for which delta and sotw are nil.
 }
 
-// Delta is the field "resources" of a DeltaDiscoveryResponse.
+// Delta returns the resource encoded as a "resources" field of a DeltaDiscoveryResponse.
 func (r *Resource) Delta() mem.Buffer { return r.delta }
 
-// Sotw is the field "resources" of a DiscoveryResponse.
+// Sotw returns the resource encoded as a "resources" field of a state-of-the-world DiscoveryResponse.
 func (r *Resource) Sotw() mem.Buffer { return r.sotw }
 
-// newResource returns the resource with this encoded message.
+// newResource wraps an encoded message in a Resource.
 func newResource(typeURL, name, version string, message []byte) *Resource {
 	packed := appendBytes(appendBytes(nil, fieldAnyType, typeURL), fieldAnyValue, message)
 	r := &Resource{Name: name, Version: version}
@@ -65,8 +65,8 @@ func appendBytes[T string | []byte](b []byte, num protowire.Number, content T) [
 	return append(protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(len(content))), content...)
 }
 
-// A version is "REVISION-SERVICES-DIGEST", like that of an assignment: a client that connects
-// to another server says with it how many services it knows.
+// A version has the form "REVISION-SERVICES-DIGEST", like the version of an assignment. When a client connects to
+// another server, its version tells that server how many services the client knows.
 const revision = "1"
 
 func versionOf(services int, content []byte) string {
@@ -74,7 +74,7 @@ func versionOf(services int, content []byte) string {
 	return fmt.Sprintf("%s-%d-%s", revision, services, hex.EncodeToString(sum[:8]))
 }
 
-// Services reads from a version for how many services its content stands; 0 if it does not say.
+// ServiceCount returns the number of services recorded in a version, or 0 if the version has no count.
 func Services(version string) int {
 	parts := strings.Split(version, "-")
 	if len(parts) != 3 {
@@ -87,13 +87,15 @@ func Services(version string) int {
 	return int(n)
 }
 
-// Set is resources of one type, sorted by name, as a client has them. It never changes.
+// Set is an immutable list of resources of one type, sorted by name.
 type Set struct {
 	Resources []*Resource
-	Version   string // derived from theirs; "" only of the zero value, which is no answer
+	// Version is derived from the resources' versions. It is empty only in the zero Set, which means "no response"
+	// rather than "no resources".
+	Version string
 }
 
-// SetOf returns a set of resources, which it keeps and sorts.
+// SetOf returns a Set of the given resources. It sorts and retains the slice.
 func SetOf(resources []*Resource) Set {
 	slices.SortFunc(resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) })
 	if len(resources) == 1 {
@@ -108,7 +110,7 @@ func SetOf(resources []*Resource) Set {
 	return Set{resources, versionOf(services, all)}
 }
 
-// Held is what a client says that it has: versions by name. Their bytes are unknown.
+// SetOfVersions returns a Set for the versions that a client reports, keyed by name. The resources have no content.
 func Held(versions map[string]string) Set {
 	if len(versions) == 0 {
 		return Set{}
@@ -124,7 +126,7 @@ func (s Set) search(name string) (int, bool) {
 	return slices.BinarySearchFunc(s.Resources, name, func(r *Resource, name string) int { return strings.Compare(r.Name, name) })
 }
 
-// Only returns the resources with these names.
+// Only returns the resources with the given names.
 func (s Set) Only(names []string) Set {
 	found := make([]*Resource, 0, len(names))
 	for _, name := range names {
@@ -138,7 +140,8 @@ func (s Set) Only(names []string) Set {
 	return SetOf(found)
 }
 
-// Stale returns a set in which these names are of an unknown version, so that Since has them.
+// Invalidate returns a copy of s in which the given names have an unknown version, so that a Diff against the copy
+// includes them.
 func (s Set) Stale(names []string) Set {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	names = slices.DeleteFunc(names, func(name string) bool { return name == Wildcard })
@@ -156,8 +159,8 @@ func (s Set) Stale(names []string) Set {
 	return SetOf(all)
 }
 
-// Since returns what a client that has before must receive to have s: resources that are new
-// or changed, and the names of those that it must remove.
+// Diff returns what a client that has before must receive in order to have s: the new or changed resources, and the
+// names of the removed resources.
 func (s Set) Since(before Set) (changed []*Resource, removed []string) {
 	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
 		switch {

@@ -17,18 +17,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// idleTimeout ends a request without a byte. It is in place of Envoy's 15 s for a whole response,
-// which would end streams.
+// idleTimeout ends a request that has transferred no data for this long. It replaces Envoy's default timeout of 15 s
+// for the whole response, which would cut off streaming responses.
 const idleTimeout = time.Hour
 
-// host is a virtual host.
+// virtualHost holds an encoded virtual host and the rules that it was built from.
 type host struct {
 	name     string
-	rules    []route.Rule // as a route.Table has them
-	resource *Resource    // nil if Envoy would reject all of it
+	rules    []route.Rule // In the same order as in route.Table.
+	resource *Resource    // Nil if Envoy would reject every rule.
 }
 
-// hosts returns the virtual hosts of rules. What stays as it was is taken from before.
+// buildHosts builds the virtual hosts for rules. Unchanged hosts are reused from before.
 func (m *maker) hosts(before []*host, rules []route.Rule) []*host {
 	var next []*host
 	for len(rules) > 0 {
@@ -47,11 +47,11 @@ func (m *maker) hosts(before []*host, rules []route.Rule) []*host {
 	return next
 }
 
-// leadAlike reports whether Envoy receives the same of two rules.
+// sameRouting reports whether two rules produce the same Envoy routes.
 func leadAlike(a, b route.Rule) bool { return a.Route == b.Route && slices.Equal(a.To, b.To) }
 
-// host makes a virtual host. Envoy takes or rejects all virtual hosts together, so that a rule
-// that it would reject is left out.
+// buildHost builds a virtual host. Envoy accepts or rejects all virtual hosts together, so any rule that it would
+// reject is omitted.
 func (m *maker) host(name string, rules []route.Rule) *host {
 	virtual, to := &routev3.VirtualHost{Name: name, Domains: []string{name}}, []string(nil)
 	for _, r := range rules {
@@ -64,7 +64,7 @@ func (m *maker) host(name string, rules []route.Rule) *host {
 			to = append(to, t.Service)
 		}
 	}
-	made := &host{name: name, rules: slices.Clone(rules)} // the rest of the table is not kept
+	made := &host{name: name, rules: slices.Clone(rules)} // Cloning avoids retaining the rest of the route table.
 	if len(virtual.GetRoutes()) > 0 {
 		made.resource = newHost(name, len(rules), m.encode(virtual))
 		made.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(to)))
@@ -72,7 +72,8 @@ func (m *maker) host(name string, rules []route.Rule) *host {
 	return made
 }
 
-// check has the rules of Envoy, and keeps requests away from the EDS servers.
+// validateRule applies Envoy's validation rules, and rejects reserved cluster names so that requests cannot be routed
+// to the EDS servers.
 func (m *maker) check(r route.Rule) error {
 	if _, err := fleet.ParseRoute(r.Route.String()); err != nil {
 		return err
@@ -90,7 +91,7 @@ func (m *maker) check(r route.Rule) error {
 	return nil
 }
 
-// routesOf returns the routes of a rule: one for safe methods and one for the others.
+// routesOf returns the two routes for a rule: one for safe HTTP methods and one for all other methods.
 func (m *maker) routesOf(r route.Rule) []*routev3.Route {
 	routes := m.Routes("")
 	for _, to := range routes {
@@ -101,14 +102,15 @@ func (m *maker) routesOf(r route.Rule) []*routev3.Route {
 		aim(action, r.To)
 		action.Timeout, action.IdleTimeout = durationpb.New(0), durationpb.New(idleTimeout)
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
-			ConnectionProperties: &routev3.RouteAction_HashPolicy_ConnectionProperties{SourceIp: true}, // for ring_hash and maglev alone
+			// Only ring_hash and maglev use this.
+			ConnectionProperties: &routev3.RouteAction_HashPolicy_ConnectionProperties{SourceIp: true},
 		}}}
 		action.UpgradeConfigs = []*routev3.RouteAction_UpgradeConfig{{UpgradeType: "websocket"}}
 	}
 	return routes
 }
 
-// aim leads an action to one service, or by weight to several.
+// setTargets points a route action at one service, or at several by weight.
 func aim(action *routev3.RouteAction, at []route.Target) {
 	if len(at) == 1 {
 		action.ClusterSpecifier = &routev3.RouteAction_Cluster{Cluster: at[0].Service}

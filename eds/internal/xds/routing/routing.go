@@ -1,8 +1,9 @@
-// Package routing makes of a Snapshot what an Envoy needs beside the endpoints: a cluster for each
-// service, the routes to them, and its listeners. It is pure: no clock, no goroutine, no I/O.
-// Versions are derived from content, so that servers that know the same services send the same. All
-// of it changes with services, not with endpoints, and is made by a goroutine beside the registry's
-// (feed.go of package xds), so that no assignment waits for it.
+// Package routing builds the resources other than endpoints that an Envoy needs: a cluster for each service in a
+// Snapshot, the routes to those clusters, and listeners. It is pure: it has no clock, goroutines or I/O. Versions are
+// derived from content, so servers that know the same services send the same versions.
+//
+// These resources change with the services rather than with their endpoints. Package xds builds them on a goroutine
+// separate from the registry's (see its feed.go), so that they never delay an endpoint update.
 package routing
 
 import (
@@ -16,48 +17,47 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
-// Options are an operator's settings of all clusters.
+// Options holds the operator's settings that apply to all clusters.
 type Options struct {
-	// Subsets are sets of tags by which a request may choose among the endpoints of a
-	// service.
+	// Subsets lists the sets of tags on which a request can select among the endpoints of a service.
 	Subsets [][]string
 
-	// Near is which endpoints clients prefer, unless an operator set it for a service. Envoys then
-	// follow the weights of localities: assignments say by them how much of a client's requests
-	// leaves its zone.
+	// Near is the scope, such as the zone, within which clients prefer endpoints, unless a service overrides it. It
+	// turns on locality-weighted load balancing, because assignments use locality weights to control how much of a
+	// client's traffic leaves its zone.
 	Near zoneaware.Scope
 
-	Reserved reserved.Names // services with these names have no cluster and no route
+	Reserved reserved.Names // Reserved lists the service names that get no cluster and no route.
 }
 
-// Table is the clusters and routes of all services, and never changes.
+// Table holds the clusters and routes of all services. It is immutable.
 type Table struct {
 	Clusters Set
-	Hosts    Set // the virtual hosts
-	Routes   Set // RoutesOf(Hosts)
+	Hosts    Set // Hosts holds the virtual hosts.
+	Routes   Set // Routes is RoutesOf(Hosts).
 
 	options  Options
-	patience time.Duration // of Envoys that wait for endpoints
-	listed   []settings    // of the services of the Snapshot that it was made of
-	routes   *route.Table  // of the same
-	services []*service    // sorted by name
-	hosts    []*host       // sorted by name
+	patience time.Duration // How long Envoy waits for the endpoints of a cluster.
+	listed   []settings    // Settings of the services in the Snapshot that the table was built from.
+	routes   *route.Table  // Routes of the same Snapshot.
+	services []*service    // Sorted by name.
+	hosts    []*host       // Sorted by name.
 }
 
 // New returns a table without services.
 func New(opts Options) *Table {
 	sets := make([][]string, len(opts.Subsets))
 	for i, set := range opts.Subsets {
-		sets[i] = slices.Sorted(slices.Values(set)) // another EDS server may have them in another order
+		// Another EDS server may have the keys in a different order, but must produce the same versions.
+		sets[i] = slices.Sorted(slices.Values(set))
 	}
 	slices.SortFunc(sets, slices.Compare)
 	return &Table{options: Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved}, patience: patienceFor(0)}
 }
 
-// Next returns the table of a Snapshot: t itself if that has the same services and routes. A
-// service whose endpoints have all left has a cluster and its routes for as long as the
-// Snapshot has it, so that its callers receive 503 and not 404. The error joins why something
-// was left out, once.
+// Next returns the table for a Snapshot, which is t itself if the services and routes have not changed. A service
+// without endpoints keeps its cluster and routes for as long as it is in the Snapshot, so that its callers get 503
+// rather than 404. The error explains any resources that were omitted, and reports each of them only once.
 func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	if t.Routes.Version != "" && t.routes == snap.Routes && slices.EqualFunc(t.listed, snap.Services, settings.are) {
 		return t, nil
@@ -67,7 +67,7 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 		next.listed[i] = settingsOf(&snap.Services[i])
 	}
 	var rules []route.Rule
-	if snap.Routes != nil { // nothing was decided yet
+	if snap.Routes != nil { // Routes is nil before the registry's first decision.
 		rules = snap.Routes.Rules
 	}
 	all := withTargets(next.listed, rules)
@@ -77,8 +77,8 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	return finish(next), m.err()
 }
 
-// withTargets adds the services that only routes name to others, which are sorted by name: their
-// callers receive 503, too.
+// withRouteTargets returns listed, which is sorted by name, plus the services that appear only as the target of a
+// route. Callers of those services also get 503.
 func withTargets(listed []settings, rules []route.Rule) []settings {
 	all := slices.Clone(listed)
 	for i := range rules {
@@ -92,8 +92,8 @@ func withTargets(listed []settings, rules []route.Rule) []settings {
 	return slices.Compact(all)
 }
 
-// For returns the part of t that a client may read. A route to several services is for those
-// that may read all of them.
+// Filter returns the part of t that a client is allowed to read. A route to several services is included only if the
+// client may read all of them.
 func (t *Table) For(may func(service string) bool) *Table {
 	part := &Table{options: t.options, patience: t.patience}
 	for _, s := range t.services {
@@ -112,14 +112,16 @@ func (t *Table) For(may func(service string) bool) *Table {
 			}
 		}
 	}
-	part.hosts = (&maker{options: t.options}).hosts(t.hosts, rules) // its errors are known from t
+	// Any errors were already reported when t was built.
+	part.hosts = (&maker{options: t.options}).hosts(t.hosts, rules)
 	return finish(part)
 }
 
-// Named returns the clusters of these services, whether they exist or not: Envoy would keep a
-// request for a cluster that it asked for, and was not sent, until its time is over. Those of
-// unknown services are taken from before, which Named returned, if that has them. To a client, a
-// service that it may not read is an unknown one.
+// NamedClusters returns clusters for the given services, whether or not they exist. If Envoy subscribes to a cluster
+// and does not receive it, requests for that cluster hang until they time out.
+//
+// The clusters of unknown services are reused from before, which is an earlier result of NamedClusters. A service that
+// the client may not read is treated as unknown.
 func (t *Table) Named(names []string, may func(service string) bool, before Set) Set {
 	m := maker{options: t.options, patience: t.patience}
 	found := make([]*Resource, 0, len(names))
@@ -130,7 +132,8 @@ func (t *Table) Named(names []string, may func(service string) bool, before Set)
 		hidden := may != nil && !may(name)
 		if i, ok := t.Clusters.search(name); ok && !hidden {
 			found = append(found, t.Clusters.Resources[i])
-		} else if i, ok := before.search(name); ok && !hidden { // else it may be the one of the table
+		} else if i, ok := before.search(name); ok && !hidden {
+			// For a hidden service, before may hold the real cluster, which must not be sent.
 			found = append(found, before.Resources[i])
 		} else if s := m.service(settings{name: name}); s.cluster != nil {
 			found = append(found, s.cluster)
@@ -139,7 +142,7 @@ func (t *Table) Named(names []string, may func(service string) bool, before Set)
 	return SetOf(found)
 }
 
-// APIClusters returns the clusters of these services for gRPC clients without a proxy, whether
-// they exist or not. Those clients reject most settings that an operator may choose for Envoys.
-// Clusters that before has, which APIClusters returned, are taken from there.
+// APIClusters returns clusters for proxyless gRPC clients, whether or not the services exist. It uses default settings,
+// because those clients reject most of the settings that an operator can choose for Envoy. Clusters are reused from
+// before, which is an earlier result of APIClusters.
 func APIClusters(names []string, before Set) Set { return New(Options{}).Named(names, nil, before) }
