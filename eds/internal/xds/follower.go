@@ -52,7 +52,7 @@ func (s *follower) named(a ask, table *routing.Table, may func(service string) b
 	case a.typeURL == routing.ClusterURL && s.grpc: // the cluster of each target, if without endpoints
 		return routing.APIClusters(a.names, before)
 	case a.typeURL == routing.ClusterURL:
-		return table.Named(a.names, may, before)
+		return table.NamedClusters(a.names, may, before)
 	case s.grpc:
 		return routing.APIListeners(a.names, before)
 	default:
@@ -148,7 +148,7 @@ func (s *follower) try(table *routing.Table, i *interest) {
 			return missing
 		}
 		if len(clusters.refused) > 0 {
-			want = want.Except(i.has, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.rejects) })
+			want = want.HoldBack(i.has, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.rejects) })
 		}
 	}
 	next, ok := i.next(want, wait)
@@ -156,7 +156,7 @@ func (s *follower) try(table *routing.Table, i *interest) {
 	switch {
 	case !ok && len(i.refused) < refused:
 		s.report(i)
-	case !ok || now.Before(s.feed.priorsEnd()) && routing.Services(next.Version) < i.prior:
+	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < i.prior:
 	default:
 		i.send, i.more, i.pushed = nil, send, time.Time{}
 		send(next)

@@ -111,14 +111,14 @@ func (f *feed) gather() []*group {
 // compare finds what the clients lack. A route to several services that waits for the cluster of
 // one keeps the others from no client: these may have routes of their own.
 func (c *group) compare() {
-	clusters, _ := c.clusters.want.Since(c.clusters.has)
+	clusters, _ := c.clusters.want.Diff(c.clusters.has)
 	for _, r := range clusters {
 		if c.clusters.has.Find(r.Name) == nil {
 			c.lacks[r.Name] = struct{}{}
 		}
 	}
 	var unrouted []string
-	hosts, _ := c.hosts.want.Since(c.hosts.has)
+	hosts, _ := c.hosts.want.Diff(c.hosts.has)
 	for _, r := range hosts {
 		waits := func(service string) bool { _, lacks := c.lacks[service]; return lacks }
 		if c.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, waits) {

@@ -26,7 +26,7 @@ func (a ask) routes() bool { return a.all || slices.Contains(a.names, routing.Ro
 func noRoutes(names []string) (list []*routing.Resource) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if name != routing.RoutesName && name != "" {
-			list = append(list, routing.NoRoutes(name))
+			list = append(list, routing.EmptyRoutes(name))
 		}
 	}
 	return list
@@ -79,11 +79,11 @@ func (i *interest) asks(a ask) {
 func (i *interest) connect(versions map[string]string) {
 	if i.typeURL == routing.RoutesURL {
 		i.came = versions[routing.RoutesName]
-		i.prior = routing.Services(i.came)
+		i.prior = routing.ServiceCount(i.came)
 		return
 	}
-	i.has = routing.Held(versions)
-	i.sent, i.prior = i.has, routing.Services(i.has.Version)
+	i.has = routing.SetOfVersions(versions)
+	i.sent, i.prior = i.has, routing.ServiceCount(i.has.Version)
 }
 
 // resend has a delta client answered about names, whatever it has.
@@ -94,5 +94,5 @@ func (i *interest) resend(names []string) {
 		i.absent = append(i.absent, names...)
 		return
 	}
-	i.has = i.has.Stale(names)
+	i.has = i.has.Invalidate(names)
 }

@@ -38,7 +38,7 @@ func (p *progress) next(want routing.Set, waits func(*routing.Resource) bool) (n
 	}
 	p.forget(want)
 	waiting, changes := false, 0
-	next = want.Except(p.has, func(r *routing.Resource) bool {
+	next = want.HoldBack(p.has, func(r *routing.Resource) bool {
 		switch {
 		case p.refused[r.Name] == r.Version:
 			return true
@@ -71,9 +71,9 @@ func (p *progress) push(next routing.Set) (changed []*routing.Resource, removed 
 	if p.sent.Version != p.has.Version {
 		p.try(p.sent) // it has not been answered
 	}
-	changed, removed = next.Since(p.has)
+	changed, removed = next.Diff(p.has)
 	for _, tried := range p.tried {
-		other, gone := next.Since(tried)
+		other, gone := next.Diff(tried)
 		changed, removed = append(changed, other...), append(removed, gone...)
 	}
 	if len(p.tried) > 0 {
@@ -94,7 +94,7 @@ func (p *progress) try(s routing.Set) {
 // accept notes an ACK of the last response.
 func (p *progress) accept() {
 	if p.most > 0 {
-		if changed, _ := p.sent.Since(p.has); len(changed) < p.most {
+		if changed, _ := p.sent.Diff(p.has); len(changed) < p.most {
 			p.most = 0
 		}
 		p.most *= 2
@@ -105,7 +105,7 @@ func (p *progress) accept() {
 // refuse notes a NACK of the last response, and returns the names that it may be about. With
 // apart the client applies by itself what is good in a response, as gRPC's do.
 func (p *progress) refuse(apart bool) (names []string) {
-	changed, _ := p.sent.Since(p.has)
+	changed, _ := p.sent.Diff(p.has)
 	for _, r := range changed {
 		names = append(names, r.Name)
 	}

@@ -156,7 +156,7 @@ func (s *stream) followSotw(req *cachev3.Request, sub cachev3.Subscription, out 
 	judged := s.other.judged
 	return s.follow(req.GetTypeUrl(), req.GetNode(), sub, func(i *interest) {
 		if first := i.opened == 0; first {
-			i.came, i.prior = req.GetVersionInfo(), routing.Services(req.GetVersionInfo())
+			i.came, i.prior = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
 			i.due = !i.all
 		} else if !judged && s.other.nonces[req.GetTypeUrl()] == "" { // else the client has yet to see a response
 			i.due = true

@@ -32,7 +32,7 @@ func (v *views) of(whole *routing.Table, may func(service string) bool) *routing
 	}
 	part := v.parts[string(rights)]
 	if part == nil {
-		part = whole.For(may)
+		part = whole.Filter(may)
 		v.parts[string(rights)] = part
 	}
 	return part

@@ -93,7 +93,7 @@ func (m *mux) remove(mark int) error { return m.clusters.DeleteResource(markOf(m
 
 // cluster is the one that rollcall sends.
 func cluster(service string) (*clusterv3.Cluster, error) {
-	sent := routing.New(routing.Options{}).Named([]string{service}, nil, routing.Set{}).Resources
+	sent := routing.New(routing.Options{}).NamedClusters([]string{service}, nil, routing.Set{}).Resources
 	var response discoveryv3.DeltaDiscoveryResponse
 	if err := proto.Unmarshal(sent[0].Delta().ReadOnlyData(), &response); err != nil {
 		return nil, fmt.Errorf("read the cluster of %s: %w", service, err)

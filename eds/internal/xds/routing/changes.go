@@ -22,34 +22,34 @@ func (s Set) Has(r *Resource) bool {
 
 // HoldBack returns s, except that new or changed resources for which shouldHold returns true stay as they are in
 // before. A held resource that before does not contain is omitted.
-func (s Set) Except(before Set, left func(*Resource) bool) Set {
+func (s Set) HoldBack(before Set, shouldHold func(*Resource) bool) Set {
 	if s.Version == before.Version {
 		return s
 	}
 	// Previous versions of the held resources, by name. The value is nil for a new resource.
-	var old map[string]*Resource
+	var held map[string]*Resource
 	changed := before.Version == ""
 	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
 		switch {
 		case was != nil && is != nil && was.Version == is.Version:
-		case is == nil || !left(is):
+		case is == nil || !shouldHold(is):
 			changed = true
 		default:
-			if old == nil {
-				old = make(map[string]*Resource)
+			if held == nil {
+				held = make(map[string]*Resource)
 			}
-			old[is.Name] = was
+			held[is.Name] = was
 		}
 	})
 	switch {
-	case old == nil:
+	case held == nil:
 		return s
 	case !changed:
 		return before
 	}
 	mixed := make([]*Resource, 0, len(s.Resources))
 	for _, r := range s.Resources {
-		if was, is := old[r.Name]; !is {
+		if was, is := held[r.Name]; !is {
 			mixed = append(mixed, r)
 		} else if was != nil {
 			mixed = append(mixed, was)

@@ -23,21 +23,21 @@ import (
 //
 // Changing the timeout changes every cluster, so it moves in large steps and has hysteresis: it keeps its previous
 // value until half of the services are gone.
-func patience(services int, before time.Duration) time.Duration {
-	return max(patienceFor(services), min(before, patienceFor(2*services)))
+func fetchTimeout(services int, previous time.Duration) time.Duration {
+	return max(fetchTimeoutFor(services), min(previous, fetchTimeoutFor(2*services)))
 }
 
-func patienceFor(services int) time.Duration {
-	wait := time.Second
-	for most := servicesInASecond; services > most; most *= patienceStep {
-		wait *= patienceStep
+func fetchTimeoutFor(services int) time.Duration {
+	timeout := time.Second
+	for limit := servicesPerSecond; services > limit; limit *= fetchTimeoutStep {
+		timeout *= fetchTimeoutStep
 	}
-	return wait
+	return timeout
 }
 
 const (
-	servicesInASecond = 100
-	patienceStep      = 4
+	servicesPerSecond = 100
+	fetchTimeoutStep  = 4
 )
 
 // settings holds the inputs to a service's cluster. They come from the operator or from the fleet as a whole, never
@@ -54,38 +54,38 @@ func settingsOf(s *registry.Service) settings {
 // SameCluster reports whether two states of a service produce the same cluster.
 func SameCluster(a, b *registry.Service) bool { return settingsOf(a) == settingsOf(b) }
 
-func (s settings) are(of registry.Service) bool { return s == settingsOf(&of) }
+func (s settings) matches(svc registry.Service) bool { return s == settingsOf(&svc) }
 
 func (s settings) compare(name string) int { return strings.Compare(s.name, name) }
 
 // service holds the cluster of a service and the inputs that it was built from.
 type service struct {
 	settings
-	patience time.Duration
-	cluster  *Resource // Nil if Envoy would reject the cluster.
+	fetchTimeout time.Duration
+	cluster      *Resource // Nil if Envoy would reject the cluster.
 }
 
 // buildServices builds a service for each entry of list, which is sorted by name. Unchanged services are reused from
 // before.
-func (m *maker) services(before []*service, list []settings) []*service {
+func (m *builder) buildServices(before []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {
 		at, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int { return b.compare(name) })
-		if known && before[at].settings == s && before[at].patience == m.patience {
+		if known && before[at].settings == s && before[at].fetchTimeout == m.fetchTimeout {
 			next[i] = before[at]
 		} else {
-			next[i] = m.service(s)
+			next[i] = m.buildService(s)
 		}
 	}
 	return next
 }
 
-func (m *maker) service(s settings) *service {
-	made := &service{settings: s, patience: m.patience}
+func (m *builder) buildService(s settings) *service {
+	built := &service{settings: s, fetchTimeout: m.fetchTimeout}
 	if fleet.CheckService(s.name) != nil || m.options.Reserved.Check(s.name) != nil {
-		return made
+		return built
 	}
-	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.patience), envoyconfig.DefaultConnectTimeout)
+	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.fetchTimeout), envoyconfig.DefaultConnectTimeout)
 	envoyconfig.Unlimit(cluster)
 	// This makes gRPC clients send load reports. Envoy sends them only if its bootstrap says so.
 	cluster.LrsServer = &corev3.ConfigSource{ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}}}
@@ -93,7 +93,7 @@ func (m *maker) service(s settings) *service {
 		m.SpeakHTTP2(cluster, &corev3.Http2ProtocolOptions{})
 	}
 	var known bool
-	if cluster.LbPolicy, known = policies[s.policy]; !known {
+	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
 		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown: its cluster has round_robin", s.policy, s.name))
 	}
 	if cmp.Or(s.near, m.options.Near).Ranks() {
@@ -101,13 +101,13 @@ func (m *maker) service(s settings) *service {
 	}
 	envoyconfig.Subsets(cluster, m.options.Subsets)
 	if b := m.encode(cluster); b != nil {
-		made.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
+		built.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
 	}
-	return made
+	return built
 }
 
 // lbPolicies maps the policy names that operators use to Envoy's load balancing policies.
-var policies = map[string]clusterv3.Cluster_LbPolicy{
+var lbPolicies = map[string]clusterv3.Cluster_LbPolicy{
 	"":              clusterv3.Cluster_ROUND_ROBIN,
 	"round_robin":   clusterv3.Cluster_ROUND_ROBIN,
 	"least_request": clusterv3.Cluster_LEAST_REQUEST,

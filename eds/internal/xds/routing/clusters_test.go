@@ -47,7 +47,7 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 	if after.Clusters.Resources[0] == table.Clusters.Resources[0] || after.Clusters.Resources[1] != table.Clusters.Resources[1] {
 		t.Error("other clusters were made than the one that changed")
 	}
-	named := after.Named([]string{"new", "unknown"}, nil, table.Named([]string{"new", "unknown"}, nil, Set{}))
+	named := after.NamedClusters([]string{"new", "unknown"}, nil, table.NamedClusters([]string{"new", "unknown"}, nil, Set{}))
 	if named.Resources[0] != after.Clusters.Resources[0] {
 		t.Error("a client that asks for the cluster by name keeps the old settings")
 	}
@@ -116,14 +116,14 @@ func TestReservedNamesHaveNoClusterAndNoRoute(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "reserved") {
 		t.Errorf("the error is %v", err)
 	}
-	for _, table := range []*Table{table, table.For(func(service string) bool { return service != "shop" })} {
+	for _, table := range []*Table{table, table.Filter(func(service string) bool { return service != "shop" })} {
 		for _, name := range append(names(table.Clusters), hosts(t, table)...) {
 			if strings.Contains(name, "otel") {
 				t.Errorf("it has %s", name)
 			}
 		}
 	}
-	equal(t, "clusters by name", names(table.Named([]string{"otel", "shop"}, nil, Set{})), "shop")
+	equal(t, "clusters by name", names(table.NamedClusters([]string{"otel", "shop"}, nil, Set{})), "shop")
 }
 
 func TestEnvoysWaitLongerWhereThereAreMoreServices(t *testing.T) {
@@ -148,8 +148,8 @@ func TestEnvoysWaitLongerWhereThereAreMoreServices(t *testing.T) {
 // An Envoy may ask before the pool has settled: a cluster that then changes has to wait for its endpoints again.
 func TestClusterOfAnUnknownServiceStaysAsItIsOnceTheServiceIsThere(t *testing.T) {
 	table := New(Options{})
-	early := table.Named([]string{"web"}, nil, Set{})
-	if late := after(t, table, "web").Named([]string{"web"}, nil, early); late.Version != early.Version {
+	early := table.NamedClusters([]string{"web"}, nil, Set{})
+	if late := after(t, table, "web").NamedClusters([]string{"web"}, nil, early); late.Version != early.Version {
 		t.Errorf("its version is %s, and was %s", late.Version, early.Version)
 	}
 }

@@ -15,7 +15,7 @@ const fieldVirtualHosts protowire.Number = 2 // In RouteConfiguration.
 // RoutesOf combines virtual hosts, such as those in Table.Hosts, into the RouteConfiguration named RoutesName. The
 // result has the same version as hosts.
 func RoutesOf(hosts Set) Set {
-	head := new(maker).encode(&routev3.RouteConfiguration{Name: RoutesName, IgnorePortInHostMatching: true})
+	head := new(builder).encode(&routev3.RouteConfiguration{Name: RoutesName, IgnorePortInHostMatching: true})
 	size := len(head)
 	for _, h := range hosts.Resources {
 		size += len(h.host) + 2*protowire.SizeVarint(uint64(len(h.host)))
@@ -29,13 +29,13 @@ func RoutesOf(hosts Set) Set {
 
 // EmptyRoutes returns an empty RouteConfiguration for a listener that subscribes to an unknown name. Once Envoy has
 // received it, the listener opens and responds with 404.
-func NoRoutes(name string) *Resource {
-	b := new(maker).encode(&routev3.RouteConfiguration{Name: name})
+func EmptyRoutes(name string) *Resource {
+	b := new(builder).encode(&routev3.RouteConfiguration{Name: name})
 	return newResource(RoutesURL, name, versionOf(0, b), b)
 }
 
 // newHostResource returns the resource for an encoded virtual host with the given number of rules. A virtual host is
 // never sent by itself, only as part of the result of RoutesOf.
-func newHost(name string, rules int, message []byte) *Resource {
+func newHostResource(name string, rules int, message []byte) *Resource {
 	return &Resource{Name: name, Version: versionOf(rules, message), host: message}
 }

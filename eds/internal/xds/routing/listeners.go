@@ -16,17 +16,17 @@ import (
 // Listeners returns listeners for the given addresses. They take their routes from RoutesName, and let requests select
 // endpoints on the tags in subsets. Their content depends on nothing else, because Envoy drains the connections of a
 // listener whenever it changes.
-func Listeners(at []netip.AddrPort, subsets [][]string) (Set, error) {
-	var m maker
-	list := make([]*Resource, 0, len(at))
-	for _, addr := range at {
+func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
+	var m builder
+	list := make([]*Resource, 0, len(addrs))
+	for _, addr := range addrs {
 		ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
 		manager := m.ConnectionManager()
 		m.ChooseByHeader(manager, subsets)
 		envoyconfig.FollowRoutes(manager)
 		name := addr.String()
 		listener := m.Listener(name, envoyconfig.Socket(ip.String(), addr.Port()), manager)
-		list = append(list, m.listener(name, listener))
+		list = append(list, m.listenerResource(name, listener))
 	}
 	return SetOf(list), m.err()
 }
@@ -35,7 +35,7 @@ func Listeners(at []netip.AddrPort, subsets [][]string) (Set, error) {
 // is named after a channel's target, as in "xds:///payments" or "xds:///payments:80", and routes all calls to that
 // service's cluster. Listeners are reused from before, which is an earlier result of APIListeners.
 func APIListeners(targets []string, before Set) Set {
-	var m maker
+	var m builder
 	list := make([]*Resource, 0, len(targets))
 	for _, target := range targets {
 		service := target
@@ -51,12 +51,12 @@ func APIListeners(targets []string, before Set) Set {
 			list = append(list, before.Resources[i])
 			continue
 		}
-		list = append(list, m.listener(target, m.apiListener(target, service)))
+		list = append(list, m.listenerResource(target, m.apiListener(target, service)))
 	}
 	return SetOf(list)
 }
 
-func (m *maker) apiListener(target, service string) *listenerv3.Listener {
+func (m *builder) apiListener(target, service string) *listenerv3.Listener {
 	manager := m.ConnectionManager()
 	manager.UseRemoteAddress, manager.RequestHeadersTimeout = nil, nil
 	route := envoyconfig.Route(service)
@@ -67,7 +67,7 @@ func (m *maker) apiListener(target, service string) *listenerv3.Listener {
 	return &listenerv3.Listener{Name: target, ApiListener: &listenerv3.ApiListener{ApiListener: m.Any(manager)}}
 }
 
-func (m *maker) listener(name string, l *listenerv3.Listener) *Resource {
+func (m *builder) listenerResource(name string, l *listenerv3.Listener) *Resource {
 	b := m.encode(l)
 	return newResource(ListenerURL, name, versionOf(0, b), b)
 }

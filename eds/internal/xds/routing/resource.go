@@ -26,11 +26,11 @@ const Wildcard = "*"
 
 // Numbers of the protobuf fields that this package writes by hand, taken from the .proto files.
 const (
-	fieldAnyType   protowire.Number = 1 // In Any.
-	fieldAnyValue  protowire.Number = 2
-	fieldRevision  protowire.Number = 1 // In Resource.
-	fieldName      protowire.Number = 3
-	fieldResources protowire.Number = 2 // In both response types. Resource.resource has the same number.
+	fieldAnyType         protowire.Number = 1 // In Any.
+	fieldAnyValue        protowire.Number = 2
+	fieldResourceVersion protowire.Number = 1 // In Resource.
+	fieldName            protowire.Number = 3
+	fieldResources       protowire.Number = 2 // In both response types. Resource.resource has the same number.
 )
 
 // Resource is an encoded xDS resource. It is immutable, and all clients share its bytes.
@@ -55,7 +55,7 @@ func newResource(typeURL, name, version string, message []byte) *Resource {
 	packed := appendBytes(appendBytes(nil, fieldAnyType, typeURL), fieldAnyValue, message)
 	r := &Resource{Name: name, Version: version}
 	sotw, tail := appendBytes(nil, fieldResources, packed), appendBytes(nil, fieldName, name)
-	delta := appendBytes(nil, fieldResources, slices.Concat(appendBytes(nil, fieldRevision, r.Version), sotw, tail))
+	delta := appendBytes(nil, fieldResources, slices.Concat(appendBytes(nil, fieldResourceVersion, r.Version), sotw, tail))
 	end := len(delta) - len(tail)
 	r.delta, r.sotw = mem.SliceBuffer(delta), mem.SliceBuffer(delta[end-len(sotw):end:end])
 	return r
@@ -67,15 +67,15 @@ func appendBytes[T string | []byte](b []byte, num protowire.Number, content T) [
 
 // A version has the form "REVISION-SERVICES-DIGEST", like the version of an assignment. When a client connects to
 // another server, its version tells that server how many services the client knows.
-const revision = "1"
+const encodingRevision = "1"
 
 func versionOf(services int, content []byte) string {
 	sum := sha256.Sum256(content)
-	return fmt.Sprintf("%s-%d-%s", revision, services, hex.EncodeToString(sum[:8]))
+	return fmt.Sprintf("%s-%d-%s", encodingRevision, services, hex.EncodeToString(sum[:8]))
 }
 
 // ServiceCount returns the number of services recorded in a version, or 0 if the version has no count.
-func Services(version string) int {
+func ServiceCount(version string) int {
 	parts := strings.Split(version, "-")
 	if len(parts) != 3 {
 		return 0
@@ -105,13 +105,13 @@ func SetOf(resources []*Resource) Set {
 	services := 0
 	for _, r := range resources {
 		all = append(append(all, r.Version...), r.Name...)
-		services += Services(r.Version)
+		services += ServiceCount(r.Version)
 	}
 	return Set{resources, versionOf(services, all)}
 }
 
 // SetOfVersions returns a Set for the versions that a client reports, keyed by name. The resources have no content.
-func Held(versions map[string]string) Set {
+func SetOfVersions(versions map[string]string) Set {
 	if len(versions) == 0 {
 		return Set{}
 	}
@@ -142,7 +142,7 @@ func (s Set) Only(names []string) Set {
 
 // Invalidate returns a copy of s in which the given names have an unknown version, so that a Diff against the copy
 // includes them.
-func (s Set) Stale(names []string) Set {
+func (s Set) Invalidate(names []string) Set {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	names = slices.DeleteFunc(names, func(name string) bool { return name == Wildcard })
 	if len(names) == 0 {
@@ -161,7 +161,7 @@ func (s Set) Stale(names []string) Set {
 
 // Diff returns what a client that has before must receive in order to have s: the new or changed resources, and the
 // names of the removed resources.
-func (s Set) Since(before Set) (changed []*Resource, removed []string) {
+func (s Set) Diff(before Set) (changed []*Resource, removed []string) {
 	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
 		switch {
 		case b == nil:

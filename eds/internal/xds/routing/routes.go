@@ -22,25 +22,25 @@ import (
 const idleTimeout = time.Hour
 
 // virtualHost holds an encoded virtual host and the rules that it was built from.
-type host struct {
+type virtualHost struct {
 	name     string
 	rules    []route.Rule // In the same order as in route.Table.
 	resource *Resource    // Nil if Envoy would reject every rule.
 }
 
 // buildHosts builds the virtual hosts for rules. Unchanged hosts are reused from before.
-func (m *maker) hosts(before []*host, rules []route.Rule) []*host {
-	var next []*host
+func (m *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtualHost {
+	var next []*virtualHost
 	for len(rules) > 0 {
 		name, n := rules[0].Host, 1
 		for n < len(rules) && rules[n].Host == name {
 			n++
 		}
-		at, known := slices.BinarySearchFunc(before, name, func(h *host, name string) int { return strings.Compare(h.name, name) })
-		if known && slices.EqualFunc(before[at].rules, rules[:n], leadAlike) {
+		at, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int { return strings.Compare(h.name, name) })
+		if known && slices.EqualFunc(before[at].rules, rules[:n], sameRouting) {
 			next = append(next, before[at])
 		} else {
-			next = append(next, m.host(name, rules[:n]))
+			next = append(next, m.buildHost(name, rules[:n]))
 		}
 		rules = rules[n:]
 	}
@@ -48,33 +48,33 @@ func (m *maker) hosts(before []*host, rules []route.Rule) []*host {
 }
 
 // sameRouting reports whether two rules produce the same Envoy routes.
-func leadAlike(a, b route.Rule) bool { return a.Route == b.Route && slices.Equal(a.To, b.To) }
+func sameRouting(a, b route.Rule) bool { return a.Route == b.Route && slices.Equal(a.To, b.To) }
 
 // buildHost builds a virtual host. Envoy accepts or rejects all virtual hosts together, so any rule that it would
 // reject is omitted.
-func (m *maker) host(name string, rules []route.Rule) *host {
-	virtual, to := &routev3.VirtualHost{Name: name, Domains: []string{name}}, []string(nil)
+func (m *builder) buildHost(name string, rules []route.Rule) *virtualHost {
+	virtual, clusters := &routev3.VirtualHost{Name: name, Domains: []string{name}}, []string(nil)
 	for _, r := range rules {
-		if err := m.check(r); err != nil {
+		if err := m.validateRule(r); err != nil {
 			m.Err = errors.Join(m.Err, fmt.Errorf("route %s: %w", r.Route, err))
 			continue
 		}
 		virtual.Routes = append(virtual.Routes, m.routesOf(r)...)
 		for _, t := range r.To {
-			to = append(to, t.Service)
+			clusters = append(clusters, t.Service)
 		}
 	}
-	made := &host{name: name, rules: slices.Clone(rules)} // Cloning avoids retaining the rest of the route table.
+	built := &virtualHost{name: name, rules: slices.Clone(rules)} // Cloning avoids retaining the rest of the route table.
 	if len(virtual.GetRoutes()) > 0 {
-		made.resource = newHost(name, len(rules), m.encode(virtual))
-		made.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(to)))
+		built.resource = newHostResource(name, len(rules), m.encode(virtual))
+		built.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
 	}
-	return made
+	return built
 }
 
 // validateRule applies Envoy's validation rules, and rejects reserved cluster names so that requests cannot be routed
 // to the EDS servers.
-func (m *maker) check(r route.Rule) error {
+func (m *builder) validateRule(r route.Rule) error {
 	if _, err := fleet.ParseRoute(r.Route.String()); err != nil {
 		return err
 	}
@@ -92,14 +92,14 @@ func (m *maker) check(r route.Rule) error {
 }
 
 // routesOf returns the two routes for a rule: one for safe HTTP methods and one for all other methods.
-func (m *maker) routesOf(r route.Rule) []*routev3.Route {
+func (m *builder) routesOf(r route.Rule) []*routev3.Route {
 	routes := m.Routes("")
-	for _, to := range routes {
+	for _, envoyRoute := range routes {
 		if r.Prefix != "/" {
-			to.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
+			envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
 		}
-		action := to.GetRoute()
-		aim(action, r.To)
+		action := envoyRoute.GetRoute()
+		setTargets(action, r.To)
 		action.Timeout, action.IdleTimeout = durationpb.New(0), durationpb.New(idleTimeout)
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
 			// Only ring_hash and maglev use this.
@@ -111,13 +111,13 @@ func (m *maker) routesOf(r route.Rule) []*routev3.Route {
 }
 
 // setTargets points a route action at one service, or at several by weight.
-func aim(action *routev3.RouteAction, at []route.Target) {
-	if len(at) == 1 {
-		action.ClusterSpecifier = &routev3.RouteAction_Cluster{Cluster: at[0].Service}
+func setTargets(action *routev3.RouteAction, targets []route.Target) {
+	if len(targets) == 1 {
+		action.ClusterSpecifier = &routev3.RouteAction_Cluster{Cluster: targets[0].Service}
 		return
 	}
 	weighted := &routev3.WeightedCluster{}
-	for _, to := range at {
+	for _, to := range targets {
 		weighted.Clusters = append(weighted.Clusters, &routev3.WeightedCluster_ClusterWeight{Name: to.Service, Weight: wrapperspb.UInt32(to.Weight)})
 	}
 	action.ClusterSpecifier = &routev3.RouteAction_WeightedClusters{WeightedClusters: weighted}

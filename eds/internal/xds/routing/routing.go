@@ -36,12 +36,12 @@ type Table struct {
 	Hosts    Set // Hosts holds the virtual hosts.
 	Routes   Set // Routes is RoutesOf(Hosts).
 
-	options  Options
-	patience time.Duration // How long Envoy waits for the endpoints of a cluster.
-	listed   []settings    // Settings of the services in the Snapshot that the table was built from.
-	routes   *route.Table  // Routes of the same Snapshot.
-	services []*service    // Sorted by name.
-	hosts    []*host       // Sorted by name.
+	options      Options
+	fetchTimeout time.Duration  // How long Envoy waits for the endpoints of a cluster.
+	listed       []settings     // Settings of the services in the Snapshot that the table was built from.
+	routes       *route.Table   // Routes of the same Snapshot.
+	services     []*service     // Sorted by name.
+	hosts        []*virtualHost // Sorted by name.
 }
 
 // New returns a table without services.
@@ -52,14 +52,14 @@ func New(opts Options) *Table {
 		sets[i] = slices.Sorted(slices.Values(set))
 	}
 	slices.SortFunc(sets, slices.Compare)
-	return &Table{options: Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved}, patience: patienceFor(0)}
+	return &Table{options: Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved}, fetchTimeout: fetchTimeoutFor(0)}
 }
 
 // Next returns the table for a Snapshot, which is t itself if the services and routes have not changed. A service
 // without endpoints keeps its cluster and routes for as long as it is in the Snapshot, so that its callers get 503
 // rather than 404. The error explains any resources that were omitted, and reports each of them only once.
 func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
-	if t.Routes.Version != "" && t.routes == snap.Routes && slices.EqualFunc(t.listed, snap.Services, settings.are) {
+	if t.Routes.Version != "" && t.routes == snap.Routes && slices.EqualFunc(t.listed, snap.Services, settings.matches) {
 		return t, nil
 	}
 	next := &Table{options: t.options, routes: snap.Routes, listed: make([]settings, len(snap.Services))}
@@ -70,16 +70,16 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	if snap.Routes != nil { // Routes is nil before the registry's first decision.
 		rules = snap.Routes.Rules
 	}
-	all := withTargets(next.listed, rules)
-	next.patience = patience(len(all), t.patience)
-	m := maker{options: t.options, patience: next.patience}
-	next.services, next.hosts = m.services(t.services, all), m.hosts(t.hosts, rules)
-	return finish(next), m.err()
+	all := withRouteTargets(next.listed, rules)
+	next.fetchTimeout = fetchTimeout(len(all), t.fetchTimeout)
+	m := builder{options: t.options, fetchTimeout: next.fetchTimeout}
+	next.services, next.hosts = m.buildServices(t.services, all), m.buildHosts(t.hosts, rules)
+	return fillResourceSets(next), m.err()
 }
 
 // withRouteTargets returns listed, which is sorted by name, plus the services that appear only as the target of a
 // route. Callers of those services also get 503.
-func withTargets(listed []settings, rules []route.Rule) []settings {
+func withRouteTargets(listed []settings, rules []route.Rule) []settings {
 	all := slices.Clone(listed)
 	for i := range rules {
 		for _, to := range rules[i].To {
@@ -94,10 +94,10 @@ func withTargets(listed []settings, rules []route.Rule) []settings {
 
 // Filter returns the part of t that a client is allowed to read. A route to several services is included only if the
 // client may read all of them.
-func (t *Table) For(may func(service string) bool) *Table {
-	part := &Table{options: t.options, patience: t.patience}
+func (t *Table) Filter(mayRead func(service string) bool) *Table {
+	part := &Table{options: t.options, fetchTimeout: t.fetchTimeout}
 	for _, s := range t.services {
-		if may(s.name) {
+		if mayRead(s.name) {
 			part.services = append(part.services, s)
 		}
 	}
@@ -107,14 +107,14 @@ func (t *Table) For(may func(service string) bool) *Table {
 	var rules []route.Rule
 	for _, h := range t.hosts {
 		for _, r := range h.rules {
-			if !slices.ContainsFunc(r.To, func(to route.Target) bool { return !may(to.Service) }) {
+			if !slices.ContainsFunc(r.To, func(to route.Target) bool { return !mayRead(to.Service) }) {
 				rules = append(rules, r)
 			}
 		}
 	}
 	// Any errors were already reported when t was built.
-	part.hosts = (&maker{options: t.options}).hosts(t.hosts, rules)
-	return finish(part)
+	part.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	return fillResourceSets(part)
 }
 
 // NamedClusters returns clusters for the given services, whether or not they exist. If Envoy subscribes to a cluster
@@ -122,20 +122,20 @@ func (t *Table) For(may func(service string) bool) *Table {
 //
 // The clusters of unknown services are reused from before, which is an earlier result of NamedClusters. A service that
 // the client may not read is treated as unknown.
-func (t *Table) Named(names []string, may func(service string) bool, before Set) Set {
-	m := maker{options: t.options, patience: t.patience}
+func (t *Table) NamedClusters(names []string, mayRead func(service string) bool, before Set) Set {
+	m := builder{options: t.options, fetchTimeout: t.fetchTimeout}
 	found := make([]*Resource, 0, len(names))
 	for _, name := range names {
 		if fleet.CheckService(name) != nil {
 			continue
 		}
-		hidden := may != nil && !may(name)
+		hidden := mayRead != nil && !mayRead(name)
 		if i, ok := t.Clusters.search(name); ok && !hidden {
 			found = append(found, t.Clusters.Resources[i])
 		} else if i, ok := before.search(name); ok && !hidden {
 			// For a hidden service, before may hold the real cluster, which must not be sent.
 			found = append(found, before.Resources[i])
-		} else if s := m.service(settings{name: name}); s.cluster != nil {
+		} else if s := m.buildService(settings{name: name}); s.cluster != nil {
 			found = append(found, s.cluster)
 		}
 	}
@@ -145,4 +145,6 @@ func (t *Table) Named(names []string, may func(service string) bool, before Set)
 // APIClusters returns clusters for proxyless gRPC clients, whether or not the services exist. It uses default settings,
 // because those clients reject most of the settings that an operator can choose for Envoy. Clusters are reused from
 // before, which is an earlier result of APIClusters.
-func APIClusters(names []string, before Set) Set { return New(Options{}).Named(names, nil, before) }
+func APIClusters(names []string, before Set) Set {
+	return New(Options{}).NamedClusters(names, nil, before)
+}

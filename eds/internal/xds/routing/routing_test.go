@@ -136,10 +136,10 @@ func TestVersionsAreDerivedFromContent(t *testing.T) {
 	if a.Clusters.Version != b.Clusters.Version || a.Routes.Version != b.Routes.Version {
 		t.Error("two servers with the same services have other versions")
 	}
-	if n := Services(a.Clusters.Version); n != 2 {
+	if n := ServiceCount(a.Clusters.Version); n != 2 {
 		t.Errorf("the version stands for %d services, want 2", n)
 	}
-	if n := Services(a.Routes.Version); n != 2 {
+	if n := ServiceCount(a.Routes.Version); n != 2 {
 		t.Errorf("the version of the routes stands for %d services, want 2", n)
 	}
 }
@@ -150,22 +150,22 @@ func TestClientSeesOnlyWhatItMayRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := whole.For(func(s string) bool { return s == "mine" })
+	table := whole.Filter(func(s string) bool { return s == "mine" })
 	equal(t, "clusters", names(table.Clusters), "mine")
 	equal(t, "routes", hosts(t, table), "a.example/api -> mine", "c.example -> mine")
-	if all := whole.For(func(string) bool { return true }); all != whole {
+	if all := whole.Filter(func(string) bool { return true }); all != whole {
 		t.Error("a client that may read everything has a table of its own")
 	}
-	equal(t, "clusters by name", names(table.Named([]string{"mine", "other", "theirs"}, func(s string) bool { return s != "theirs" }, Set{})), "mine", "other", "theirs")
+	equal(t, "clusters by name", names(table.NamedClusters([]string{"mine", "other", "theirs"}, func(s string) bool { return s != "theirs" }, Set{})), "mine", "other", "theirs")
 }
 
 func TestSinceHasWhatAClientLacks(t *testing.T) {
 	table := after(t, new(Table), "a", "b", "c")
-	held := Held(map[string]string{"a": table.Clusters.Resources[0].Version, "b": "1-1-old", "gone": "x"})
-	changed, removed := table.Clusters.Since(held)
+	held := SetOfVersions(map[string]string{"a": table.Clusters.Resources[0].Version, "b": "1-1-old", "gone": "x"})
+	changed, removed := table.Clusters.Diff(held)
 	equal(t, "changed", names(Set{Resources: changed}), "b", "c")
 	equal(t, "removed", removed, "gone")
-	changed, removed = table.Clusters.Since(table.Clusters.Stale([]string{"a", "nope", "nope", Wildcard}))
+	changed, removed = table.Clusters.Diff(table.Clusters.Invalidate([]string{"a", "nope", "nope", Wildcard}))
 	equal(t, "changed of those asked for again", names(Set{Resources: changed}), "a")
 	equal(t, "removed of those asked for again", removed, "nope")
 }

@@ -11,13 +11,13 @@ import (
 )
 
 // builder builds and encodes resources, and accumulates any errors.
-type maker struct {
+type builder struct {
 	envoyconfig.Packer
-	options  Options
-	patience time.Duration // How long Envoy waits for the endpoints of a cluster.
+	options      Options
+	fetchTimeout time.Duration // How long Envoy waits for the endpoints of a cluster.
 }
 
-func (m *maker) err() error {
+func (m *builder) err() error {
 	if m.Err == nil {
 		return nil
 	}
@@ -25,14 +25,14 @@ func (m *maker) err() error {
 }
 
 // encode returns the encoded message, or nil after recording an error.
-func (m *maker) encode(message proto.Message) []byte {
+func (m *builder) encode(message proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
 	m.Err = errors.Join(m.Err, err)
 	return b
 }
 
 // fillResourceSets derives the exported resource sets of a table from its services and hosts.
-func finish(t *Table) *Table {
+func fillResourceSets(t *Table) *Table {
 	var clusters, hosts []*Resource
 	for _, s := range t.services {
 		if s.cluster != nil {
