@@ -9,29 +9,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Account is what is recorded of one client: a gRPC stream, or a node that polls over REST.
+// Account is the ledger's record of one client, which is either a gRPC stream or a node that polls over REST.
 type Account struct {
-	Transport string     // one of the Transport constants
-	from      netip.Addr // its bounds count for this address
+	Transport string     // Transport is one of the Transport constants.
+	from      netip.Addr // The address that the per-address limits apply to.
 	Acks      Acks
-	All       atomic.Bool // as Client.All
-	Program   atomic.Bool // a gRPC program without a proxy
-	NoPanic   atomic.Bool // its clusters use no unhealthy endpoint, however few are healthy
-	Barred    atomic.Bool // its polls are refused: it cannot acknowledge anything
-	SentAway  atomic.Bool // this server ended its stream, so that it goes to another one
-	connected time.Time   // never changes
+	All       atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
+	Program   atomic.Bool // Proxyless is true for a proxyless gRPC application.
+	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
+	NoPanic atomic.Bool
+	// Barred is true if the client's polls are rejected, so that it cannot acknowledge anything.
+	Barred atomic.Bool
+	// Redirected is true if this server closed the stream to make the client use another server.
+	SentAway  atomic.Bool
+	connected time.Time // Immutable.
 
-	// Guarded by Ledger.mu.
+	// The remaining fields are guarded by Ledger.mu.
 	node     string
-	place    unique.Handle[fleet.Locality] // zero: it has not said
+	place    unique.Handle[fleet.Locality] // Zero if the client has not reported its locality.
 	peer     string
 	seen     time.Time
-	interval time.Duration // from the end of a poll to the next one, on the long side; 0 for a stream
-	held     int           // polls that are held now
-	heard    bool          // it has sent a request, so that node is known
-	broke    time.Time     // when its stream broke; zero while it is open
-	refused  bool          // it has answered with a NACK
-	expired  time.Time     // when its certificate ended
+	interval time.Duration // Generous estimate of the time between polls. Zero for a stream.
+	held     int           // Number of long polls in progress.
+	heard    bool          // True once the client has sent a request, which makes node known.
+	broke    time.Time     // When the stream broke. Zero while it is open.
+	refused  bool          // True if the client has ever sent a NACK.
+	expired  time.Time     // When the client's certificate expired.
 }
 
 func (l *Ledger) account(transport string, from netip.Addr, peer string, now time.Time) *Account {
@@ -40,10 +43,10 @@ func (l *Ledger) account(transport string, from netip.Addr, peer string, now tim
 	return c
 }
 
-// From returns the machine of the client (fleet.Party).
+// From returns the client's machine, as identified by fleet.Party.
 func (c *Account) From() netip.Addr { return c.from }
 
-// Locate notes where a client runs.
+// SetLocality records where a client runs.
 func (l *Ledger) Locate(c *Account, at fleet.Locality) {
 	if at == (fleet.Locality{}) {
 		return
@@ -53,7 +56,7 @@ func (l *Ledger) Locate(c *Account, at fleet.Locality) {
 	c.place = unique.Make(at)
 }
 
-// locality returns where c runs. The caller holds mu.
+// locality returns where c runs. The caller must hold Ledger.mu.
 func (c *Account) locality() (at fleet.Locality) {
 	if c.place != (unique.Handle[fleet.Locality]{}) {
 		at = c.place.Value()

@@ -12,53 +12,55 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The bounds of what is kept of a client's requests.
+// Limits on the state that is kept for each client.
 const (
-	maxPending = 16   // responses of one delta stream that wait for their ACK
-	MaxDetail  = 1000 // bytes of a NACK's reason
+	maxPending = 16   // Maximum number of unacknowledged responses on a delta stream.
+	MaxDetail  = 1000 // MaxDetail is the maximum length of a NACK's reason, in bytes.
 )
 
-// Acks knows what one client has been sent and what it has acknowledged, by
-// name. Versions identify content, and content may return to an older one; what a
-// client has seen is therefore known by the push sequence number: a client whose
-// sequence number for a name is n acknowledged the content that was current at n.
-// All methods may be called from any goroutine.
+// Acks tracks, for each resource name, what one client has been sent and what it has acknowledged. It is safe for
+// concurrent use.
+//
+// A version identifies content, and content can revert to an earlier state, so versions cannot tell how up to date a
+// client is. Acks uses the push sequence number instead, which counts the updates that this server has published. If
+// the client's number for a name is n, it has acknowledged the content that was current at push n.
 type Acks struct {
-	most     int       // names that are kept; 0 stands for DefaultMaxNames
-	client   *Account  // whose they are
-	removals *removals // that clients are to acknowledge
-	changes  *removals // the same of all changes; may be nil
+	most     int       // Maximum number of names to track.
+	client   *Account  // The client that these acknowledgements belong to.
+	removals *removals // Measures how long clients take to acknowledge removals.
+	changes  *removals // Measures the same for all changes. It may be nil.
 	rights   atomic.Pointer[Rights]
 
 	mu      sync.Mutex
 	entries entries
 	unacked unacked
-	pending []Response // waiting for their ACK, oldest first
+	pending []Response // Responses that await an ACK or NACK, oldest first.
 	nack    *NACK
-	kinds   []Kind // of other resources, once it has asked for any
+	kinds   []Kind // Progress with clusters, listeners and routes, once the client subscribes to them.
 
-	parts    map[string]*parts // by name; of few
-	collects bool              // see Collects
+	parts    map[string]*parts // Keyed by name. Only services with an aperture have an entry.
+	collects bool              // True between BeginResponse and RecordSent.
 
 	renewals renewals
 }
 
-// Item is one assignment in a response.
+// Item describes one assignment in a response.
 type Item struct {
 	Name, Version string
-	Part          Part   // nil where all clients have all endpoints
-	seq           uint64 // as of which it is current too, if later than the response; see advance
+	Part          Part // Part is nil if every client receives all endpoints of the service.
+	// A push, later than the response, at which this content was still current. See Acks.Advance.
+	seq uint64
 }
 
-// Response is a response that was sent and is neither accepted nor refused yet.
+// Response describes a response that has been sent but not yet ACKed or NACKed.
 type Response struct {
 	Nonce   string
-	Version string // of the response
+	Version string // Version is the version of the whole response.
 	Seq     uint64
-	Items   []Item // sorted by name
+	Items   []Item // Items is sorted by name.
 }
 
-// Names returns the names in a response.
+// Names returns the resource names in the response.
 func (s Response) Names() []string {
 	names := make([]string, len(s.Items))
 	for i, item := range s.Items {
@@ -67,14 +69,14 @@ func (s Response) Names() []string {
 	return names
 }
 
-// Subscribe starts following names.
+// Subscribe starts tracking the given names.
 func (a *Acks) Subscribe(names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.entries.add(names, a.most)
 }
 
-// Unsubscribe forgets names.
+// Unsubscribe stops tracking the given names.
 func (a *Acks) Unsubscribe(names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,7 +89,7 @@ func (a *Acks) Unsubscribe(names []string) {
 	a.entries.remove(names)
 }
 
-// Keep forgets all names but those for which has returns true.
+// Retain stops tracking every name for which keep returns false.
 func (a *Acks) Keep(has func(name string) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,15 +102,16 @@ func (a *Acks) Keep(has func(name string) bool) {
 	})
 }
 
-// Sent notes a response that is about to be sent. With replaces, it replaces the
-// pending ones, as state of the world does; else they stay pending, as in delta.
+// RecordSent records a response that is about to be sent. If replaces is true, the response supersedes all pending
+// responses, as in state-of-the-world xDS. Otherwise they stay pending, as in delta xDS.
 func (a *Acks) Sent(s Response, replaces bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if replaces {
 		a.pending = a.pending[:0]
 	}
-	if len(a.pending) == maxPending { // a client that asks again and never acknowledges: the oldest stays unacknowledged
+	// The client keeps sending requests without acknowledging, so its oldest response stays unacknowledged.
+	if len(a.pending) == maxPending {
 		a.pending = slices.Delete(a.pending, 0, 1)
 	}
 	a.pending, a.collects = append(a.pending, s), false
@@ -118,7 +121,7 @@ func (a *Acks) Sent(s Response, replaces bool) {
 	}
 }
 
-// HasCurrent notes that the client came with the current content of the items.
+// MarkCurrent records that the client already had the current content of the items when it connected.
 func (a *Acks) HasCurrent(seq uint64, items []Item) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -131,8 +134,8 @@ func (a *Acks) HasCurrent(seq uint64, items []Item) {
 	}
 }
 
-// Ack notes that the response with this nonce was accepted. A nonce that is not
-// pending is ignored: the request repeats an ACK, or belongs to no response.
+// Ack records that the client accepted the response with this nonce. A nonce that is not pending is ignored, because
+// the request either repeats an ACK or does not refer to a response.
 func (a *Acks) Ack(nonce string) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -143,9 +146,8 @@ func (a *Acks) Ack(nonce string) (Response, bool) {
 	return s, ok
 }
 
-// AckVersion is ack for state of the world, where a request that only changes
-// the names repeats the last nonce: it acknowledges only if it also says that
-// the response's version is in force.
+// AckVersion is like Ack, but for state-of-the-world xDS. There, a request that only changes the subscription repeats
+// the last nonce, so a request is an ACK only if it also reports the response's version.
 func (a *Acks) AckVersion(nonce, version string) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -158,14 +160,14 @@ func (a *Acks) AckVersion(nonce, version string) (Response, bool) {
 	return s, true
 }
 
-// Waits reports whether the response with this nonce waits for its ACK or NACK.
+// IsPending reports whether the response with this nonce awaits an ACK or NACK.
 func (a *Acks) Waits(nonce string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.find(nonce) >= 0
 }
 
-// Latest returns the nonce of the latest response that waits for its ACK or NACK; "" for none.
+// LatestPendingNonce returns the nonce of the latest response that awaits an ACK or NACK, or "" if there is none.
 func (a *Acks) Latest() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -175,7 +177,7 @@ func (a *Acks) Latest() string {
 	return a.pending[len(a.pending)-1].Nonce
 }
 
-// Reject notes that the response with this nonce was refused, and why.
+// Nack records that the client rejected the response with this nonce, and why.
 func (a *Acks) Reject(nonce, detail string, at time.Time) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -186,8 +188,8 @@ func (a *Acks) Reject(nonce, detail string, at time.Time) (Response, bool) {
 	return s, ok
 }
 
-// Refuse notes a refusal that belongs to no nonce, over REST. It reports whether it differs
-// from the one before, since a client repeats it with each poll.
+// NackVersion records a NACK that is not tied to a pending response, such as a NACK over REST. It reports whether the
+// NACK differs from the previous one, since a REST client repeats it in every poll.
 func (a *Acks) Refuse(version, detail string, at time.Time) (news bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -196,10 +198,9 @@ func (a *Acks) Refuse(version, detail string, at time.Time) (news bool) {
 	return before == nil || before.Version != a.nack.Version || before.Detail != a.nack.Detail
 }
 
-// Reported notes the version in a poll over REST, which has no nonce: it is the one that
-// the client has in force. current is the current content of what it asks for. A version
-// that this server does not remember acknowledges nothing. It reports whether the client
-// has acknowledged something new.
+// AckPoll records the version that a REST client reports. Polls have no nonce, so the version that the client is using
+// serves as its ACK. current describes the current content of the requested names. A version that this server does not
+// remember acknowledges nothing. AckPoll reports whether the client acknowledged new content.
 func (a *Acks) Reported(version string, current Response) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -219,28 +220,29 @@ func (a *Acks) Reported(version string, current Response) bool {
 	}
 }
 
-// Answered notes what that poll is answered with, in full or as "not modified".
+// RecordPollResponse records the response to a poll that reported the given version. The response may be sent in full
+// or as "not modified".
 func (a *Acks) Answered(version string, with Response) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.noteSent(with.Items)
-	if version == with.Version { // "not modified" leaves nothing to wait for
+	if version == with.Version { // A "not modified" response needs no acknowledgement.
 		a.accept(with)
 	}
-	// What the client has, and what it may have next.
+	// Keep only the response that the client is using, and the response that it may use next.
 	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool { return s.Version != version || s.Version == with.Version })
 	a.pending = append(a.pending, with)
 }
 
-// Knows reports whether a poller was answered with this version lately.
+// WasSentVersion reports whether a REST client was recently sent this version.
 func (a *Acks) Knows(version string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.pending, func(s Response) bool { return s.Version == version })
 }
 
-// Since returns the push sequence number as of which the client has acknowledged
-// name; 0 when it has not.
+// AckedSeq returns the push sequence number up to which the client has acknowledged name, or 0 if it has not
+// acknowledged it.
 func (a *Acks) Since(name string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -250,15 +252,15 @@ func (a *Acks) Since(name string) uint64 {
 	return 0
 }
 
-// refusal returns the last NACK, nil if there was none.
+// lastNACK returns the client's latest NACK, or nil if there was none.
 func (a *Acks) refusal() *NACK {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.nack
 }
 
-// list returns how far the client is with each name, sorted, and with other resources, and its
-// last NACK.
+// snapshot returns the client's progress with each service (sorted by name), its progress with the other resource
+// types, and its latest NACK.
 func (a *Acks) list() ([]Progress, []Kind, *NACK) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -271,8 +273,8 @@ func (a *Acks) list() ([]Progress, []Kind, *NACK) {
 	return list, slices.Clone(a.kinds), a.nack
 }
 
-// Advance notes that what the client has of name, or is being sent, is also current as of
-// seq. It reports false, and notes nothing, where that is of another version.
+// Advance records that the content of name that the client has, or is being sent, is still current at push seq. If the
+// client's version is different, Advance records nothing and returns false.
 func (a *Acks) Advance(name, version string, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -297,8 +299,8 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 	return false
 }
 
-// lower lowers the number of each name that the client asked for to what it has
-// acknowledged of it.
+// lowerToAcked lowers the sequence number of each name in acked to what this client has acknowledged. It skips names
+// that the client does not subscribe to.
 func (a *Acks) lower(acked map[string]uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -317,14 +319,14 @@ func (a *Acks) lower(acked map[string]uint64) {
 	}
 }
 
-// seq returns the push that the client has acknowledged of name, 0 for none, and
-// whether it asked for name.
+// lookupSeq returns the push up to which the client has acknowledged name, or 0, and whether it subscribes to name.
 func (a *Acks) seq(name string) (uint64, bool) {
 	seq, _, asked := a.progress(name)
 	return seq, asked
 }
 
-// progressNear is progress, and looks first where another client had the name: most ask for the same names.
+// progressWithHint is like progress, but first tries the index in hint, and updates it. Most clients subscribe to the
+// same names, so the index from the previous client is usually right.
 func (a *Acks) progressNear(name unique.Handle[string], at *int) (seq uint64, p *parts, asked bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -352,8 +354,8 @@ func (a *Acks) noteSent(items []Item) {
 	}
 }
 
-// accept notes that the client has s, and reports whether the content is new to it: it is
-// not where only another service changed.
+// accept records that the client has applied s, and reports whether any of the content was new to it. Nothing is new if
+// the push changed only other services.
 func (a *Acks) accept(s Response) (news bool) {
 	for _, i := range s.Items {
 		seq := max(s.Seq, i.seq)

@@ -5,21 +5,23 @@ import (
 	"time"
 )
 
-// An Envoy whose stream broke continues to route by what it received last, and reconnects
-// by itself: half a second later by its own defaults, within two seconds by our bootstrap,
-// later if the network is at fault. Until then nothing is known of it, so what it had
-// acknowledged still counts. It may never reconnect, hence the limit, which is below a
-// drain's timeout. The network is not at fault where this server sent it away: it is at another
-// one after a single pause, of 2 s at most by our bootstrap and of a second by its own defaults.
+// An Envoy whose stream breaks keeps routing with the last configuration that it received, and reconnects by itself.
+// That takes half a second with Envoy's defaults, up to two seconds with our bootstrap, and longer if the network is at
+// fault. Until it reconnects, its last acknowledgements still count. It may never reconnect, so reconnectGrace limits
+// the wait to less than the timeout of a drain.
+//
+// If this server closed the stream to redirect the Envoy, the network is not at fault, and the shorter redirectGrace
+// applies. The Envoy reaches another server after a single backoff, which is at most 2 s with our bootstrap and 1 s
+// with its defaults.
 const (
 	comeBack  = 5 * time.Second
 	moveOn    = 2500 * time.Millisecond
 	maxBroken = 10_000
 )
 
-// Close removes a stream. One that broke counts for a while longer. It then replaces an
-// older broken stream of its node, if it was itself the reconnect of that one. Close reports
-// whether it was the last client of its process.
+// Close removes a stream. A stream that broke still counts as a client for a grace period. If that stream was itself a
+// reconnection, it replaces the older broken stream of its node. Close reports whether this was the last client of its
+// process.
 func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Who, last bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,7 +31,7 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Who, last boo
 	}
 	l.counted(c, -1)
 	who, last = c.who(), l.silent(c)
-	for len(l.broken) > 0 && l.broken[0].past(now) { // oldest first
+	for len(l.broken) > 0 && l.broken[0].past(now) { // The list is ordered oldest first.
 		l.broken[0], l.broken = nil, l.broken[1:]
 	}
 	if !broke {
@@ -48,12 +50,13 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Who, last boo
 	return who, last
 }
 
-// away returns what the clients have acknowledged whose stream for name broke and that
-// have not reconnected. here has the times at which clients of name connected, by node: a
-// client that connected after a stream of its node broke replaces that one stream, and no
-// other one, since Envoys may share a node id. The caller holds mu.
+// brokenClients returns the progress of the clients whose stream for name broke and that have not reconnected.
+// connectTimes holds the connection times of the current subscribers, by node ID. A client that connected after a
+// stream of its node broke replaces exactly one broken stream, because several Envoys may share a node ID. The caller
+// must hold mu.
 func (l *Ledger) away(name string, here map[string][]time.Time, now time.Time) (list []clientSeq) {
-	for _, b := range slices.Backward(l.broken) { // a client that connected after the latest may replace any of them
+	// Start with the newest, because a client that connected after it could replace any of the streams.
+	for _, b := range slices.Backward(l.broken) {
 		seq, parts, asked := b.Acks.progress(name)
 		if !asked || b.past(now) {
 			continue
@@ -68,7 +71,7 @@ func (l *Ledger) away(name string, here map[string][]time.Time, now time.Time) (
 	return list
 }
 
-// past reports whether a client whose stream broke is no longer waited for.
+// isPastGrace reports whether the grace period of a broken stream is over.
 func (c *Account) past(now time.Time) bool {
 	limit := comeBack
 	if c.SentAway.Load() {
@@ -77,7 +80,7 @@ func (c *Account) past(now time.Time) bool {
 	return now.Sub(c.broke) >= limit
 }
 
-// shares reports whether a client has asked for something that another one asks for.
+// sharesName reports whether the two clients subscribe to at least one common name.
 func (a *Acks) shares(other *Acks) bool {
 	names, _, _ := a.list()
 	return slices.ContainsFunc(names, func(s Progress) bool {
@@ -86,7 +89,7 @@ func (a *Acks) shares(other *Acks) bool {
 	})
 }
 
-// Expire notes that a client's certificate ended, and returns its node id.
+// MarkCertExpired records that a client's certificate has expired, and returns the client's node ID.
 func (l *Ledger) Expire(c *Account, end time.Time) (node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

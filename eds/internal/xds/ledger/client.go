@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The transports of a Client.
+// The transports that a Client can use.
 const (
 	TransportEDS      = "eds"
 	TransportDeltaEDS = "delta-eds"
@@ -20,47 +20,50 @@ const (
 	TransportDeltaRDS = "delta-rds"
 	TransportREST     = "rest"
 	TransportRESTv2   = "rest-v2"
-	TransportConsul   = "consul" // reads the catalog over Consul's API: no xDS client, and not in the Ledger
+	// A reader of the Consul catalog API. It is not an xDS client and is not in the Ledger.
+	TransportConsul = "consul"
 )
 
-// Client is one gRPC stream, or one node that polls over REST. An Envoy opens a
-// stream for each of its EDS clusters unless it uses ADS.
+// Client describes one gRPC stream, or one node that polls over REST. Unless it uses ADS, an Envoy opens a separate
+// stream for each EDS cluster.
 type Client struct {
-	Node      string         // the node id that it sent; "" for none
-	Locality  fleet.Locality // where it says that it runs
-	Transport string         // one of the Transport constants
-	Peer      string         // ip:port of the stream, or of the latest poll
+	Node      string         // Node is the node ID that the client sent, or "".
+	Locality  fleet.Locality // Locality is where the client says that it runs.
+	Transport string         // Transport is one of the Transport constants.
+	Peer      string         // Peer is the ip:port of the stream or of the latest poll.
 	Connected time.Time
-	Seen      time.Time  // when it sent its latest request, or when a held poll was answered
-	Services  []Progress // what it asked for, sorted by name
-	All       bool       // it has the clusters of all services, and asks for the endpoints of each
-	Kinds     []Kind     // what it has of other types
-	NACK      *NACK      // the last one on this stream; nil if there was none
+	Seen      time.Time  // Seen is the time of the latest request, or of the response to a long poll.
+	Services  []Progress // Services lists the client's subscriptions, sorted by name.
+	// All is true if the client has the clusters of all services, and subscribes to the endpoints of each.
+	All   bool
+	Kinds []Kind // Kinds holds the client's progress with clusters, listeners and routes.
+	NACK  *NACK  // NACK is the latest NACK on this stream, or nil.
 
-	CertExpired time.Time // when its certificate ended; zero while it is good, or without one
+	// CertExpired is when the client's certificate expired. It is zero if the certificate is valid or absent.
+	CertExpired time.Time
 }
 
-// Progress is how far a client is with one service.
+// Progress describes how up to date a client is with one service.
 type Progress struct {
 	Name  string
-	Acked string // version of the assignment that it acknowledged last; "" for none
-	Sent  string // version of the assignment that it was sent last; "" for none
+	Acked string // Acked is the version of the last assignment that the client acknowledged, or "".
+	Sent  string // Sent is the version of the last assignment that was sent, or "".
 
-	// AckedSeq is the push sequence number as of which Acked was current, by this
-	// server's own count; 0 for none. A client whose AckedSeq is at least that of a
-	// change has acknowledged that change.
+	// AckedSeq is this server's push sequence number at which Acked was current, or 0. A client has acknowledged a
+	// change if its AckedSeq is at least the sequence number of that change.
 	AckedSeq uint64
 
-	// BehindSince is since when it has not acknowledged something that it was sent;
-	// zero when it has acknowledged all.
+	// BehindSince is when the oldest unacknowledged update was sent. It is zero if the client has acknowledged
+	// everything.
 	BehindSince time.Time
 
-	Denied string // why it has no endpoints of the service, whatever there are; "" if it may have them
+	// Denied is the reason why the client receives no endpoints for the service, or "" if it has access.
+	Denied string
 }
 
-// NACK is a client's refusal of a response.
+// NACK describes a client's rejection of a response.
 type NACK struct {
-	Version string // of the response that was refused
-	Detail  string // the client's reason, shortened
+	Version string // Version is the version of the rejected response.
+	Detail  string // Detail is the client's reason, truncated to MaxDetail.
 	At      time.Time
 }

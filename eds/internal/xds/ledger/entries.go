@@ -7,24 +7,25 @@ import (
 	"unique"
 )
 
-// entry is what a client has acknowledged of one name. There is one for each client
-// and name, so it is small: clients share the names and the versions.
+// entry records what a client has acknowledged for one name. There is an entry for every client and name, so it must be
+// small. Names and versions are interned for that reason.
 type entry struct {
 	name  unique.Handle[string]
-	acked content // none when nothing was acknowledged
-	seq   uint64  // of acked; 0 when nothing was acknowledged
+	acked content // Zero if nothing has been acknowledged.
+	seq   uint64  // The push at which acked was current. Zero if nothing has been acknowledged.
 }
 
-// lastSent is what a client was sent last of one name, which most have acknowledged.
+// lastSent describes the last version of a name that was sent to a client.
 type lastSent struct {
 	content
-	waits int64 // Unix time in ns since when something sent has not been acknowledged; 0 when all has
+	waits int64 // Unix time in nanoseconds of the oldest unacknowledged send. Zero if everything is acknowledged.
 }
 
-// unacked is what was sent and not acknowledged, by name. The zero value has none.
+// unacked holds, by name, what has been sent but not acknowledged. Most names are fully acknowledged and therefore
+// absent. The zero value is empty.
 type unacked map[unique.Handle[string]]lastSent
 
-// of returns what was sent of the name that st is about.
+// get returns what was last sent for the entry's name.
 func (u unacked) of(st *entry) lastSent {
 	if s, ok := u[st.name]; ok {
 		return s
@@ -32,7 +33,7 @@ func (u unacked) of(st *entry) lastSent {
 	return lastSent{content: st.acked}
 }
 
-// note notes what was sent of the name that st is about.
+// set records what was last sent for the entry's name, or deletes the record if that has been acknowledged.
 func (u *unacked) note(st *entry, s lastSent) {
 	if s != (lastSent{content: st.acked}) {
 		if *u == nil {
@@ -46,11 +47,11 @@ func (u *unacked) note(st *entry, s lastSent) {
 
 func (u *unacked) forget(name unique.Handle[string]) {
 	if delete(*u, name); len(*u) == 0 {
-		*u = nil // a map never frees its memory
+		*u = nil // A Go map never shrinks, so release it.
 	}
 }
 
-// content is the version of an assignment, or none.
+// internedVersion is the interned version of an assignment. The zero value means no version.
 type content struct{ unique.Handle[string] }
 
 func contentOf(v string) content {
@@ -75,16 +76,15 @@ func (s entry) view(sent lastSent) Progress {
 	return v
 }
 
-// entries are those of one client, sorted by name. They are bounded: a wildcard client
-// receives every name that ever existed.
+// entries holds the entries of one client, sorted by name. Their number is limited, because a wildcard client would
+// otherwise accumulate every name that has ever existed.
 type entries []entry
 
 func (s entries) search(name string) (int, bool) {
 	return slices.BinarySearchFunc(s, name, func(st entry, name string) int { return strings.Compare(st.name.Value(), name) })
 }
 
-// find returns the standing of name, nil when there is none. The pointer is valid until
-// the next change.
+// find returns the entry for name, or nil. The pointer is valid until the list is next modified.
 func (s entries) find(name string) *entry {
 	if i, ok := s.search(name); ok {
 		return &s[i]
@@ -92,7 +92,7 @@ func (s entries) find(name string) *entry {
 	return nil
 }
 
-// put is find, and adds a missing standing; nil when there are most already.
+// findOrAdd returns the entry for name, and adds it if necessary. It returns nil if that would exceed limit.
 func (s *entries) put(name string, most int) *entry {
 	i, ok := s.search(name)
 	if !ok {
@@ -104,7 +104,7 @@ func (s *entries) put(name string, most int) *entry {
 	return &(*s)[i]
 }
 
-// add adds missing standings, up to most of them.
+// add adds entries for the names that have none, until the list has limit entries.
 func (s *entries) add(names []string, most int) {
 	fresh := make([]entry, 0, len(names))
 	for _, name := range names {
@@ -118,14 +118,14 @@ func (s *entries) add(names []string, most int) {
 	fresh = fresh[:min(len(fresh), max(most-len(*s), 0))]
 	end := len(*s)
 	*s = slices.Grow(*s, len(fresh))[:end+len(fresh)]
-	for n, st := range slices.Backward(fresh) { // those behind it move once
+	for n, st := range slices.Backward(fresh) { // Inserting from the back moves each existing entry only once.
 		i, _ := (*s)[:end].search(st.name.Value())
 		copy((*s)[i+n+1:], (*s)[i:end])
 		(*s)[i+n], end = st, i
 	}
 }
 
-// remove forgets names.
+// remove deletes the entries for names.
 func (s *entries) remove(names []string) {
 	if len(names) == 0 {
 		return

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Envoy is an xDS client with all of its streams. Without ADS an Envoy opens one for each cluster,
-// all over one connection. Several Envoys may have the same node id, so the peer tells them apart.
+// Envoy combines all streams of one xDS client. Without ADS, an Envoy opens one stream per cluster, all on the same
+// connection. Several Envoys may share a node ID, so the peer address distinguishes them.
 type Envoy struct {
 	Client
 	Streams  int
-	Refusing bool // it has refused what it was sent last on one of them
+	Refusing bool // Refusing is true if the client rejected the latest response on any of its streams.
 }
 
-// Envoys groups clients by node, transport and peer, in the order of clients.
+// Envoys groups clients by node, transport and peer, preserving their order.
 func Envoys(clients []Client) []Envoy {
 	type key struct{ node, transport, peer string }
 	at := make(map[key]int, len(clients))
@@ -27,7 +27,8 @@ func Envoys(clients []Client) []Envoy {
 			continue
 		}
 		at[k] = len(envoys)
-		c.Services, c.Kinds = slices.Clip(c.Services), slices.Clip(c.Kinds) // add appends to them
+		// Clip the slices, because merge appends to them.
+		c.Services, c.Kinds = slices.Clip(c.Services), slices.Clip(c.Kinds)
 		envoys = append(envoys, Envoy{Client: c, Streams: 1, Refusing: c.refuses()})
 	}
 	for i := range envoys {
@@ -39,8 +40,8 @@ func Envoys(clients []Client) []Envoy {
 	return envoys
 }
 
-// compareProgress sorts by name. Where two streams ask for one service, the one that is behind for
-// longer is first.
+// compareProgress orders by name. If two streams subscribe to the same service, the stream that has been behind for
+// longer comes first.
 func compareProgress(a, b Progress) int {
 	if c := strings.Compare(a.Name, b.Name); c != 0 || a.BehindSince.IsZero() == b.BehindSince.IsZero() {
 		return cmp.Or(c, a.BehindSince.Compare(b.BehindSince))
@@ -67,8 +68,8 @@ func (e *Envoy) add(c Client) {
 	}
 }
 
-// Behind is since when c has not acknowledged something that it was sent; zero when it has
-// acknowledged all.
+// BehindSince returns when the oldest update that c has not acknowledged was sent, or zero if c has acknowledged
+// everything.
 func (c *Client) Behind() (since time.Time) {
 	earlier := func(t time.Time) {
 		if !t.IsZero() && (since.IsZero() || t.Before(since)) {
@@ -84,8 +85,8 @@ func (c *Client) Behind() (since time.Time) {
 	return since
 }
 
-// refuses reports whether c keeps something older, since it refused what it was sent last. After
-// a later ACK its NACK is history.
+// isRejecting reports whether c is stuck on older content because it rejected the latest response. A NACK that was
+// followed by an ACK no longer matters.
 func (c *Client) refuses() bool {
 	return c.NACK != nil && (slices.ContainsFunc(c.Services, func(s Progress) bool { return s.Sent != s.Acked }) ||
 		slices.ContainsFunc(c.Kinds, func(k Kind) bool { return len(k.Refused) > 0 }))

@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// Kind is how far a client is with resources of one type that are no assignments: it has them as
-// a whole.
+// TypeProgress describes how up to date a client is with clusters, listeners or routes. Unlike assignments, each of
+// these types is tracked as a whole.
 type Kind struct {
-	Name        string // "clusters", "listeners" or "routes"
-	Sent, Acked string // versions; "" for none
+	Name        string // Name is "clusters", "listeners" or "routes".
+	Sent, Acked string // Sent and Acked are versions, or "" for none.
 
-	// Refused has the names of what the client rejects as it is now; "*" stands for a whole
-	// response. The rest reaches it.
+	// Refused lists the resources whose current content the client rejects, where "*" means a whole response. All other
+	// resources still reach the client.
 	Refused []string
-	Reason  string // for that, as the client gave it last
+	Reason  string // Reason is the client's latest explanation for Refused.
 
-	BehindSince time.Time // as of Progress; Note sets it
+	BehindSince time.Time // BehindSince has the same meaning as in Progress. SetTypeProgress fills it in.
 }
 
-// Note notes how far the client is with one type.
+// SetTypeProgress records the client's progress with one resource type.
 func (a *Acks) Note(k Kind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -1,8 +1,10 @@
-// Package ledger records what each xDS client was sent and what it has acknowledged: who the
-// clients are, how far each of them is with each name, and how many of them know the latest change
-// of an endpoint, which receipts are based on. It knows names, versions and push sequence numbers,
-// not what they stand for: another type of resource for the same clients needs an encoding, as
-// package assignment is, and nothing new here.
+// Package ledger records which xDS clients are connected, what each of them has been sent, and what it has
+// acknowledged. Packages xds and resources write to it. The API, the status checks and the code that tells upstreams
+// when a drain is complete read from it, to learn how many clients have applied the latest change to an endpoint.
+//
+// A push is one update that this server publishes, and pushes are numbered consecutively. The ledger deals only in
+// names, versions and these push sequence numbers, and does not know the content behind them. Supporting another
+// resource type therefore needs an encoder like package assignment, but no change here.
 package ledger
 
 import (
@@ -19,54 +21,54 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The bounds of the table of clients.
+// Limits on the client table.
 const (
-	MaxNode = 256 // bytes of a node id
+	MaxNode = 256 // MaxNode is the maximum length of a node ID, in bytes.
 
-	// One address may have half of all streams. It may be that of many Envoys, each with
-	// a stream for each of a thousand clusters.
+	// One address may use half of all streams. The share is this large because many Envoys may be behind one address,
+	// each with a stream for each of a thousand clusters.
 	streamShare = 2
 	minStreams  = 16
 )
 
-// Ledger is the table of all clients. Its methods may be called from any goroutine.
+// Ledger is the table of all xDS clients. It is safe for concurrent use.
 type Ledger struct {
 	max   int
-	names int // of one client, see Acks
+	names int // Maximum number of names tracked per client.
 
 	mu      sync.Mutex
 	streams map[*Account]struct{}
 	pollers map[Poller]*Account
-	from    map[netip.Addr]int       // streams of each address
-	shares  map[netip.Addr]pollShare // of REST clients
-	held    map[netip.Addr]int       // polls of each address that are held now
-	broken  []*Account               // streams that broke lately, oldest first
+	from    map[netip.Addr]int       // Number of streams from each address.
+	shares  map[netip.Addr]pollShare // What the REST clients at each address use.
+	held    map[netip.Addr]int       // Number of long polls in progress from each address.
+	broken  []*Account               // Recently broken streams, oldest first.
 
-	processes map[process]int // clients of each that were heard
+	processes map[process]int // Number of identified clients of each process.
 
 	count Count
 
-	revision uint64 // grows with each client that connects, leaves, or sends a NACK
+	revision uint64 // Incremented whenever a client connects, disconnects or sends a NACK.
 
-	pushing  sync.Mutex         // guards what follows; taken before mu
-	services map[string]*pushes // what was pushed, by service
-	removed  map[string]*pushes // those of them whose service no longer exists
-	last     uint64             // push
+	pushing  sync.Mutex         // Guards the next three fields. It must be locked before mu.
+	services map[string]*pushes // What has been pushed, by service.
+	removed  map[string]*pushes // The entries of services that no longer exist.
+	last     uint64             // Sequence number of the latest push.
 
 	removals removals
-	changes  *removals // nil: they are not measured
+	changes  *removals // Nil unless MeasureChanges was called.
 
-	moved latest.Signal // see Acked
+	moved latest.Signal // Backs the channel that Acked returns.
 }
 
-// Count is how many clients there are.
+// Count holds the number of clients.
 type Count struct {
-	Transports map[string]int // by transport
-	NACKing    int            // of them, those with a NACK
-	Expired    int            // and those whose certificate has ended
+	Transports map[string]int // Transports has the number of clients per transport.
+	NACKing    int            // NACKing is the number of clients that have sent a NACK.
+	Expired    int            // Expired is the number of clients whose certificate has expired.
 }
 
-// New returns a Ledger for at most so many clients, and so many names of each.
+// New returns a Ledger that tracks at most maxClients clients, with at most maxNames names each.
 func New(clients, names int) *Ledger {
 	return &Ledger{
 		max: clients, names: names, streams: make(map[*Account]struct{}), pollers: make(map[Poller]*Account),
@@ -76,7 +78,7 @@ func New(clients, names int) *Ledger {
 	}
 }
 
-// Count returns how many clients there are. It is cheap, however many there are.
+// Count returns the number of clients. It is cheap even if there are many.
 func (l *Ledger) Count() Count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +86,7 @@ func (l *Ledger) Count() Count {
 	return Count{Transports: maps.Clone(l.count.Transports), NACKing: l.count.NACKing, Expired: l.count.Expired}
 }
 
-// counted counts a client in, with n 1, or out, with -1. The caller holds mu.
+// adjustCount adds a client to the counters if n is 1, and removes it if n is -1. The caller must hold mu.
 func (l *Ledger) counted(c *Account, n int) {
 	l.revision++
 	l.count.Transports[c.Transport] += n
@@ -96,7 +98,7 @@ func (l *Ledger) counted(c *Account, n int) {
 	}
 }
 
-// Open adds a stream; false when there are too many clients.
+// Open adds a stream. It returns false if there are too many clients.
 func (l *Ledger) Open(transport, peer string, now time.Time) (*Account, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,11 +113,11 @@ func (l *Ledger) Open(transport, peer string, now time.Time) (*Account, bool) {
 	return c, true
 }
 
-// Who says which client it is.
+// Identity identifies a client in the log.
 type Who struct{ Node, Transport, Peer string }
 
-// process is what runs an xDS client, as far as can be told. An Envoy without ADS opens a
-// stream for each of its clusters.
+// process identifies the process behind an xDS client, as well as the server can tell. One process can be several
+// clients, because an Envoy without ADS opens a stream for each cluster.
 type process struct {
 	node, transport string
 	from            netip.Addr
@@ -123,11 +125,11 @@ type process struct {
 
 func (c *Account) process() process { return process{c.node, c.Transport, c.from} }
 
-// who returns what identifies c. The caller holds mu.
+// identity returns the Identity of c. The caller must hold Ledger.mu.
 func (c *Account) who() Who { return Who{c.node, c.Transport, c.peer} }
 
-// Heard notes a request, which names its node at least if it is the first one. It reports
-// whether no other client of that process was heard before.
+// RecordRequest records a request from c. Only the first request on a stream has to include the node ID. RecordRequest
+// reports whether c is the first client of its process to send a request.
 func (l *Ledger) Heard(c *Account, node string, rejects bool, now time.Time) (who Who, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,7 +143,7 @@ func (l *Ledger) Heard(c *Account, node string, rejects bool, now time.Time) (wh
 	}
 	c.seen = now
 	if !c.heard || c.node == "" && node != "" {
-		l.silent(c) // under no name
+		l.silent(c) // Until now, c may have been counted under an empty node ID.
 		c.heard, c.node = true, sanitize.Shorten(node, MaxNode)
 		l.processes[c.process()]++
 		first = l.processes[c.process()] == 1
@@ -149,8 +151,8 @@ func (l *Ledger) Heard(c *Account, node string, rejects bool, now time.Time) (wh
 	return c.who(), first
 }
 
-// silent notes that no more is heard of c, and reports whether that is so of all clients
-// of its process. The caller holds mu.
+// leaveProcess removes c from the count of its process, and reports whether it was the last client of that process. The
+// caller must hold mu.
 func (l *Ledger) silent(c *Account) (last bool) {
 	if !c.heard {
 		return false
@@ -163,7 +165,7 @@ func (l *Ledger) silent(c *Account) (last bool) {
 	return true
 }
 
-// swept removes REST clients that are gone, and returns the revision of the rest.
+// revisionAfterSweep removes expired REST clients and returns the revision of the client table.
 func (l *Ledger) swept(now time.Time) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,9 +173,9 @@ func (l *Ledger) swept(now time.Time) uint64 {
 	return l.revision
 }
 
-// AckedByAll returns for each of names the push sequence number as of which every
-// stream that asked for it has acknowledged it: the highest number when none
-// asked. It takes one walk over the streams, however many names there are.
+// AckedByAll returns, for each name, the push sequence number that all subscribed streams have acknowledged. The result
+// is math.MaxUint64 for a name without subscribers. It makes a single pass over the streams, regardless of the number
+// of names.
 func (l *Ledger) AckedByAll(names []string) map[string]uint64 {
 	acked := make(map[string]uint64, len(names))
 	for _, name := range names {
@@ -187,7 +189,7 @@ func (l *Ledger) AckedByAll(names []string) map[string]uint64 {
 	return acked
 }
 
-// all walks over the streams and the REST clients that still poll. The caller holds mu.
+// activeClients iterates over the streams and the REST clients that are still polling. The caller must hold mu.
 func (l *Ledger) all(now time.Time) iter.Seq[*Account] {
 	return func(yield func(*Account) bool) {
 		for c := range l.streams {
@@ -203,7 +205,7 @@ func (l *Ledger) all(now time.Time) iter.Seq[*Account] {
 	}
 }
 
-// acking walks over those of all that are waited for.
+// ackingClients iterates over the active clients that are able to acknowledge, and are therefore waited for.
 func (l *Ledger) acking(now time.Time) iter.Seq[*Account] {
 	return func(yield func(*Account) bool) {
 		for c := range l.all(now) {
@@ -214,17 +216,18 @@ func (l *Ledger) acking(now time.Time) iter.Seq[*Account] {
 	}
 }
 
-// Subscribers returns how many clients name has.
+// Subscribers returns the number of clients that subscribe to name.
 func (l *Ledger) Subscribers(name string) int { return len(l.ackedBy(name)) }
 
-// ackedBy returns what each client of name has acknowledged. A stream that broke
-// lately counts as one, until its node has opened another one.
+// subscriberProgress returns what each subscriber of name has acknowledged. A recently broken stream counts as a
+// subscriber until its node reconnects.
 func (l *Ledger) ackedBy(name string) []clientSeq {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	var list []clientSeq
-	here := make(map[string][]time.Time) // when the clients connected, by node; empty if no stream broke
+	// Connection times by node ID. It is filled only if there are broken streams.
+	here := make(map[string][]time.Time)
 	handle, at := unique.Make(name), 0
 	add := func(c *Account) {
 		seq, parts, asked := c.Acks.progressNear(handle, &at)
@@ -242,8 +245,7 @@ func (l *Ledger) ackedBy(name string) []clientSeq {
 	return append(list, l.away(name, here, now)...)
 }
 
-// room reports whether there is room for a client; if there is none, it first removes REST
-// clients that are gone.
+// hasRoom reports whether another client fits. If the table is full, it first removes expired REST clients.
 func (l *Ledger) room(now time.Time) bool {
 	if len(l.streams)+len(l.pollers) >= l.max {
 		l.sweep(now)
@@ -251,6 +253,7 @@ func (l *Ledger) room(now time.Time) bool {
 	return len(l.streams)+len(l.pollers) < l.max
 }
 
+// sweep removes the REST clients that have stopped polling. The caller must hold mu.
 func (l *Ledger) sweep(now time.Time) {
 	for key, c := range l.pollers {
 		if c.gone(now) {

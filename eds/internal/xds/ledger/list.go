@@ -11,12 +11,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Clients returns all current xDS clients, sorted by node, transport and the time they
-// connected. A REST client is gone when it has missed three polls and 5 s more; in its
-// first minute, when it has not polled for a minute.
+// Clients returns all current xDS clients, sorted by node, transport and connection time. A REST client expires 5 s
+// after it has missed three polls. During its first minute, it expires only after a minute without a poll.
 func (l *Ledger) Clients() []Client {
 	list, acks := l.views(time.Now())
-	for i := range list { // without the lock: this is what takes long
+	for i := range list { // This is the slow part, so it runs without the ledger's lock.
 		list[i].Services, list[i].Kinds, list[i].NACK = acks[i].list()
 	}
 	sortClients(list)
@@ -30,16 +29,16 @@ func sortClients(list []Client) {
 	})
 }
 
-// Connected is Clients without their services, and its revision. It returns nil if that
-// revision is known already: no client has connected, left, or sent a NACK since. It is
-// cheap then.
+// Connected is like Clients, but omits the services and also returns the revision of the client table. If the revision
+// equals known, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
 func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
 	now := time.Now()
 	revision = l.swept(now)
 	if revision == known {
 		return nil, known
 	}
-	views, acks := l.views(now) // a client that connects meanwhile is in it, and changes the revision
+	// A client that has connected in the meantime is included, and also changes the next revision.
+	views, acks := l.views(now)
 	for i := range views {
 		views[i].NACK = acks[i].refusal()
 	}
@@ -47,8 +46,8 @@ func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
 	return views, revision
 }
 
-// Refusing returns the clients, and a revision. It returns nil if that is known already: no client has
-// refused anything since.
+// ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals
+// known, which implies that there has been no new NACK.
 func (l *Ledger) Refusing(known uint64) (list []Client, revision uint64) {
 	if _, revision = l.Connected(known); revision == known {
 		return nil, known
@@ -56,8 +55,7 @@ func (l *Ledger) Refusing(known uint64) (list []Client, revision uint64) {
 	return l.Clients(), revision
 }
 
-// views returns what the table itself knows of every client, and what each has
-// acknowledged.
+// listClients returns the basic details of every client, and a parallel slice with their Acks.
 func (l *Ledger) views(now time.Time) (list []Client, acked []*Acks) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,8 +74,8 @@ func (l *Ledger) views(now time.Time) (list []Client, acked []*Acks) {
 	return list, acked
 }
 
-// Behind returns how many clients have not acknowledged an update, by service. It does not look at
-// what has been acknowledged, which is nearly all.
+// BehindCounts returns, for each service, the number of clients with an unacknowledged update. It visits only the
+// unacknowledged entries, which are few.
 func (l *Ledger) Behind() map[string]int {
 	_, acks := l.views(time.Now())
 	behind := make(map[string]int)
@@ -93,10 +91,11 @@ func (l *Ledger) Behind() map[string]int {
 	return behind
 }
 
-// Asking returns how many clients ask for each service.
+// SubscriberCounts returns the number of subscribers of each service.
 func (l *Ledger) Asking() map[string]int {
 	_, acks := l.views(time.Now())
-	asking := make(map[unique.Handle[string]]int) // many clients ask for the same
+	// Keyed by handle for speed, because many clients subscribe to the same names.
+	asking := make(map[unique.Handle[string]]int)
 	for _, a := range acks {
 		a.mu.Lock()
 		for _, e := range a.entries {
@@ -111,7 +110,7 @@ func (l *Ledger) Asking() map[string]int {
 	return services
 }
 
-// Asked returns the names that clients ask for and that which returns true for, sorted.
+// SubscribedNames returns the sorted names that have subscribers and satisfy match.
 func (l *Ledger) Asked(which func(name string) bool) (names []string) {
 	for name := range l.Asking() {
 		if which(name) {
@@ -122,13 +121,13 @@ func (l *Ledger) Asked(which func(name string) bool) (names []string) {
 	return names
 }
 
-// Alone reports whether a machine has all clients in a zone.
+// IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
 func (l *Ledger) Alone(zone fleet.Locality, machine netip.Addr) bool {
 	list, _ := l.Connected(0)
 	return !slices.ContainsFunc(list, func(c Client) bool { return c.Locality == zone && fleet.PartyOf(c.Peer) != machine })
 }
 
-// Machines returns those that have clients (fleet.Party): all of them, or two.
+// Machines returns up to two of the machines that have clients, as identified by fleet.Party.
 func (l *Ledger) Machines() []netip.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()

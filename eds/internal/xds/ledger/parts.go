@@ -5,39 +5,39 @@ import (
 	"slices"
 )
 
-// Part is the endpoints of a service that a client has, where each client has only some.
+// Part is the subset of a service's endpoints that one client receives when the service has an aperture.
 type Part interface {
 	Has(addr netip.AddrPort) bool
 }
 
-// parts are those of one client of one service. They never change. A nil Part stands for all endpoints, and so do
-// nil parts.
+// partState tracks the parts of one service that one client has or should have. It is immutable. Both a nil Part and a
+// nil *partState mean all endpoints.
 type parts struct {
-	sent []Part // since the last one that it acknowledged, with that one: it may use any of them
-	due  Part   // that it is to have
-	asOf uint64 // this push
+	sent []Part // The last acknowledged part and all parts sent since. The client may be using any of them.
+	due  Part   // The part that the client should have.
+	asOf uint64 // The push at which desired was computed.
 }
 
-// lack reports whether the client neither has an endpoint nor is to have it.
+// excludes reports whether the client neither has the endpoint nor is going to receive it.
 func (p *parts) lack(addr netip.AddrPort) bool {
 	has := func(part Part) bool { return part == nil || part.Has(addr) }
 	return p != nil && !has(p.due) && !slices.ContainsFunc(p.sent, has)
 }
 
-// spare reports whether what a push said of an endpoint does not concern the client.
+// isUnaffected reports whether the change to an endpoint in push seq is irrelevant to the client.
 func (p *parts) spare(addr netip.AddrPort, seq uint64) bool {
 	return p != nil && p.asOf >= seq && p.lack(addr)
 }
 
-// Collects notes that a response is being made. Until it is Sent, it is unknown what the client will have.
+// BeginResponse records that a response is being built. Until RecordSent is called, the client's next part is unknown.
 func (a *Acks) Collects() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.collects = true
 }
 
-// Due notes what the client is to have as of a push, and reports whether it has that, or is being sent it. Of an item
-// without a version it has not.
+// SetDesired records what the client should have as of push seq, and reports whether the client already has it or is
+// being sent it. The result is always false for an item without a version.
 func (a *Acks) Due(i Item, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,13 +47,13 @@ func (a *Acks) Due(i Item, seq uint64) bool {
 	return !a.collects && i.Version != "" && a.advance(i.Name, i.Version, seq)
 }
 
-// sentPart notes the part in a response. The caller holds mu.
+// recordPartSent records the part in a response. The caller must hold mu.
 func (a *Acks) sentPart(i Item, seq uint64) {
 	if i.Part == nil {
 		delete(a.parts, i.Name)
 		return
 	}
-	next := parts{sent: []Part{nil}} // until it acknowledges one, it may have anything
+	next := parts{sent: []Part{nil}} // Until the client acknowledges a part, it may have any endpoint.
 	if p := a.parts[i.Name]; p != nil {
 		next = *p
 	}
@@ -70,7 +70,8 @@ func (a *Acks) sentPart(i Item, seq uint64) {
 	a.parts[i.Name] = &next
 }
 
-// ackedPart notes that the client has acknowledged a part. Those that were sent before it are history. The caller holds mu.
+// recordPartAcked records that the client has acknowledged a part, and discards the parts sent before it. The caller
+// must hold mu.
 func (a *Acks) ackedPart(i Item) {
 	p := a.parts[i.Name]
 	if p == nil || i.Part == nil {
@@ -81,7 +82,8 @@ func (a *Acks) ackedPart(i Item) {
 	}
 }
 
-// known returns the parts of a name as far as they can be relied on. The caller holds mu.
+// reliableParts returns the part state for name. While a response is being built, the result is not valid for any push,
+// because the desired part may be about to change. The caller must hold mu.
 func (a *Acks) known(name string) *parts {
 	p := a.parts[name]
 	if p != nil && a.collects {
@@ -90,7 +92,7 @@ func (a *Acks) known(name string) *parts {
 	return p
 }
 
-// progress returns how far the client is with a name, and whether it asked for it.
+// progress returns the acknowledged push and the part state for name, and whether the client subscribes to it.
 func (a *Acks) progress(name string) (seq uint64, p *parts, asked bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -101,10 +103,10 @@ func (a *Acks) progress(name string) (seq uint64, p *parts, asked bool) {
 	return st.seq, a.known(name), true
 }
 
-// Streams are those of one service, at one moment.
+// Streams is a snapshot of the progress of the streams that subscribe to one service.
 type Streams []clientSeq
 
-// Streams returns those that ask for a service.
+// Streams returns the progress of the streams that subscribe to a service.
 func (l *Ledger) Streams(service string) (list Streams) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,22 +118,23 @@ func (l *Ledger) Streams(service string) (list Streams) {
 	return list
 }
 
-// Know reports whether each stream that an endpoint concerns has acknowledged a push.
+// AllAcked reports whether push seq has been acknowledged by every stream that the endpoint at addr affects.
 func (s Streams) Know(addr netip.AddrPort, seq uint64) bool {
 	return !slices.ContainsFunc(s, func(c clientSeq) bool { return c.seq < seq && !c.parts.spare(addr, seq) })
 }
 
-// Holders are the clients that have an endpoint.
+// Holders describes the clients that have an endpoint.
 type Holders struct {
-	Have  int      `json:"have"`
-	Of    int      `json:"of"`              // clients of the service
-	Nodes []string `json:"nodes,omitempty"` // ids of the first that have it, sorted
+	Have int `json:"have"`
+	Of   int `json:"of"` // Of is the number of clients of the service.
+	// Nodes lists the first maxHolders node IDs of the clients that have the endpoint, sorted.
+	Nodes []string `json:"nodes,omitempty"`
 }
 
-// maxHolders is how many nodes Holders name.
+// maxHolders is the maximum number of nodes that Holders lists.
 const maxHolders = 100
 
-// Holders returns which clients have the endpoint at addr, if it is in service.
+// Holders returns the clients that have the endpoint at addr. No client has an endpoint that is out of service.
 func (s Standings) Holders(addr netip.AddrPort) Holders {
 	h := Holders{Of: len(s.acked)}
 	for _, c := range s.acked {
@@ -142,7 +145,7 @@ func (s Standings) Holders(addr netip.AddrPort) Holders {
 	return h.With(Holders{})
 }
 
-// With adds those of another EDS server.
+// Merge returns h combined with the result from another EDS server.
 func (h Holders) With(o Holders) Holders {
 	nodes := slices.Concat(h.Nodes, o.Nodes)
 	slices.Sort(nodes)

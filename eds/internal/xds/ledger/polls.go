@@ -11,53 +11,55 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The bounds of the table of REST clients.
+// Timeouts and limits for REST clients, which are also called pollers.
 const (
-	slowly      = 16               // how slowly a long interval is forgotten
-	minPollLife = 60 * time.Second // a REST client without a poll for so long is gone,
-	missedPolls = 3                // or, once it has polled for as long, comeBack after so many missed ones
+	slowly      = 16               // The estimated poll interval shrinks by 1/16 with each poll.
+	minPollLife = 60 * time.Second // A new REST client expires after this long without a poll.
+	// Once a client has polled for minPollerTTL, it expires reconnectGrace after missing this many polls.
+	missedPolls = 3
 
-	// Any peer that can send a request can appear as many REST clients.
-	pollersShare = 2  // one client in so many may poll, so that there is room for streams
-	addressShare = 10 // and one in so many from one address,
+	// These limits exist because any peer that can send a request can pose as many REST clients.
+	pollersShare = 2  // At most half of all clients may be pollers, which leaves room for streams.
+	addressShare = 10 // At most a tenth of all clients may be pollers from one address.
 	minPollers   = 16
-	maxPollNames = 16 << 20 // bytes of all their names
+	maxPollNames = 16 << 20 // Maximum total size of the names that one address polls for.
 )
 
-// pollShare is what the REST clients of an address have.
+// pollUsage is the number of REST clients at an address, and the total size of their names in bytes.
 type pollShare struct{ pollers, bytes int }
 
-// Poller identifies a REST client. The address without the port is in it, so that
-// two nodes that share an id do not acknowledge for each other.
+// Poller identifies a REST client. It includes the IP address, so that two nodes with the same ID cannot acknowledge
+// for each other.
 type Poller struct {
 	transport, node, host string
-	names                 [sha256.Size]byte // digest
-	size                  int               // bytes of the names
+	names                 [sha256.Size]byte // Digest of the requested names.
+	size                  int               // Total size of the names in bytes.
 }
 
-// PollerOf returns the client that polls for names from address, ip:port.
+// PollerOf identifies the client that polls for names from address, which has the form ip:port.
 func PollerOf(transport, node, address string, names []string) Poller {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		host = address
 	}
-	joined := strings.Join(names, "\xff") // in no UTF-8 string
+	joined := strings.Join(names, "\xff") // The byte 0xff cannot occur in valid UTF-8.
 	return Poller{transport: transport, node: sanitize.Clip(node, MaxNode), host: strings.Clone(host), names: sha256.Sum256([]byte(joined)), size: len(joined)}
 }
 
-// from is the address that a poller's connections count for.
+// from returns the address that the per-address limits apply to.
 func (p Poller) from() netip.Addr {
-	addr, _ := netip.ParseAddr(p.host) // all of those that have none share one allowance
+	addr, _ := netip.ParseAddr(p.host) // All pollers without a valid IP address share one quota.
 	return fleet.Party(addr)
 }
 
-// Poll finds or adds the REST client behind a poll; false when there are too many.
+// Poll finds or adds the REST client that sent a poll. It returns false if there are too many clients.
 func (l *Ledger) Poll(key Poller, peer string, now time.Time) (*Account, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.pollers[key]
 	if c != nil && !c.gone(now) {
-		c.interval = max(now.Sub(c.seen), c.interval-c.interval/slowly) // several may poll as one, at the same time
+		// Use a decaying maximum, because several processes with the same identity may poll at the same moment.
+		c.interval = max(now.Sub(c.seen), c.interval-c.interval/slowly)
 		c.peer = peer
 		return c, true
 	}
@@ -74,7 +76,7 @@ func (l *Ledger) Poll(key Poller, peer string, now time.Time) (*Account, bool) {
 	return c, true
 }
 
-// drop forgets a REST client. The caller holds mu.
+// removePoller removes a REST client. The caller must hold mu.
 func (l *Ledger) drop(key Poller, c *Account) {
 	delete(l.pollers, key)
 	l.share(key, -1)
@@ -82,8 +84,8 @@ func (l *Ledger) drop(key Poller, c *Account) {
 	l.silent(c)
 }
 
-// share counts a REST client of an address in, with n 1, or out, with -1. The caller holds
-// mu.
+// adjustPollUsage adds a REST client to the usage of its address if n is 1, and removes it if n is -1. The caller must
+// hold mu.
 func (l *Ledger) share(key Poller, n int) {
 	from := key.from()
 	s := l.shares[from]
@@ -93,7 +95,7 @@ func (l *Ledger) share(key Poller, n int) {
 	}
 }
 
-// roomToPoll is room among the REST clients, and among those from one address.
+// hasRoomForPoller reports whether another REST client fits within the overall and per-address limits.
 func (l *Ledger) roomToPoll(key Poller, now time.Time) bool {
 	all, each, from := max(1, l.max/pollersShare), max(minPollers, l.max/addressShare), key.from()
 	room := func() bool {
@@ -106,9 +108,8 @@ func (l *Ledger) roomToPoll(key Poller, now time.Time) bool {
 	return room()
 }
 
-// gone reports whether a REST client has missed its polls. It continues to route by what
-// it received last, so it is not gone while it may be between two polls, nor while it
-// waits for an answer.
+// hasStoppedPolling reports whether a REST client has expired. The client keeps routing with the last response that it
+// received, so it must not expire between two polls or during a long poll.
 func (c *Account) gone(now time.Time) bool {
 	if c.held > 0 {
 		return false
@@ -120,7 +121,8 @@ func (c *Account) gone(now time.Time) bool {
 	return now.Sub(c.seen) > max(minPollLife, missed)
 }
 
-// Hold counts a held poll of c; false when its address has most of them already.
+// BeginLongPoll records the start of a long poll. It returns false if the client's address already has limit long polls
+// in progress.
 func (l *Ledger) Hold(c *Account, most int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +134,7 @@ func (l *Ledger) Hold(c *Account, most int) bool {
 	return true
 }
 
-// Release ends that: the next poll of the client is expected from now on.
+// EndLongPoll records the end of a long poll. The time until the client's next poll is measured from now.
 func (l *Ledger) Release(c *Account, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +145,7 @@ func (l *Ledger) Release(c *Account, now time.Time) {
 	c.seen = now
 }
 
-// Held returns how many polls are held now.
+// LongPolls returns the number of long polls in progress.
 func (l *Ledger) Held() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

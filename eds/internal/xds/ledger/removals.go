@@ -12,45 +12,46 @@ import (
 	"github.com/google/uuid"
 )
 
-// The bounds of what is measured of removals.
+// Limits on measuring how long clients take to acknowledge a removal.
 const (
-	removalLeast = 100 * time.Millisecond // before it is reported, so that its readers know of it
-	removalMost  = time.Minute            // after which clients that are behind are not waited for
-	maxRemovals  = 1000                   // that are measured at a time; further ones are not
-	maxTimes     = 1024                   // of one removal; beyond that every second one is dropped
+	// Minimum age before a removal is reported, so that the report's readers already know of the removal.
+	removalLeast = 100 * time.Millisecond
+	removalMost  = time.Minute // Clients that are still behind after this long are no longer waited for.
+	maxRemovals  = 1000        // Further concurrent removals are not measured.
+	maxTimes     = 1024        // When a removal has this many samples, every second sample is discarded.
 	maxLate      = 5
 )
 
-// Removed is an endpoint that is no longer served.
+// Removed identifies an endpoint that is no longer served.
 type Removed struct {
 	Addr netip.AddrPort
-	ID   uuid.UUID // of the process that was there
+	ID   uuid.UUID // ID identifies the process that was at Addr.
 }
 
-// Late is a client that took long to acknowledge a removal.
+// SlowClient is a client that was among the last to acknowledge a removal.
 type Late struct {
 	Node string
 	Took time.Duration
 }
 
-// Removal is how long the clients of a service took to acknowledge a push that removed
-// endpoints, or, from Changes, that changed them.
+// Removal reports how long the clients of a service took to acknowledge a push that removed endpoints. Ledger.Changes
+// uses the same type for pushes that added or changed endpoints.
 type Removal struct {
 	Service   string
 	Endpoints []Removed
 	At        time.Time
 	Clients   int
 	Median    time.Duration
-	Worst     []Late // slowest first
+	Worst     []Late // Worst lists the slowest clients, slowest first.
 }
 
-// removal is one that is being measured.
+// measurement is a Removal that is still being measured.
 type removal struct {
 	Removal
 	seq    uint64
-	times  []time.Duration // ascending, since they are noted as they come
-	stride int             // one time in so many is noted
-	late   []lateClient    // the last ones, in order
+	times  []time.Duration // Ascending, because samples are appended as the ACKs arrive.
+	stride int             // One ACK in stride is sampled.
+	late   []lateClient    // The latest clients to acknowledge, in order of arrival.
 }
 
 type lateClient struct {
@@ -58,14 +59,14 @@ type lateClient struct {
 	took   time.Duration
 }
 
-// removals are those that clients have not all acknowledged. Its mutex is taken after all
+// latencyTracker measures the pushes that not all clients have acknowledged yet. Its mutex must be locked after all
 // others.
 type removals struct {
-	added bool        // endpoints that are added or changed are measured, too
-	some  atomic.Bool // there is one: most acknowledgements come while there is none
+	added bool        // If true, added and changed endpoints are measured too.
+	some  atomic.Bool // True if any measurement is open. Most ACKs arrive while none is, and can skip the lock.
 
 	mu    sync.Mutex
-	open  map[string][]*removal // by service: a client may acknowledge a thousand services at once
+	open  map[string][]*removal // Keyed by service, because a client may acknowledge a thousand services at once.
 	count int
 }
 
@@ -86,8 +87,9 @@ func (r *removals) begin(service string, seq uint64, removed []Removed) {
 	r.some.Store(true)
 }
 
-// acked notes that a client came from one push of a service to another. One that had
-// acknowledged nothing before was not sent what is removed, but may have waited for what is added.
+// recordAck records that a client's acknowledged push for a service advanced from one sequence number to another. A
+// client that had acknowledged nothing before never had the removed endpoints, but it may have been waiting for the
+// added ones.
 func (r *removals) acked(c *Account, service string, from, to uint64) {
 	if r == nil || from == 0 && !r.added || !r.some.Load() {
 		return
@@ -102,7 +104,7 @@ func (r *removals) acked(c *Account, service string, from, to uint64) {
 	}
 }
 
-// concerns reports whether c, which has acknowledged the service as of a push, has yet to acknowledge m.
+// isWaitingFor reports whether m still needs an ACK from c, which has acknowledged the service up to push seq.
 func (r *removals) concerns(m *removal, c *Account, seq uint64) bool {
 	return seq < m.seq && (seq > 0 || r.added && c.connected.Before(m.At))
 }
@@ -123,7 +125,7 @@ func (m *removal) note(c *Account, took time.Duration) {
 	m.late = append(m.late, lateClient{c, took})
 }
 
-// end takes those out of which all clients have acknowledged by now, or that are over.
+// takeFinished removes and returns the measurements that all clients have acknowledged or that have timed out.
 func (r *removals) end(now time.Time, acked map[string]uint64) (ended []*removal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -151,14 +153,14 @@ func (r *removals) services() []string {
 	return slices.Collect(maps.Keys(r.open))
 }
 
-// Removals returns the removals that clients have acknowledged since the last call. A
-// client that has not after a minute counts with that time.
+// Removals returns the removals that clients have finished acknowledging since the last call. A client that has not
+// acknowledged after a minute is counted with that duration.
 func (l *Ledger) Removals(now time.Time) []Removal { return l.ended(&l.removals, now) }
 
-// MeasureChanges has Changes return something. It is called before there are clients.
+// MeasureChanges enables Changes. It must be called before any client connects.
 func (l *Ledger) MeasureChanges() { l.changes = &removals{added: true} }
 
-// Changes is Removals for every push that changed endpoints in service.
+// Changes is like Removals, but covers every push that changed served endpoints.
 func (l *Ledger) Changes(now time.Time) []Removal { return l.ended(l.changes, now) }
 
 func (l *Ledger) ended(r *removals, now time.Time) []Removal {
@@ -194,7 +196,7 @@ func (l *Ledger) ended(r *removals, now time.Time) []Removal {
 	return list
 }
 
-// addBehind counts the clients that have not acknowledged m.
+// addUnackedClients adds a sample for each client that has not acknowledged m.
 func (l *Ledger) addBehind(r *removals, m *removal, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

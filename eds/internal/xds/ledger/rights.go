@@ -1,10 +1,10 @@
 package ledger
 
-// Rights returns why a client has nothing of a name although it asks for it; "" if it may have
-// all of it.
+// AccessCheck returns the reason why a client may not read the named service, or "" if it may.
 type Rights func(name string) (denied string)
 
-// Permit replaces the rights of the client, which has every right before, and returns the older ones.
+// SetAccessCheck replaces the client's access check and returns the previous one. Until it is first called, the client
+// may read everything.
 func (a *Acks) Permit(rights Rights) (before Rights) {
 	if p := a.rights.Swap(&rights); p != nil {
 		before = *p
@@ -12,7 +12,7 @@ func (a *Acks) Permit(rights Rights) (before Rights) {
 	return before
 }
 
-// Denied returns why the client has nothing of a name; "" if it may have it.
+// Denied returns the reason why the client may not read the named service, or "" if it may.
 func (a *Acks) Denied(name string) string {
 	if rights := a.rights.Load(); rights != nil && *rights != nil {
 		return (*rights)(name)

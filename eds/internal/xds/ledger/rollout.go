@@ -2,18 +2,18 @@ package ledger
 
 import "slices"
 
-// Rollout is how many clients of a service have acknowledged its last change.
+// Rollout reports how many clients of a service have acknowledged its latest change: Have out of Of.
 type Rollout struct {
 	Service  string
-	Push     uint64 // the one with that change
+	Push     uint64 // Push is the sequence number of that change.
 	Have, Of int
-	Behind   []string // node ids of the others, sorted; the first five
+	Behind   []string // Behind lists the node IDs of the other clients, sorted and limited to maxLaggards.
 }
 
-// maxLaggards is how many nodes a Rollout names.
+// maxLaggards is the maximum number of nodes that a Rollout lists.
 const maxLaggards = 5
 
-// Changed returns the services that changed after a push, and the last push.
+// ChangedSince returns the services that have changed after the given push, and the number of the latest push.
 func (l *Ledger) Changed(after uint64) (services []string, last uint64) {
 	l.pushing.Lock()
 	defer l.pushing.Unlock()
@@ -28,8 +28,8 @@ func (l *Ledger) Changed(after uint64) (services []string, last uint64) {
 	return services, l.last
 }
 
-// Rollout returns how far the last change of a service has come. Every client has acknowledged
-// that of a service that no longer exists.
+// Rollout returns the progress of a service's latest change. If the service no longer exists, every client counts as up
+// to date.
 func (l *Ledger) Rollout(service string) Rollout {
 	r := Rollout{Service: service}
 	l.pushing.Lock()

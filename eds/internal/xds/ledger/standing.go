@@ -10,43 +10,45 @@ import (
 	"github.com/google/uuid"
 )
 
-// maxPast bounds how many addresses that are no longer served are remembered of a service.
+// maxRemovedAddresses limits how many removed addresses are remembered for each service.
 const maxPast = 10_000
 
-// Change is what a push said of the endpoint at an address, which the push before did not.
+// Change describes the new state of the endpoint at an address after a push. If neither In nor Out is set, the endpoint
+// is leaving: it is still in the assignment, but marked unhealthy.
 type Change struct {
 	Addr netip.AddrPort
-	ID   uuid.UUID // of the process there; uuid.Nil for none, and for a manual endpoint
-	In   bool      // in the assignment and not leaving
-	Out  bool      // not in it at all
+	// ID identifies the process at Addr. It is uuid.Nil if there is none, or if the endpoint was added manually.
+	ID  uuid.UUID
+	In  bool // In is true if the endpoint is in the assignment and not leaving.
+	Out bool // Out is true if the endpoint is not in the assignment at all.
 }
 
-// Publication is what a push changed of one service.
+// Publication lists what a push changed in one service.
 type Publication struct {
 	Service string
 	Changes []Change
-	Gone    bool // the service no longer exists
+	Gone    bool // Gone is true if the service no longer exists.
 }
 
-// published is a change, and the push that said so.
+// pushedChange is a change together with the sequence number of its push.
 type published struct {
 	Change
 	seq uint64
 }
 
-// pushes are what the last pushes said of each address of one service: of those in the
-// assignment, and of those that left it lately.
+// pushHistory holds the latest pushed change for each address of one service. It covers the addresses in the assignment
+// and those that were removed recently.
 type pushes struct {
 	at   map[netip.AddrPort]published
-	past int    // of these, how many are out
-	last uint64 // the last push that changed one
+	past int    // Number of addresses in byAddr that are out of the assignment.
+	last uint64 // The latest push that changed any address.
 
-	shared bool // Standings hold at, which is not written any more
+	shared bool // True if a ServiceAcks refers to byAddr, which must then be copied before the next write.
 }
 
 func newPushes() *pushes { return &pushes{at: make(map[netip.AddrPort]published)} }
 
-// note returns the endpoints that are no longer served.
+// apply records the changes of a push, and returns the endpoints that it took out of service.
 func (s *pushes) note(seq uint64, changes []Change) (removed []Removed) {
 	if len(changes) > 0 && s.shared {
 		s.at, s.shared = maps.Clone(s.at), false
@@ -63,14 +65,14 @@ func (s *pushes) note(seq uint64, changes []Change) (removed []Removed) {
 		}
 		s.at[c.Addr], s.last = published{c, seq}, seq
 	}
-	if s.past > maxPast { // the oldest have been acknowledged long ago
+	if s.past > maxPast { // Forget the removed addresses. The oldest were acknowledged long ago.
 		maps.DeleteFunc(s.at, func(_ netip.AddrPort, p published) bool { return p.Out })
 		s.past = 0
 	}
 	return removed
 }
 
-// served returns those of changes that are about endpoints that are or were served.
+// affectedEndpoints returns the changed endpoints that are in service either before or after the changes.
 func (s *pushes) served(changes []Change) (list []Removed) {
 	for _, c := range changes {
 		if was := s.at[c.Addr]; c.In {
@@ -82,7 +84,7 @@ func (s *pushes) served(changes []Change) (list []Removed) {
 	return list
 }
 
-// Published notes what was pushed. Each address that changed must be in it, and no other.
+// RecordPush records a push. The list must contain exactly the addresses that changed.
 func (l *Ledger) Published(seq uint64, list []Publication) {
 	l.pushing.Lock()
 	defer l.pushing.Unlock()
@@ -107,8 +109,8 @@ func (l *Ledger) Published(seq uint64, list []Publication) {
 	l.Signal()
 }
 
-// tidy forgets services that no longer exist, once all streams have acknowledged that.
-// The caller holds pushing.
+// pruneRemovedServices forgets deleted services once all streams have acknowledged the deletion. The caller must hold
+// pushMu.
 func (l *Ledger) tidy() {
 	if len(l.removed) == 0 {
 		return
@@ -122,49 +124,53 @@ func (l *Ledger) tidy() {
 	}
 }
 
-// Standing is how many clients have acknowledged the last change of an endpoint, or of a route,
-// which has no In, Out and ID.
+// AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. In, Out and ID
+// apply only to endpoints.
 type Standing struct {
-	In     bool      // it is in the assignment, and not leaving
-	Out    bool      // it is not in the assignment at all
-	ID     uuid.UUID // with In: of the member
-	Have   int       // clients of the service that have acknowledged this, with its current weight and tags, or have other endpoints
-	Of     int       // clients of the service, or that follow routes
-	Behind []string  // node ids of the others, sorted; the first ten
+	In  bool      // In is true if the endpoint is in the assignment and not leaving.
+	Out bool      // Out is true if the endpoint is not in the assignment at all.
+	ID  uuid.UUID // ID identifies the member if In is true.
+	// Have counts the clients that have acknowledged this state, including the weight and tags, or whose part excludes
+	// the endpoint.
+	Have   int
+	Of     int      // Of counts the clients that subscribe to the service, or to routes.
+	Behind []string // Behind lists the node IDs of up to ten of the other clients, sorted.
 
-	Programs Programs // among the clients of the service
+	Programs Programs // Programs describes the proxyless gRPC clients of the service.
 }
 
-// Programs are gRPC programs without a proxy. They may stay with an EDS server that has died.
+// ProxylessClients describes proxyless gRPC applications. They are reported separately because they may stay connected
+// to an EDS server that has died.
 type Programs struct {
 	Count int
-	Names []string // node ids and addresses, sorted; the first ten
+	Names []string // Names lists the node IDs and addresses of up to ten clients, sorted.
 }
 
-// Acked reports whether every client has acknowledged it.
+// Acked reports whether every client has acknowledged the change.
 func (s Standing) Acked() bool { return s.Have == s.Of }
 
-// maxBehind is how many nodes a Standing names.
+// maxBehind is the maximum number of nodes that an AckStatus lists.
 const maxBehind = 10
 
-// Standings is the Standing of each endpoint of one service, at one moment.
+// ServiceAcks is a snapshot of the AckStatus of every endpoint of one service.
 type Standings struct {
 	at       map[netip.AddrPort]published
-	acked    []clientSeq // sorted by seq
+	acked    []clientSeq // Sorted by seq.
 	lacking  []lack
 	programs Programs
-	parted   bool // some client has a part of the service
+	parted   bool // True if any client has only a part of the service.
 	beside   func(netip.AddrPort) (have int, behind []string)
 }
 
+// clientProgress records the push up to which one client has acknowledged a service.
 type clientSeq struct {
 	seq     uint64
 	node    string
-	program *Account // nil for an Envoy
+	program *Account // Nil for an Envoy.
 	parts   *parts
 }
 
-// at returns that c has acknowledged something as of a push. The caller holds mu.
+// progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
 func (c *Account) at(seq uint64, p *parts) clientSeq {
 	at := clientSeq{seq: seq, node: c.node, parts: p}
 	if c.Program.Load() {
@@ -186,18 +192,17 @@ func programsOf(clients []clientSeq) (p Programs) {
 	return p
 }
 
-// lack is a client that cannot reach a service yet.
+// unroutedClient is a client that cannot send requests to a service yet, because it lacks the cluster or the routes.
 type lack struct {
 	clientSeq
-	asked bool // for its endpoints
+	asked bool // True if the client subscribes to the service's endpoints.
 }
 
-// Standings returns what the clients of a service have acknowledged. Any goroutine may
-// call it.
+// ServiceAcks returns what the clients of a service have acknowledged. Any goroutine may call it.
 func (l *Ledger) Standings(service string) Standings { return l.StandingsBut(service, nil) }
 
-// StandingsBut is Standings where some clients cannot reach the service yet, whatever they have
-// acknowledged of its endpoints.
+// ServiceAcksWithUnrouted is like ServiceAcks, but counts the unrouted clients as behind. They lack the service's
+// cluster or routes, so they cannot use its endpoints even if they have acknowledged them.
 func (l *Ledger) StandingsBut(service string, lacking []*Account) Standings {
 	l.pushing.Lock()
 	var at map[netip.AddrPort]published
@@ -216,24 +221,26 @@ func (l *Ledger) StandingsBut(service string, lacking []*Account) Standings {
 	}
 }
 
-// Beside returns s where others than xDS clients count, too, for endpoints that left: heard returns how
-// many know of that, and names those that do not. It may be nil.
+// WithOtherReaders returns a copy of s that also counts readers other than xDS clients for endpoints that are out of
+// service. otherReaders returns how many of them know of the removal, and the names of those that do not. It may be
+// nil.
 func (s Standings) Beside(heard func(netip.AddrPort) (have int, behind []string)) Standings {
 	s.beside = heard
 	return s
 }
 
-// Clients returns how many clients ask for the service.
+// Clients returns the number of clients that subscribe to the service.
 func (s Standings) Clients() int { return len(s.acked) }
 
-// At returns the Standing of the endpoint at addr. An address that was never pushed is
-// out, and all clients know that.
+// At returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment, and
+// needs no further acknowledgement.
 func (s Standings) At(addr netip.AddrPort) Standing {
 	p, ok := s.at[addr]
 	if !ok {
 		p.Out = true
 	}
-	seq := max(p.seq, 1) // a client that has acknowledged nothing may have connected with any content
+	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
+	seq := max(p.seq, 1)
 	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
 	st := Standing{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.programs}
 	if !s.parted {
@@ -256,7 +263,7 @@ func (s Standings) At(addr netip.AddrPort) Standing {
 	return st
 }
 
-// Each returns the Standing of each endpoint that was pushed, and that is not forgotten.
+// Each iterates over the AckStatus of every pushed endpoint that has not been forgotten.
 func (s Standings) Each() iter.Seq2[netip.AddrPort, Standing] {
 	return func(yield func(netip.AddrPort, Standing) bool) {
 		for addr := range s.at {
@@ -267,14 +274,14 @@ func (s Standings) Each() iter.Seq2[netip.AddrPort, Standing] {
 	}
 }
 
-// Without returns s with these clients among those that are behind.
+// WithBehind returns a copy of s with the given nodes added to Behind.
 func (s Standing) Without(nodes []string) Standing {
 	s.Behind = slices.Concat(s.Behind, nodes[:min(len(nodes), maxBehind-len(s.Behind))])
 	slices.Sort(s.Behind)
 	return s
 }
 
-// Nodes returns the node ids of clients as a Standing names them: sorted, of the first ten.
+// Nodes returns the sorted node IDs of the first ten clients, in the form that AckStatus.Behind uses.
 func (l *Ledger) Nodes(clients []*Account) (nodes []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -285,7 +292,7 @@ func (l *Ledger) Nodes(clients []*Account) (nodes []string) {
 	return nodes
 }
 
-// standing returns what these clients have acknowledged of a service.
+// unroutedProgress returns what the given clients have acknowledged for a service. It skips closed streams.
 func (l *Ledger) standing(service string, clients []*Account) []lack {
 	if len(clients) == 0 {
 		return nil
@@ -302,7 +309,7 @@ func (l *Ledger) standing(service string, clients []*Account) []lack {
 	return list
 }
 
-// addLacking counts clients that cannot reach the service as behind.
+// addUnrouted counts the clients that cannot route to the service as behind.
 func (s Standings) addLacking(st *Standing, addr netip.AddrPort, seq uint64) {
 	for _, c := range s.lacking {
 		switch {
@@ -310,7 +317,7 @@ func (s Standings) addLacking(st *Standing, addr netip.AddrPort, seq uint64) {
 			st.Of++
 		case c.seq >= seq || c.parts.spare(addr, seq):
 			st.Have--
-		default: // it is behind already
+		default: // The client is already counted as behind.
 			continue
 		}
 		if len(st.Behind) < maxBehind {
@@ -319,9 +326,9 @@ func (s Standings) addLacking(st *Standing, addr netip.AddrPort, seq uint64) {
 	}
 }
 
-// Acked receives after clients acknowledged something, were sent something new, connected
-// or left. It holds one signal.
+// Acked returns a channel that is signalled when a client acknowledges an update, is sent one, connects or disconnects.
+// Signals are coalesced.
 func (l *Ledger) Acked() <-chan struct{} { return l.moved }
 
-// Signal signals that Standings may have changed.
+// Signal announces on the Acked channel that the result of ServiceAcks may have changed.
 func (l *Ledger) Signal() { l.moved.Set() }

@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// User is a client that asks for a service.
+// Subscriber is a client that subscribes to a service.
 type User struct {
 	Node  string
-	From  netip.Addr // its machine (fleet.Party)
-	Since time.Time  // when it connected, or was sent another cluster for the service
+	From  netip.Addr // From is the client's machine, as identified by fleet.Party.
+	Since time.Time  // Since is when the client connected or was last sent an updated cluster for the service.
 
-	NoPanic bool // as in Account
+	NoPanic bool // NoPanic has the same meaning as in Account.
 
 	parts *parts
 }
 
-// Parted reports whether u has a part of the service: endpoints leave it that stay in service.
+// HasPart reports whether the client has only a part of the service. An endpoint can leave a part while it remains in
+// service.
 func (u User) Parted() bool { return u.parts != nil }
 
-// Lacks reports whether an endpoint is not in the part that u has.
+// Excludes reports whether the endpoint is outside the client's part.
 func (u User) Lacks(addr netip.AddrPort) bool { return u.parts.lack(addr) }
 
-// Users returns the clients of a service, with those whose stream broke lately.
+// ListSubscribers returns the clients of a service, including those whose stream broke recently.
 func (l *Ledger) Users(service string) (users []User) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,16 +44,17 @@ func (l *Ledger) Users(service string) (users []User) {
 	return users
 }
 
-// renewals are when a client got another cluster for each service.
+// clusterUpdates records when a client last received an updated cluster for each service.
 type renewals struct {
-	all time.Time // any service may be the one
+	all time.Time // Time of the latest update that could have affected any service.
 	of  map[string]time.Time
 }
 
-// maxRenewals is how many services are told apart: all clusters of 10,000 clients may change at once.
+// maxClusterUpdates limits how many services are tracked individually per client, because all clusters of 10,000
+// clients may change at once.
 const maxRenewals = 32
 
-// Renewed notes that the client gets other clusters for these services.
+// RecordClusterUpdates records that the client is being sent updated clusters for the given services.
 func (a *Acks) Renewed(services []string, now time.Time) {
 	if len(services) == 0 {
 		return
@@ -71,14 +73,15 @@ func (a *Acks) Renewed(services []string, now time.Time) {
 	}
 }
 
-// RenewedSome notes that the client got another cluster for some service.
+// RecordUnknownClusterUpdate records that the client received an updated cluster for an unknown service.
 func (a *Acks) RenewedSome(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.renewals = renewals{all: now}
 }
 
-// renewal returns when the client got its cluster for a service, connected if it has not changed since.
+// clusterUpdatedAt returns when the client's cluster for a service was last updated, or connected if it has not been
+// updated since then.
 func (a *Acks) renewal(service string, connected time.Time) time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
