@@ -12,7 +12,7 @@ import (
 // acks are how far the clients of all EDS servers are with one service, and what they report of it.
 type acks struct {
 	load   loadstats.Loads
-	own    ledger.Standings
+	own    ledger.ServiceAcks
 	others []peers.ServiceAcks
 }
 
@@ -41,7 +41,7 @@ func (s acks) clients() int {
 }
 
 // at returns how far they are with the endpoint at addr.
-func (s acks) at(addr netip.AddrPort) ledger.Standing {
+func (s acks) at(addr netip.AddrPort) ledger.AckStatus {
 	st := s.own.At(addr)
 	for _, o := range s.others {
 		st = o.Place(addr).Add(st)

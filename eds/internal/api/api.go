@@ -97,9 +97,9 @@ type Options struct {
 	Discovery Discovery
 	Clients   func() []ledger.Client // the connected xDS clients
 	Consul    Catalog                // nil: off
-	Standings func(service string) ledger.Standings
+	Standings func(service string) ledger.ServiceAcks
 	Loads     *loadstats.Table                                                                                      // what clients report of their requests
-	Route     func(r fleet.Route) ledger.Standing                                                                   // of the clients that follow routes
+	Route     func(r fleet.Route) ledger.AckStatus                                                                  // of the clients that follow routes
 	Acked     func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string) // waits for the clients of all EDS servers
 	Preview   func(registry.Service) (version string, clients int)                                                  // of its assignment, and who would receive it
 	Refuses   func(ctx context.Context, addr netip.AddrPort) bool                                                   // whether a connection to it is refused

@@ -169,7 +169,9 @@ func newRig(t testing.TB) *rig {
 		},
 		Refuses: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &ring{}, Refused: func(string) {},
 		Figures: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
-		History: past, Route: func(fleet.Route) ledger.Standing { return ledger.Standing{Have: 2, Of: 3, Behind: []string{"edge-1"}} },
+		History: past, Route: func(fleet.Route) ledger.AckStatus {
+			return ledger.AckStatus{Have: 2, Of: 3, Behind: []string{"edge-1"}}
+		},
 		Clients: clients,
 		Lost:    func() status.Losses { return status.Losses{} },
 		Edges:   new(certreports.Table),

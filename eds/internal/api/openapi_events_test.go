@@ -58,7 +58,7 @@ func TestDocumentHasEveryFieldOfAnEvent(t *testing.T) {
 // laggard is a client that is behind with the only change.
 type laggard struct{}
 
-func (laggard) Changed(uint64) ([]string, uint64) { return []string{"myservice"}, 1 }
+func (laggard) ChangedSince(uint64) ([]string, uint64) { return []string{"myservice"}, 1 }
 func (laggard) Rollout(service string) ledger.Rollout {
 	return ledger.Rollout{Service: service, Push: 1, Of: 1, Behind: []string{"envoy-1"}}
 }

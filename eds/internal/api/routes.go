@@ -39,7 +39,7 @@ func (a *api) viewRoutes(ctx context.Context, rules ...route.Rule) []client.Rout
 	return views
 }
 
-func viewRoute(r route.Rule, st ledger.Standing) client.Route {
+func viewRoute(r route.Rule, st ledger.AckStatus) client.Route {
 	v := client.Route{Host: r.Host, Prefix: r.Prefix, Source: string(r.Source), Since: r.Since, Clients: client.Acked{Have: st.Have, Of: st.Of}}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service

@@ -61,7 +61,7 @@ func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 	st := acks.at(v.Host)
 	v.Clients = client.Behind{Have: st.Have, Of: st.Of, Behind: append([]string{}, st.Behind...)}
 	if s.PartSize(len(s.Endpoints), a.Aperture) > 0 {
-		h := acks.own.Holders(v.Host).With(a.Peers.Holders(r.Context(), v.Service, v.Host))
+		h := acks.own.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: h.Have, Of: h.Of, Nodes: append([]string{}, h.Nodes...)}
 	}
 	if acks.load.Clients > 0 {

@@ -36,16 +36,16 @@ type Ack struct {
 	Load loadstats.Load `json:"load,omitzero"`
 }
 
-func ackOf(st ledger.Standing) Ack {
+func ackOf(st ledger.AckStatus) Ack {
 	return Ack{In: st.In, Have: st.Have, Of: st.Of, Behind: st.Behind}
 }
 
 // Add adds the clients of another server to those of this one. None of them has a change of which their server does not know yet.
-func (a Ack) Add(st ledger.Standing) ledger.Standing {
+func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 	if st.Of += a.Of; a.In == st.In {
 		st.Have += a.Have
 	}
-	return st.Without(a.Behind)
+	return st.WithBehind(a.Behind)
 }
 
 // Loads returns what they report of each endpoint.
@@ -108,7 +108,7 @@ func (p *Peers) Acks(ctx context.Context, services, routes []string) []Acks {
 // Holders asks the other servers which of their clients have an endpoint.
 func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort) (all ledger.Holders) {
 	for _, h := range askOfClients[ledger.Holders](ctx, p, question{Peer: "holders", Services: []string{service}, Addr: addr}) {
-		all = all.With(h)
+		all = all.Merge(h)
 	}
 	return all
 }

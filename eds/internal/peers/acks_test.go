@@ -17,10 +17,10 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	p := newPair()
 	here, there := ledger.New(10, 10), ledger.New(10, 10)
 	envoy, _ := there.Open(ledger.TransportADS, "10.0.0.5:1", time.Now())
-	there.Heard(envoy, "edge-2", false, time.Now())
+	there.RecordRequest(envoy, "edge-2", false, time.Now())
 	envoy.Acks.Subscribe([]string{"web"})
 	p.loads = func(string) loadstats.Loads { return loadstats.Loads{Clients: 1, Total: loadstats.Load{Requests: 5}} }
-	p.standings, p.route = there.Standings, func(fleet.Route) ledger.Standing { return ledger.Standing{Have: 2, Of: 3} }
+	p.standings, p.route = there.ServiceAcks, func(fleet.Route) ledger.AckStatus { return ledger.AckStatus{Have: 2, Of: 3} }
 
 	stays, leaves := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
 	both := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: stays, In: true}, {Addr: leaves, In: true}}}}
@@ -31,21 +31,21 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Of != 3 {
 			t.Fatalf("%s: %+v", when, all)
 		}
-		st := all[0].Services["web"].Place(endpoint).Add(here.Standings("web").At(endpoint))
+		st := all[0].Services["web"].Place(endpoint).Add(here.ServiceAcks("web").At(endpoint))
 		if got := fmt.Sprint(st.Have, "/", st.Of, " ", st.Behind); got != want {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}
 	}
-	here.Published(1, both)
-	there.Published(1, both)
+	here.RecordPush(1, both)
+	there.RecordPush(1, both)
 	acked("before it has them", stays, "0/1 [edge-2]")
-	envoy.Acks.HasCurrent(1, []ledger.Item{{Name: "web", Version: "a"}})
+	envoy.Acks.MarkCurrent(1, []ledger.Item{{Name: "web", Version: "a"}})
 	acked("once it has them", stays, "1/1 []")
-	here.Published(2, out)
+	here.RecordPush(2, out)
 	acked("before its server knows that one is out", leaves, "0/1 []")
-	there.Published(2, out)
+	there.RecordPush(2, out)
 	acked("before it knows that one is out", leaves, "0/1 [edge-2]")
-	envoy.Acks.HasCurrent(2, []ledger.Item{{Name: "web", Version: "b"}})
+	envoy.Acks.MarkCurrent(2, []ledger.Item{{Name: "web", Version: "b"}})
 	acked("once it knows", leaves, "1/1 []")
 	acked("once it knows", stays, "1/1 []")
 	p.here.known[p.member.ID] = &peer{Server: status.Server{Reached: true, Earlier: true}}

@@ -37,9 +37,9 @@ type pair struct {
 	heard       func(loadstats.About) loadstats.Heard // of there, as api is
 	report      func(time.Time) status.Report
 	api         http.HandlerFunc
-	standings   func(service string) ledger.Standings
+	standings   func(service string) ledger.ServiceAcks
 	loads       func(service string) loadstats.Loads
-	route       func(fleet.Route) ledger.Standing
+	route       func(fleet.Route) ledger.AckStatus
 }
 
 // answer is there's.

@@ -121,9 +121,9 @@ func (p *Peers) view(ctx context.Context, m *fleet.Member, q question) (v View, 
 type Asked struct {
 	Heard      func(about loadstats.About) loadstats.Heard // what this server's clients say of endpoints
 	Report     func(now time.Time) status.Report           // what this server sees
-	Standings  func(service string) ledger.Standings
+	Standings  func(service string) ledger.ServiceAcks
 	Loads      func(service string) loadstats.Loads
-	Route      func(r fleet.Route) ledger.Standing // of the clients that follow routes
+	Route      func(r fleet.Route) ledger.AckStatus // of the clients that follow routes
 	Registered Registered
 	API        http.Handler // without its access control: the server that asks has checked
 

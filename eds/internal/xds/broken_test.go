@@ -16,17 +16,17 @@ func opened(t *testing.T, s *Server, node string, seq uint64) *ledger.Account {
 	if !ok {
 		t.Fatal("no room")
 	}
-	s.ledger.Heard(c, node, false, time.Now())
+	s.ledger.RecordRequest(c, node, false, time.Now())
 	c.Acks.Subscribe([]string{"web"})
 	if seq > 0 {
-		c.Acks.HasCurrent(seq, []ledger.Item{{Name: "web", Version: "v"}})
+		c.Acks.MarkCurrent(seq, []ledger.Item{{Name: "web", Version: "v"}})
 	}
 	return c
 }
 
 // goneFrom returns what clients have acknowledged of hostA having left, as receipts see it.
 func goneFrom(s *Server) string {
-	return describe(s.ledger.Standings("web").At(netip.MustParseAddrPort(hostA)))
+	return describe(s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)))
 }
 
 // left is a server whose one client, of the node "a", has hostA and hostB, or only
@@ -38,7 +38,7 @@ func left(t *testing.T, knows bool) (*Server, *ledger.Account) {
 	c := opened(t, s, "a", s.cache.Seq())
 	s.Update(settled(service("web", hostB)))
 	if knows {
-		c.Acks.HasCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
+		c.Acks.MarkCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
 	}
 	return s, c
 }
@@ -58,7 +58,7 @@ func TestStreamThatBreaksDuringADepartureIsWaitedFor(t *testing.T) {
 		time.Sleep(comeBack / 2)
 		again := opened(t, s, "a", 0)
 		is(s, "it is back", "out 0/1")
-		again.Acks.HasCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
+		again.Acks.MarkCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
 		is(s, "it has acknowledged on its new stream", "out 1/1")
 
 		s, c = left(t, false)
@@ -72,7 +72,7 @@ func TestStreamThatBreaksDuringADepartureIsWaitedFor(t *testing.T) {
 		s.ledger.Close(c, true, time.Now())
 		is(s, "it had acknowledged, it is not waited for", "out 1/1")
 		s.Update(settled(service("web", hostC)))
-		if st := s.ledger.Standings("web").At(netip.MustParseAddrPort(hostB)); st.Acked() {
+		if st := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostB)); st.Acked() {
 			t.Error("what left after it broke is not known to it")
 		}
 	})

@@ -43,7 +43,7 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 	r := request{node: node, names: asks.names, dropped: asks.dropped, verdict: verdictSubscribe}
 	if e := req.GetErrorDetail(); e != nil {
 		reason := s.why(req.GetResponseNonce(), e.GetMessage())
-		sent, pending := s.client.Acks.Reject(req.GetResponseNonce(), reason, time.Now())
+		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
 		r.names = sent.Names()
 	} else if sent, ok := s.client.Acks.Ack(req.GetResponseNonce()); ok {

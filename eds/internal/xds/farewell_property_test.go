@@ -137,7 +137,7 @@ func (v *visitor) reply() {
 		sent, _ := v.stream.client.Acks.Ack(fmt.Sprint(v.nonce))
 		v.stream.finish(sent)
 	} else {
-		v.stream.client.Acks.Reject(fmt.Sprint(v.nonce), "no", time.Now())
+		v.stream.client.Acks.Nack(fmt.Sprint(v.nonce), "no", time.Now())
 	}
 	v.ask(resources.Interest{Fresh: !v.Delta, Resend: v.stream.asked.finish})
 	v.stream.asked = asked{}

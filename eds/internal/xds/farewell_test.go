@@ -91,7 +91,7 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		slow.ack(last)
 		slow.ack(next(t, slow, "3", "web: "+hostB))
 		s.leaves(t, "web", hostB)
-		standing := func() ledger.Standing { return s.ledger.Standings("web").At(registrytest.Endpoint(hostA).Addr) }
+		standing := func() ledger.AckStatus { return s.ledger.ServiceAcks("web").At(registrytest.Endpoint(hostA).Addr) }
 		for deadline := time.Now().Add(patience); !standing().Acked() && time.Now().Before(deadline); {
 			time.Sleep(time.Millisecond) // the server has yet to read what was sent last
 		}

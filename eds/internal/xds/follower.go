@@ -200,7 +200,7 @@ func (s *follower) push(typeURL string, next routing.Set) response {
 				r.warming = append(r.warming, c.Name)
 			}
 		}
-		s.client.Acks.Renewed(r.warming, i.pushed)
+		s.client.Acks.RecordClusterUpdates(r.warming, i.pushed)
 	case routing.RoutesURL:
 		var routes []*routing.Resource
 		if i.routes() {
@@ -242,7 +242,7 @@ func (s *follower) report(i *interest) {
 	if len(refused) == 0 {
 		i.reason = ""
 	}
-	s.client.Acks.Note(ledger.Kind{
+	s.client.Acks.SetTypeProgress(ledger.TypeProgress{
 		Name: kinds[slices.Index(routed[:], i.typeURL)], Sent: i.sent.Version, Acked: i.has.Version, Refused: refused, Reason: i.reason,
 	})
 	s.feed.moved()

@@ -34,10 +34,10 @@ func holdTime(h http.Header) time.Duration {
 // changed. It does not hold a poll for several names, whose single versions are unknown,
 // nor more than MaxHeld of one address.
 func (s *Server) hold(ctx context.Context, c *ledger.Account, q question, most time.Duration) bool {
-	if most == 0 || len(q.names) != 1 || !s.ledger.Hold(c, s.opts.MaxHeld) {
+	if most == 0 || len(q.names) != 1 || !s.ledger.BeginLongPoll(c, s.opts.MaxHeld) {
 		return false
 	}
-	defer func() { s.ledger.Release(c, time.Now()) }()
+	defer func() { s.ledger.EndLongPoll(c, time.Now()) }()
 	news := s.await(ctx, q, most)
 	s.logger.Debug("long poll ended", "service", q.names[0], "changed", news)
 	return news

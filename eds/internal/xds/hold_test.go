@@ -68,8 +68,8 @@ func (a *awaited) says() string {
 func (s *Server) nobodyWaits(t *testing.T) {
 	t.Helper()
 	synctest.Wait()
-	if _, interests := s.cache.Size(); interests > 0 || s.ledger.Held() > 0 {
-		t.Errorf("%d interests are kept, and %d polls held", interests, s.ledger.Held())
+	if _, interests := s.cache.Size(); interests > 0 || s.ledger.LongPolls() > 0 {
+		t.Errorf("%d interests are kept, and %d polls held", interests, s.ledger.LongPolls())
 	}
 }
 
@@ -297,9 +297,9 @@ func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
 // eventuallyHolds waits until so many polls are held.
 func (s *Server) eventuallyHolds(t *testing.T, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); s.ledger.Held() != n; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); s.ledger.LongPolls() != n; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d polls are held, want %d", s.ledger.Held(), n)
+			t.Fatalf("%d polls are held, want %d", s.ledger.LongPolls(), n)
 		}
 	}
 }

@@ -35,19 +35,19 @@ type groups struct {
 // RouteStanding returns how many clients follow the routes of a host, and how many of them have
 // acknowledged these as they are now, be it that there are none. Those that may not read the
 // services, and never could, do not count.
-func (s *Server) RouteStanding(r fleet.Route) ledger.Standing {
+func (s *Server) RouteStanding(r fleet.Route) ledger.AckStatus {
 	return s.standing(r.Host, s.feed.current(), func(c *group) state { return c.hosts })
 }
 
 // ClusterStanding does the same for the cluster of a service.
-func (s *Server) ClusterStanding(service string) ledger.Standing {
+func (s *Server) ClusterStanding(service string) ledger.AckStatus {
 	return s.standing(service, s.feed.configured(service), func(c *group) state { return c.clusters })
 }
 
 // standing says how many clients have the resource of this name that they are to have. Current says that
 // the table has it as it is: the clients, which are looked at later, are as new at least.
-func (s *Server) standing(name string, current bool, of func(*group) state) ledger.Standing {
-	var st ledger.Standing
+func (s *Server) standing(name string, current bool, of func(*group) state) ledger.AckStatus {
+	var st ledger.AckStatus
 	var behind []*ledger.Account
 	for _, c := range s.feed.all() {
 		state := of(c)
@@ -68,14 +68,14 @@ func (s *Server) standing(name string, current bool, of func(*group) state) ledg
 
 // Standings returns what the clients of a service have acknowledged. One that follows clusters
 // or routes lacks a new service until it has accepted these, too.
-func (s *Server) Standings(service string) ledger.Standings {
+func (s *Server) Standings(service string) ledger.ServiceAcks {
 	var lacking []*ledger.Account
 	for _, c := range s.feed.all() {
 		if _, lacks := c.lacks[service]; lacks {
 			lacking = append(lacking, c.clients...)
 		}
 	}
-	return s.ledger.StandingsBut(service, lacking)
+	return s.ledger.ServiceAcksWithUnrouted(service, lacking)
 }
 
 // all returns the groups of now.

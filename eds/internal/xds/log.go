@@ -38,7 +38,7 @@ type request struct {
 // heard notes a request of a client and logs it. Operators read of clients that connect, and
 // of responses that they reject.
 func (s *Server) heard(c *ledger.Account, r request) {
-	who, first := s.ledger.Heard(c, r.node, r.verdict == verdictNACK && !r.repeated, time.Now())
+	who, first := s.ledger.RecordRequest(c, r.node, r.verdict == verdictNACK && !r.repeated, time.Now())
 	if first {
 		s.logClient(slog.LevelInfo, "client connected", who, "services", sanitize.Few(r.names))
 	}
@@ -70,7 +70,7 @@ const (
 )
 
 // logClient logs what concerns one client.
-func (s *Server) logClient(level slog.Level, message string, who ledger.Who, attrs ...any) {
+func (s *Server) logClient(level slog.Level, message string, who ledger.Identity, attrs ...any) {
 	s.logWithin(s.talk, fleet.PartyOf(who.Peer), level, message,
 		append([]any{"node", who.Node, "transport", who.Transport, "peer", who.Peer}, attrs...)...)
 }

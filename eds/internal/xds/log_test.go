@@ -59,8 +59,8 @@ func TestNodeIDWithControlCharactersIsRefused(t *testing.T) {
 func TestLogLinesOfOneAddressAreBounded(t *testing.T) {
 	var log lines
 	s := abrupt(Options{Logger: log.logger()})
-	who := func(peer string) ledger.Who {
-		return ledger.Who{Node: "envoy", Transport: ledger.TransportADS, Peer: peer}
+	who := func(peer string) ledger.Identity {
+		return ledger.Identity{Node: "envoy", Transport: ledger.TransportADS, Peer: peer}
 	}
 	for range 2 * clientBurst {
 		s.logClient(slog.LevelInfo, "client connected", who("10.0.0.1:1"))

@@ -51,13 +51,13 @@ func (s *Server) measureClients(w metric.Writer, snap *registry.Snapshot) {
 	responses, bytes := s.Pushed()
 	w.Counter(descPushes, float64(responses))
 	w.Counter(descPushBytes, float64(bytes))
-	behind, asking := s.ledger.Behind(), s.ledger.Asking()
+	behind, asking := s.ledger.BehindCounts(), s.ledger.SubscriberCounts()
 	for _, of := range snap.Services { // names that clients alone know have no series
 		w.Gauge(descBehind, float64(behind[of.Name]), of.Name)
 		w.Gauge(descAsking, float64(asking[of.Name]), of.Name)
 	}
 	refusals := snap.Refusals()
-	w.Gauge(descAskedOnly, float64(len(s.ledger.Asked(func(name string) bool {
+	w.Gauge(descAskedOnly, float64(len(s.ledger.SubscribedNames(func(name string) bool {
 		_, known := snap.Find(name)
 		_, refused := refusals[name]
 		return !known && !refused && name != "*"

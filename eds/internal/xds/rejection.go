@@ -45,7 +45,7 @@ func explained(reason string) string {
 // why returns the reason for the NACK of the response with this nonce. One that was lost is
 // looked for in what the client asked for.
 func (s *stream) why(nonce, reason string) string {
-	if reason != reasonLost || !s.client.Acks.Waits(nonce) {
+	if reason != reasonLost || !s.client.Acks.IsPending(nonce) {
 		return reason
 	}
 	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Form)

@@ -71,7 +71,7 @@ func TestRequestWithoutNamesAsksForNothing(t *testing.T) {
 		c.subscribe()
 		s.eventually(t, "heard", func(c ledger.Client) bool { return c.Node == node.GetId() })
 		s.Update(settled(service("web", hostB)))
-		if st := s.ledger.Standings("web").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
+		if st := s.ledger.ServiceAcks("web").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
 			t.Errorf("the removal of a host waits for %d clients that ask for nothing", st.Of)
 		}
 		c.subscribe("web")
@@ -101,7 +101,7 @@ func TestClientThatUnsubscribesTheWildcardIsNoLongerWaitedFor(t *testing.T) {
 			c.ack(next(t, c, "2", "web: "+hostB))
 			s.eventually(t, "client of one service", subscribed("web"))
 			s.Update(settled(service("web", hostB)))
-			if st := s.ledger.Standings("api").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
+			if st := s.ledger.ServiceAcks("api").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
 				t.Errorf("the removal of a host waits for %d clients", st.Of)
 			}
 		})

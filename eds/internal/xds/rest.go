@@ -101,7 +101,7 @@ func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.Discover
 	if c == nil {
 		return err
 	}
-	c.Acks.Permit(rightsOf(s.opts.Policy(), id))
+	c.Acks.SetAccessCheck(rightsOf(s.opts.Policy(), id))
 	c.Barred.Store(err != nil)
 	if err != nil {
 		c.Acks.Subscribe(req.GetResourceNames())
@@ -116,7 +116,7 @@ func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.Discover
 func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, hold time.Duration) (current resources.Push, settled bool) {
 	q := question{req.GetResourceNames(), req.GetVersionInfo(), resources.Form{At: s.place(req.GetNode().GetLocality()), Uses: s.forms.of(req.GetNode())}}
 	c.Acks.Subscribe(q.names)
-	s.ledger.Locate(c, q.form.At.Locality)
+	s.ledger.SetLocality(c, q.form.At.Locality)
 	current, settled = s.answer(c, q)
 	s.polling(c, req, current)
 	if settled && q.version == current.Version && s.hold(ctx, c, q, hold) {
@@ -136,7 +136,7 @@ type question struct {
 // names, and what it is about to receive.
 func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, settled bool) {
 	prior := q.version
-	if c.Acks.Knows(q.version) {
+	if c.Acks.WasSentVersion(q.version) {
 		prior = ""
 	}
 	current, settled = s.cache.Lookup(q.names, prior, q.form)
@@ -146,13 +146,13 @@ func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, 
 	if q.form.Uses.Version(q.version) == current.Version { // it has this and more
 		current.Version = q.version
 	}
-	if c.Acks.Reported(q.version, current.Response("")) {
+	if c.Acks.AckPoll(q.version, current.Response("")) {
 		s.ledger.Signal() // leaving endpoints do not wait for polls: no lookSoon
 	}
 	if q.version != "" && q.version != current.Version { // the client has something older
-		current.AddDeparted(c.Acks.Since, time.Now())
+		current.AddDeparted(c.Acks.AckedSeq, time.Now())
 	}
-	c.Acks.Answered(q.version, current.Response(""))
+	c.Acks.RecordPollResponse(q.version, current.Response(""))
 	return current, true
 }
 
@@ -161,7 +161,7 @@ func (s *Server) polling(c *ledger.Account, req *discoveryv3.DiscoveryRequest, c
 	r := request{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll}
 	if e := req.GetErrorDetail(); e != nil {
 		r.verdict, r.reason = verdictNACK, e.GetMessage()
-		r.repeated = !c.Acks.Refuse(current.Version, r.reason, time.Now())
+		r.repeated = !c.Acks.NackVersion(current.Version, r.reason, time.Now())
 	}
 	s.heard(c, r)
 }

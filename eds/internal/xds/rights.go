@@ -24,7 +24,7 @@ const (
 // exist, never ends it: the client receives no endpoints of that service, and all of the others.
 
 // rightsOf returns what a client with an id has, by a policy; nil: it may read every service.
-func rightsOf(policy Policy, id string) ledger.Rights {
+func rightsOf(policy Policy, id string) ledger.AccessCheck {
 	return func(service string) (denied string) {
 		switch {
 		case len(service) > fleet.MaxServiceName:
@@ -54,13 +54,13 @@ func newReaders(policy func() Policy, cache *resources.Cache, denied func(id str
 // join gives a stream the rights of its client, from here on.
 func (r *readers) join(s *stream) {
 	if r.policy == nil {
-		s.client.Acks.Permit(rightsOf(nil, s.id))
+		s.client.Acks.SetAccessCheck(rightsOf(nil, s.id))
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.streams[s] = s.id
-	s.client.Acks.Permit(rightsOf(r.policy(), s.id))
+	s.client.Acks.SetAccessCheck(rightsOf(r.policy(), s.id))
 }
 
 func (r *readers) forget(s *stream) {
@@ -95,7 +95,7 @@ func (r *readers) follow(policy Policy) {
 	defer r.mu.Unlock()
 	for s, id := range r.streams {
 		now := rightsOf(policy, id)
-		before := s.client.Acks.Permit(now)
+		before := s.client.Acks.SetAccessCheck(now)
 		var lost []string
 		r.cache.Review(s.watcher, func(service string) bool {
 			had, has := before(service) == "", now(service) == ""

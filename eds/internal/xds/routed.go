@@ -78,7 +78,7 @@ func (s *stream) judge(r *request) {
 		return
 	}
 	r.version, r.names = version, names
-	s.client.Acks.Refuse(version, r.reason, time.Now())
+	s.client.Acks.NackVersion(version, r.reason, time.Now())
 }
 
 // judging adds to a request what its error detail says.

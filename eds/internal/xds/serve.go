@@ -174,7 +174,7 @@ var errCutExpired = status.Error(codes.Unauthenticated, "the client certificate 
 // receives no more changes.
 func (s *Server) expires(ctx context.Context, c *ledger.Account, address string, end time.Time) *time.Timer {
 	return time.AfterFunc(time.Until(end), func() {
-		node := s.ledger.Expire(c, end)
+		node := s.ledger.MarkCertExpired(c, end)
 		s.logRefusal("client certificate has expired: renew it", "node", node, "peer", address, "expired", end.UTC().Format(time.RFC3339), "cut", s.opts.CutExpired)
 		if cut, ok := ctx.Value(cutKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired {
 			cut(errCutExpired)

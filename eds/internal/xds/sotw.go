@@ -39,12 +39,12 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 	r := request{node: node, names: asks.names, version: req.GetVersionInfo(), verdict: verdictSubscribe}
 	if e := req.GetErrorDetail(); e != nil {
 		reason := s.why(req.GetResponseNonce(), e.GetMessage())
-		sent, pending := s.client.Acks.Reject(req.GetResponseNonce(), reason, time.Now())
+		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
-	} else if !s.client.Acks.Waits(req.GetResponseNonce()) {
-		s.asked.again = !s.crossed(req, s.client.Acks.Latest())
+	} else if !s.client.Acks.IsPending(req.GetResponseNonce()) {
+		s.asked.again = !s.crossed(req, s.client.Acks.LatestPendingNonce())
 		if s.asked.again && s.started && s.renews(len(asks.names)) {
-			s.client.Acks.RenewedSome(time.Now())
+			s.client.Acks.RecordUnknownClusterUpdate(time.Now())
 		}
 	} else if sent, ok := s.client.Acks.AckVersion(req.GetResponseNonce(), req.GetVersionInfo()); ok {
 		r.verdict = verdictACK

@@ -26,7 +26,7 @@ func (s *running) standsAt(t *testing.T, service, addr, want string) {
 	t.Helper()
 	var have string
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		st := s.ledger.Standings(service).At(netip.MustParseAddrPort(addr))
+		st := s.ledger.ServiceAcks(service).At(netip.MustParseAddrPort(addr))
 		if have = describe(st); have == want {
 			return
 		}
@@ -34,7 +34,7 @@ func (s *running) standsAt(t *testing.T, service, addr, want string) {
 	t.Fatalf("%s of %s is %q, want %q", addr, service, have, want)
 }
 
-func describe(st ledger.Standing) string {
+func describe(st ledger.AckStatus) string {
 	what := "leaving"
 	switch {
 	case st.In:
@@ -68,7 +68,7 @@ func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
 		s.stands(t, hostB, "in 1/1")
 		c.ack(second)
 		s.stands(t, hostA, "in 1/1")
-		if id := s.ledger.Standings("web").At(netip.MustParseAddrPort(hostA)).ID; id != someID {
+		if id := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).ID; id != someID {
 			t.Errorf("it is of %q", id)
 		}
 		s.Update(settled(service("web", hostB)))
@@ -109,7 +109,7 @@ func TestNACKIsNotAnAcknowledgement(t *testing.T) {
 		c.nack(next(t, c, "2", "web: "+hostB), "no")
 		s.eventually(t, "the NACK is noted", func(c ledger.Client) bool { return c.NACK != nil })
 		s.stays(t, hostA, "out 0/1")
-		if behind := s.ledger.Standings("web").At(netip.MustParseAddrPort(hostA)).Behind; len(behind) != 1 || behind[0] != node.Id {
+		if behind := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).Behind; len(behind) != 1 || behind[0] != node.Id {
 			t.Errorf("behind are %q", behind)
 		}
 		s.Update(settled(service("web", hostB, hostC)))
@@ -168,7 +168,7 @@ func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
 			c.ack(r)
 		}
 		s.stands(t, hostA, "in 1/1")
-		if id := s.ledger.Standings("web").At(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
+		if id := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
 			t.Errorf("it is of %q", id)
 		}
 	})

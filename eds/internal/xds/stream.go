@@ -108,7 +108,7 @@ func (s *stream) interest(ch resources.Interest, notify func()) (cancel func(), 
 	s.client.Acks.Subscribe(ch.Add)
 	s.client.Acks.Unsubscribe(ch.Remove)
 	if s.all && !ch.All { // it has received services that it no longer asks for
-		s.client.Acks.Keep(s.subscribed.names.Has)
+		s.client.Acks.Retain(s.subscribed.names.Has)
 	}
 	s.all = ch.All
 	cancel = s.server.cache.Watch(s.watcher, ch, notify)
@@ -168,7 +168,7 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 	if l := node.GetLocality(); l != nil {
 		if !s.started {
 			s.watcher.At = s.server.place(l)
-			s.server.ledger.Locate(s.client, s.watcher.At.Locality)
+			s.server.ledger.SetLocality(s.client, s.watcher.At.Locality)
 		}
 		node.Locality = nil // or go-control-plane would keep it
 	}
@@ -226,14 +226,14 @@ func rest(size int, took time.Duration) time.Duration {
 
 // collect takes what the response that is about to be sent carries.
 func (s *stream) collect(full bool) resources.Push {
-	s.client.Acks.Collects()
+	s.client.Acks.BeginResponse()
 	s.pushing = s.server.cache.Collect(s.watcher, full)
 	return s.pushing
 }
 
 // pushed notes that what was collected is on its way under this nonce.
 func (s *stream) pushed(nonce string, replaces bool) {
-	s.client.Acks.Sent(s.pushing.Response(nonce), replaces)
+	s.client.Acks.RecordSent(s.pushing.Response(nonce), replaces)
 }
 
 // heard notes a request and logs it.

@@ -15,10 +15,10 @@ const applies = 2 * time.Second
 // Idle reports whether no client reports a request in flight at an endpoint; see loadstats.Table.
 func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
 	lacking := make(map[loadstats.Reporter]bool)
-	for _, u := range s.ledger.Users(e.Service) {
+	for _, u := range s.ledger.ListSubscribers(e.Service) {
 		who := loadstats.Reporter{Node: u.Node, From: u.From}
 		others, known := lacking[who]
-		lacking[who] = u.Lacks(e.Addr) && (others || !known)
+		lacking[who] = u.Excludes(e.Addr) && (others || !known)
 	}
 	e.Lacking = lacking
 	return s.loads.Idle(e, now)
@@ -34,8 +34,8 @@ func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 		shown[noPanic] = s.publisher.Stays(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
-	for _, u := range s.ledger.Users(e.Service) {
-		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && shown[u.NoPanic] && !u.Parted() && e.Served.After(u.Since.Add(applies)) {
+	for _, u := range s.ledger.ListSubscribers(e.Service) {
+		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && shown[u.NoPanic] && !u.HasPart() && e.Served.After(u.Since.Add(applies)) {
 			continue
 		}
 		if !slices.Contains(machines, u.From) {

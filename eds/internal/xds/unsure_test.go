@@ -74,7 +74,7 @@ func TestClusterFromElsewhereMayHaveChangedWhereAnotherIsNew(t *testing.T) {
 	before := time.Now()
 	c.subscribe("other", "web")
 	next(t, c, "2", "other:", "web: "+hostA)
-	if users := s.ledger.Users("web"); len(users) != 1 || !users[0].Since.After(before) {
+	if users := s.ledger.ListSubscribers("web"); len(users) != 1 || !users[0].Since.After(before) {
 		t.Errorf("the clients are %+v, want one that may have another cluster since %v", users, before)
 	}
 }

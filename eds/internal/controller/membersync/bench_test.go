@@ -32,7 +32,7 @@ func crowd(n int) *registry.Snapshot {
 // receipts.
 func BenchmarkAcknowledgement(b *testing.B) {
 	l, snap := ledger.New(10, 10), crowd(10_000)
-	r := NewReceipts(l.Standings, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
+	r := NewReceipts(l.ServiceAcks, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 	r.lookAtAll(context.Background(), snap, time.Now())
 	for _, c := range r.open {
 		c.done = true

@@ -79,7 +79,7 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 }
 
 // withAsked adds the members of services that have their first client to members, which are by id.
-func (r *Receipts) withAsked(snap *registry.Snapshot, members []*fleet.Member, of func(service string) ledger.Standings) []*fleet.Member {
+func (r *Receipts) withAsked(snap *registry.Snapshot, members []*fleet.Member, of func(service string) ledger.ServiceAcks) []*fleet.Member {
 	var asked []*fleet.Member
 	for name := range r.unasked {
 		service, exists := snap.Find(name)

@@ -30,7 +30,7 @@ func newDesk(t *testing.T, send func(*fleet.Member, fleet.Receipt) error) desk {
 
 func newDeskWith(t *testing.T, send func(*fleet.Member, fleet.Receipt) error, requests Requests) desk {
 	acks := make(chan struct{}, 1)
-	r := NewReceipts(ledger.New(1, 1).Standings, acks, send, requests, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
+	r := NewReceipts(ledger.New(1, 1).ServiceAcks, acks, send, requests, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { r.Run(ctx); close(done) }()

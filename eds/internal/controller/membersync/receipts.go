@@ -39,7 +39,7 @@ const (
 // announced: that every client of the service has the endpoint, or that none has
 // it any more, by what each acknowledged.
 type Receipts struct {
-	standings func(service string) ledger.Standings
+	standings func(service string) ledger.ServiceAcks
 	acked     <-chan struct{} // something may have come further
 	send      func(*fleet.Member, fleet.Receipt) error
 	requests  Requests
@@ -102,7 +102,7 @@ func (c *awaited) leaves() bool { return c.parting != nil }
 // main thread has acknowledged that it leaves.
 const workers = 25 * time.Millisecond
 
-func NewReceipts(standings func(string) ledger.Standings, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
+func NewReceipts(standings func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
 	requests Requests, observe func(string, time.Duration), logger *slog.Logger) *Receipts {
 	return &Receipts{standings: standings, acked: acked, send: send, requests: requests, observe: observe, logger: logger,
 		latest: latest.New[*registry.Snapshot](), seen: new(registry.Snapshot), open: make(map[uuid.UUID]*awaited), unasked: make(map[string]bool),
@@ -162,8 +162,8 @@ func (r *Receipts) Run(ctx context.Context) {
 
 // look sends the receipts that are due to members, which are by id and include all that wait.
 func (r *Receipts) look(ctx context.Context, snap *registry.Snapshot, members []*fleet.Member, now time.Time) {
-	cached := make(map[string]ledger.Standings)
-	of := func(service string) ledger.Standings {
+	cached := make(map[string]ledger.ServiceAcks)
+	of := func(service string) ledger.ServiceAcks {
 		standings, known := cached[service]
 		if !known {
 			standings = r.standings(service)
@@ -246,7 +246,7 @@ func (r *Receipts) lost(m *fleet.Member, now time.Time) *awaited {
 
 // settle sends the receipts that are due. Clients that connect after the last one count: a member
 // that leaves may wait for those of an EDS server that was lost.
-func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st ledger.Standing, now time.Time) {
+func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) {
 	receipt := fleet.Receipt{Revision: c.revision, Clients: st.Of}
 	if now.Before(c.again) || c.done && st.Of <= c.clients && !r.surer(m, c, now) {
 		return
@@ -283,7 +283,7 @@ func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st l
 // finished reports whether no client sends requests to the program that m drains, and none reports one
 // in flight; busy if that is what it waits for. Clients have the endpoint as unhealthy until then. If not all
 // reports can be relied on, they then lose it, and m waits for the end of their connections.
-func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.Standing, now time.Time) (yes, busy bool) {
+func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) (yes, busy bool) {
 	e := leaver(m, c)
 	switch {
 	case !c.letGo.IsZero():

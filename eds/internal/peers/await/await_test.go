@@ -39,23 +39,23 @@ type server struct {
 	acked  latest.Signal
 
 	mu       sync.Mutex
-	places   map[netip.AddrPort]ledger.Standing
-	stamp    replica.Stamp   // of the drain
-	resource ledger.Standing // a cluster or a route
+	places   map[netip.AddrPort]ledger.AckStatus
+	stamp    replica.Stamp    // of the drain
+	resource ledger.AckStatus // a cluster or a route
 	asked    int
 }
 
 func newServer(t *testing.T, id byte) *server {
 	t.Helper()
-	s := &server{acked: latest.NewSignal(), places: make(map[netip.AddrPort]ledger.Standing), member: &fleet.Member{
+	s := &server{acked: latest.NewSignal(), places: make(map[netip.AddrPort]ledger.AckStatus), member: &fleet.Member{
 		ID: uuid.UUID{id}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, id}), 7946),
 	}}
-	resource := func() ledger.Standing {
+	resource := func() ledger.AckStatus {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.resource
 	}
-	s.Local = NewLocal(LocalOptions{Standings: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.Standing { return resource() }, Cluster: func(string) ledger.Standing { return resource() }, StampOf: func(string) (replica.Stamp, uint64) {
+	s.Local = NewLocal(LocalOptions{Standings: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.AckStatus { return resource() }, Cluster: func(string) ledger.AckStatus { return resource() }, StampOf: func(string) (replica.Stamp, uint64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.stamp, 1
@@ -70,9 +70,9 @@ func newServer(t *testing.T, id byte) *server {
 }
 
 // standings is what a server says of its clients at one moment.
-type standings map[netip.AddrPort]ledger.Standing
+type standings map[netip.AddrPort]ledger.AckStatus
 
-func (s standings) At(addr netip.AddrPort) ledger.Standing { return s[addr] }
+func (s standings) At(addr netip.AddrPort) ledger.AckStatus { return s[addr] }
 
 func (s *server) snapshot(string) Standings {
 	s.mu.Lock()
@@ -81,7 +81,7 @@ func (s *server) snapshot(string) Standings {
 	return standings(maps.Clone(s.places))
 }
 
-func (s *server) set(addr netip.AddrPort, st ledger.Standing) {
+func (s *server) set(addr netip.AddrPort, st ledger.AckStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.places[addr] = st
@@ -97,10 +97,10 @@ func (s *server) receive(of replica.Stamp) {
 
 // What clients have of an endpoint.
 var (
-	served = ledger.Standing{In: true, Have: 1, Of: 1}
-	leaves = ledger.Standing{Have: 1, Of: 1}
-	gone   = ledger.Standing{Out: true, Have: 1, Of: 1}
-	behind = ledger.Standing{Out: true, Of: 1, Behind: []string{"edge-7"}}
+	served = ledger.AckStatus{In: true, Have: 1, Of: 1}
+	leaves = ledger.AckStatus{Have: 1, Of: 1}
+	gone   = ledger.AckStatus{Out: true, Have: 1, Of: 1}
+	behind = ledger.AckStatus{Out: true, Of: 1, Behind: []string{"edge-7"}}
 )
 
 // pool is the first of servers, which asks the others.
@@ -151,7 +151,7 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 		want string
 	}{
 		"a client":                      {set: func(b *server) { b.set(drained, behind) }, want: "edge-7"},
-		"a client without a name":       {set: func(b *server) { b.set(drained, ledger.Standing{Out: true, Of: 1, Behind: []string{""}}) }, want: "a client without a node id"},
+		"a client without a name":       {set: func(b *server) { b.set(drained, ledger.AckStatus{Out: true, Of: 1, Behind: []string{""}}) }, want: "a client without a node id"},
 		"an endpoint still served":      {set: func(b *server) { b.set(drained, served) }, want: "EDS server 02000000-0000-0000-0000-000000000000 at 10.0.0.2:7946: 10.0.0.7:8081 is still served"},
 		"an endpoint about to leave":    {set: func(b *server) { b.set(drained, leaves) }, want: "is still served"},
 		"a server without the override": {set: func(b *server) { b.receive(replica.Stamp{Wall: 4}) }, want: "it has not received the override"},
@@ -224,7 +224,7 @@ func TestOtherChangesDoNotMatter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newServer(t, 1)
 		a.set(drained, gone)
-		a.set(other, ledger.Standing{In: true, Of: 1, Behind: []string{"edge-7"}})
+		a.set(other, ledger.AckStatus{In: true, Of: 1, Behind: []string{"edge-7"}})
 		a.receive(replica.Stamp{Wall: 6})
 		if acked, _, names := pool(t, a).Wait(t.Context(), question(), time.Second); !acked {
 			t.Errorf("behind: %q", names)
@@ -242,7 +242,7 @@ func TestWaitForTheClientsThatFollowAClusterOrARoute(t *testing.T) {
 func waitsFor(t *testing.T, q Question) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newServer(t, 1), newServer(t, 2)
-		set := func(s *server, st ledger.Standing) {
+		set := func(s *server, st ledger.AckStatus) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.resource = st

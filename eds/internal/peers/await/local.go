@@ -19,15 +19,15 @@ const ackedTogether = 2 * time.Millisecond // acknowledgements are looked at thi
 
 // Standings say what the clients of one service have acknowledged, at one moment.
 type Standings interface {
-	At(addr netip.AddrPort) ledger.Standing
+	At(addr netip.AddrPort) ledger.AckStatus
 }
 
 // LocalOptions are what a Local learns from. Standings, Cluster and Route are not called before there
 // is a Snapshot that is settled.
 type LocalOptions struct {
 	Standings func(service string) Standings
-	Cluster   func(service string) ledger.Standing // as the cluster is now
-	Route     func(r fleet.Route) ledger.Standing  // as the route is now
+	Cluster   func(service string) ledger.AckStatus // as the cluster is now
+	Route     func(r fleet.Route) ledger.AckStatus  // as the route is now
 	StampOf   func(id string) (replica.Stamp, uint64)
 	Acked     <-chan struct{} // clients may have come further
 }
@@ -54,7 +54,7 @@ type about struct {
 type view struct {
 	snap      *registry.Snapshot // the clients were sent this one, or a later one
 	standings Standings
-	resource  ledger.Standing // of the cluster or the route
+	resource  ledger.AckStatus // of the cluster or the route
 }
 
 // NewLocal returns a Local that knows of no change until Run.

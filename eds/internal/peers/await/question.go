@@ -67,7 +67,7 @@ func (a *Answer) behind(nodes []string) {
 }
 
 // add takes in how far clients are with a cluster or a route.
-func (a *Answer) add(st ledger.Standing) {
+func (a *Answer) add(st ledger.AckStatus) {
 	a.Acked, a.By = a.Acked && st.Acked(), max(a.By, st.Have)
 	a.behind(st.Behind)
 }

@@ -15,7 +15,7 @@ const (
 
 // Rollouts says what clients have acknowledged; see ledger.Ledger.
 type Rollouts interface {
-	Changed(after uint64) (services []string, last uint64)
+	ChangedSince(after uint64) (services []string, last uint64)
 	Rollout(service string) ledger.Rollout
 }
 
@@ -34,14 +34,14 @@ func (h *Hub) follow() {
 		return
 	}
 	p := &h.rollouts
-	changed, last := h.Rollouts.Changed(p.last)
+	changed, last := h.Rollouts.ChangedSince(p.last)
 	switch active := h.clearBoard(); {
 	case !active:
 		*p = rollouts{last: last}
 		return
 	case !p.active:
 		p.active, p.began = true, p.last
-		changed, last = h.Rollouts.Changed(0) // clients may be behind with any of them
+		changed, last = h.Rollouts.ChangedSince(0) // clients may be behind with any of them
 	}
 	p.last = last
 	slices.Sort(changed)

@@ -39,7 +39,7 @@ func (f *fleetOf) set(service string, changed bool, have, of int) {
 	f.all[i].Have, f.all[i].Of = have, of
 }
 
-func (f *fleetOf) Changed(after uint64) (services []string, last uint64) {
+func (f *fleetOf) ChangedSince(after uint64) (services []string, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, r := range f.all {

@@ -35,7 +35,7 @@ func (s *finder) clients(in Input) {
 	s.Clients.Connected = len(in.Envoys)
 	var behind []late
 	for _, e := range in.Envoys {
-		switch since := e.Behind(); {
+		switch since := e.BehindSince(); {
 		case e.Refusing:
 			s.Clients.Refusing++
 			s.problem(Refusing, client.Finding{

@@ -52,7 +52,7 @@ func play(t *testing.T, f func(r *rig)) {
 		}
 		r := &rig{T: t, store: store, said: make(chan agentproto.Said, 100)}
 		follower := lifecycle.New(lifecycle.Options{
-			Store: store, Standings: func(string) ledger.Standings { return ledger.Standings{} }, Acked: make(chan struct{}), Home: home,
+			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), Home: home,
 			Places: connlimit.New(2, 1), Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} },
 		})
 		r.Machines = New(Options{

@@ -56,7 +56,7 @@ func play(t *testing.T, f func(r *rig)) {
 		}
 		r := &rig{T: t, store: store, disk: db}
 		follower := lifecycle.New(lifecycle.Options{
-			Store: store, Standings: func(string) ledger.Standings { return ledger.Standings{} }, Check: func(probe.Key) {}, Places: connlimit.New(1, 1),
+			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Check: func(probe.Key) {}, Places: connlimit.New(1, 1),
 			Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} },
 			Note:   func(d override.Done) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
 		})

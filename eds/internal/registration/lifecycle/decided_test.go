@@ -33,7 +33,7 @@ func (p *program) snapshot(served bool) *registry.Snapshot {
 
 func TestProgramHearsWhatWasDecidedSinceItsLastRequest(t *testing.T) {
 	p := &program{member: fleet.Member{ID: uuid.UUID{1}, Service: "shop", Since: time.Unix(1000, 0), Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.7:9000")}}}
-	f := New(Options{Store: p, Standings: func(string) ledger.Standings { return ledger.Standings{} }})
+	f := New(Options{Store: p, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }})
 	before := p.snapshot(false)
 	f.refuse(before)
 	p.member.Since = time.Unix(2000, 0) // its next request

@@ -53,7 +53,7 @@ type Store interface {
 // Options are the dependencies of a Follower.
 type Options struct {
 	Store     Store
-	Standings func(service string) ledger.Standings
+	Standings func(service string) ledger.ServiceAcks
 	Acked     <-chan struct{}                                     // receives after clients have acknowledged something
 	Accepts   func(ctx context.Context, addr netip.AddrPort) bool // whether a port takes a connection
 	Check     func(endpoint probe.Key)                            // has the endpoint looked at now
@@ -248,7 +248,7 @@ func serversOf(snap *registry.Snapshot) map[uuid.UUID]bool {
 func (f *Follower) tellAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	known := make(map[string]ledger.Standings)
+	known := make(map[string]ledger.ServiceAcks)
 	for w := range f.watching {
 		st, ok := known[w.service]
 		if !ok {
@@ -260,7 +260,7 @@ func (f *Follower) tellAll() {
 }
 
 // tell tells w what is new, from when on the registry has decided about the registration as it is. The caller holds mu.
-func (f *Follower) tell(w *Watch, standings ledger.Standings) {
+func (f *Follower) tell(w *Watch, standings ledger.ServiceAcks) {
 	m, seen := f.snap.Member(w.key.ID)
 	if changed, known := f.Store.Since(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
 		return

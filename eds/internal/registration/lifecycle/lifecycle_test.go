@@ -44,7 +44,7 @@ func play(t *testing.T, f func(r *rig)) {
 		r := &rig{t: t, store: store, registry: registry.New(registry.Options{}), evidence: map[probe.Key]probe.Evidence{}}
 		r.others.Store(&Gone{Gone: true})
 		r.Follower = New(Options{
-			Store: store, Standings: func(string) ledger.Standings { return ledger.Standings{} }, Acked: make(chan struct{}),
+			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}),
 			Accepts: func(context.Context, netip.AddrPort) bool { return true }, Check: func(probe.Key) { r.checked++ }, Places: connlimit.New(2, 1),
 			Others: func(context.Context, probe.Key) Gone { return *r.others.Load() }, Forget: time.Hour,
 		})

@@ -21,24 +21,24 @@ type Account struct {
 	// Barred is true if the client's polls are rejected, so that it cannot acknowledge anything.
 	Barred atomic.Bool
 	// Redirected is true if this server closed the stream to make the client use another server.
-	SentAway  atomic.Bool
-	connected time.Time // Immutable.
+	SentAway    atomic.Bool
+	connectedAt time.Time // Immutable.
 
 	// The remaining fields are guarded by Ledger.mu.
-	node     string
-	place    unique.Handle[fleet.Locality] // Zero if the client has not reported its locality.
-	peer     string
-	seen     time.Time
-	interval time.Duration // Generous estimate of the time between polls. Zero for a stream.
-	held     int           // Number of long polls in progress.
-	heard    bool          // True once the client has sent a request, which makes node known.
-	broke    time.Time     // When the stream broke. Zero while it is open.
-	refused  bool          // True if the client has ever sent a NACK.
-	expired  time.Time     // When the client's certificate expired.
+	node           string
+	localityHandle unique.Handle[fleet.Locality] // Zero if the client has not reported its locality.
+	peer           string
+	lastSeen       time.Time
+	pollInterval   time.Duration // Generous estimate of the time between polls. Zero for a stream.
+	longPolls      int           // Number of long polls in progress.
+	identified     bool          // True once the client has sent a request, which makes node known.
+	brokeAt        time.Time     // When the stream broke. Zero while it is open.
+	hasNACKed      bool          // True if the client has ever sent a NACK.
+	certExpiredAt  time.Time     // When the client's certificate expired.
 }
 
-func (l *Ledger) account(transport string, from netip.Addr, peer string, now time.Time) *Account {
-	c := &Account{Acks: Acks{most: l.names, removals: &l.removals, changes: l.changes}, Transport: transport, from: from, peer: peer, connected: now, seen: now}
+func (l *Ledger) newAccount(transport string, from netip.Addr, peer string, now time.Time) *Account {
+	c := &Account{Acks: Acks{maxNames: l.maxNames, removals: &l.removals, changes: l.changes}, Transport: transport, from: from, peer: peer, connectedAt: now, lastSeen: now}
 	c.Acks.client = c
 	return c
 }
@@ -47,19 +47,19 @@ func (l *Ledger) account(transport string, from netip.Addr, peer string, now tim
 func (c *Account) From() netip.Addr { return c.from }
 
 // SetLocality records where a client runs.
-func (l *Ledger) Locate(c *Account, at fleet.Locality) {
-	if at == (fleet.Locality{}) {
+func (l *Ledger) SetLocality(c *Account, locality fleet.Locality) {
+	if locality == (fleet.Locality{}) {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.place = unique.Make(at)
+	c.localityHandle = unique.Make(locality)
 }
 
 // locality returns where c runs. The caller must hold Ledger.mu.
-func (c *Account) locality() (at fleet.Locality) {
-	if c.place != (unique.Handle[fleet.Locality]{}) {
-		at = c.place.Value()
+func (c *Account) locality() (locality fleet.Locality) {
+	if c.localityHandle != (unique.Handle[fleet.Locality]{}) {
+		locality = c.localityHandle.Value()
 	}
-	return at
+	return locality
 }

@@ -25,23 +25,23 @@ const (
 // client is. Acks uses the push sequence number instead, which counts the updates that this server has published. If
 // the client's number for a name is n, it has acknowledged the content that was current at push n.
 type Acks struct {
-	most     int       // Maximum number of names to track.
-	client   *Account  // The client that these acknowledgements belong to.
-	removals *removals // Measures how long clients take to acknowledge removals.
-	changes  *removals // Measures the same for all changes. It may be nil.
-	rights   atomic.Pointer[Rights]
+	maxNames    int             // Maximum number of names to track.
+	client      *Account        // The client that these acknowledgements belong to.
+	removals    *latencyTracker // Measures how long clients take to acknowledge removals.
+	changes     *latencyTracker // Measures the same for all changes. It may be nil.
+	accessCheck atomic.Pointer[AccessCheck]
 
 	mu      sync.Mutex
 	entries entries
 	unacked unacked
 	pending []Response // Responses that await an ACK or NACK, oldest first.
 	nack    *NACK
-	kinds   []Kind // Progress with clusters, listeners and routes, once the client subscribes to them.
+	types   []TypeProgress // Progress with clusters, listeners and routes, once the client subscribes to them.
 
-	parts    map[string]*parts // Keyed by name. Only services with an aperture have an entry.
-	collects bool              // True between BeginResponse and RecordSent.
+	parts            map[string]*partState // Keyed by name. Only services with an aperture have an entry.
+	buildingResponse bool                  // True between BeginResponse and RecordSent.
 
-	renewals renewals
+	clusterUpdates clusterUpdates
 }
 
 // Item describes one assignment in a response.
@@ -73,7 +73,7 @@ func (s Response) Names() []string {
 func (a *Acks) Subscribe(names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.entries.add(names, a.most)
+	a.entries.add(names, a.maxNames)
 }
 
 // Unsubscribe stops tracking the given names.
@@ -90,11 +90,11 @@ func (a *Acks) Unsubscribe(names []string) {
 }
 
 // Retain stops tracking every name for which keep returns false.
-func (a *Acks) Keep(has func(name string) bool) {
+func (a *Acks) Retain(keep func(name string) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.entries = slices.DeleteFunc(a.entries, func(st entry) bool {
-		drop := !has(st.name.Value())
+		drop := !keep(st.name.Value())
 		if drop {
 			a.unacked.forget(st.name)
 		}
@@ -104,7 +104,7 @@ func (a *Acks) Keep(has func(name string) bool) {
 
 // RecordSent records a response that is about to be sent. If replaces is true, the response supersedes all pending
 // responses, as in state-of-the-world xDS. Otherwise they stay pending, as in delta xDS.
-func (a *Acks) Sent(s Response, replaces bool) {
+func (a *Acks) RecordSent(s Response, replaces bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if replaces {
@@ -114,20 +114,20 @@ func (a *Acks) Sent(s Response, replaces bool) {
 	if len(a.pending) == maxPending {
 		a.pending = slices.Delete(a.pending, 0, 1)
 	}
-	a.pending, a.collects = append(a.pending, s), false
-	a.noteSent(s.Items)
+	a.pending, a.buildingResponse = append(a.pending, s), false
+	a.recordItemsSent(s.Items)
 	for _, i := range s.Items {
-		a.sentPart(i, s.Seq)
+		a.recordPartSent(i, s.Seq)
 	}
 }
 
 // MarkCurrent records that the client already had the current content of the items when it connected.
-func (a *Acks) HasCurrent(seq uint64, items []Item) {
+func (a *Acks) MarkCurrent(seq uint64, items []Item) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, i := range items {
-		if st := a.entries.put(i.Name, a.most); st != nil {
-			v := contentOf(i.Version)
+		if st := a.entries.findOrAdd(i.Name, a.maxNames); st != nil {
+			v := internVersion(i.Version)
 			*st = entry{name: st.name, acked: v, seq: seq}
 			a.unacked.forget(st.name)
 		}
@@ -139,7 +139,7 @@ func (a *Acks) HasCurrent(seq uint64, items []Item) {
 func (a *Acks) Ack(nonce string) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s, ok := a.take(nonce)
+	s, ok := a.removePending(nonce)
 	if ok {
 		a.accept(s)
 	}
@@ -151,24 +151,24 @@ func (a *Acks) Ack(nonce string) (Response, bool) {
 func (a *Acks) AckVersion(nonce, version string) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	i := a.find(nonce)
+	i := a.pendingIndex(nonce)
 	if i < 0 || a.pending[i].Version != version {
 		return Response{}, false
 	}
-	s, _ := a.take(nonce)
+	s, _ := a.removePending(nonce)
 	a.accept(s)
 	return s, true
 }
 
 // IsPending reports whether the response with this nonce awaits an ACK or NACK.
-func (a *Acks) Waits(nonce string) bool {
+func (a *Acks) IsPending(nonce string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.find(nonce) >= 0
+	return a.pendingIndex(nonce) >= 0
 }
 
 // LatestPendingNonce returns the nonce of the latest response that awaits an ACK or NACK, or "" if there is none.
-func (a *Acks) Latest() string {
+func (a *Acks) LatestPendingNonce() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.pending) == 0 {
@@ -178,10 +178,10 @@ func (a *Acks) Latest() string {
 }
 
 // Nack records that the client rejected the response with this nonce, and why.
-func (a *Acks) Reject(nonce, detail string, at time.Time) (Response, bool) {
+func (a *Acks) Nack(nonce, detail string, at time.Time) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s, ok := a.take(nonce)
+	s, ok := a.removePending(nonce)
 	if ok {
 		a.nack = &NACK{Version: s.Version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
 	}
@@ -190,7 +190,7 @@ func (a *Acks) Reject(nonce, detail string, at time.Time) (Response, bool) {
 
 // NackVersion records a NACK that is not tied to a pending response, such as a NACK over REST. It reports whether the
 // NACK differs from the previous one, since a REST client repeats it in every poll.
-func (a *Acks) Refuse(version, detail string, at time.Time) (news bool) {
+func (a *Acks) NackVersion(version, detail string, at time.Time) (isNew bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := a.nack
@@ -201,7 +201,7 @@ func (a *Acks) Refuse(version, detail string, at time.Time) (news bool) {
 // AckPoll records the version that a REST client reports. Polls have no nonce, so the version that the client is using
 // serves as its ACK. current describes the current content of the requested names. A version that this server does not
 // remember acknowledges nothing. AckPoll reports whether the client acknowledged new content.
-func (a *Acks) Reported(version string, current Response) bool {
+func (a *Acks) AckPoll(version string, current Response) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch i := slices.IndexFunc(a.pending, func(s Response) bool { return s.Version == version }); {
@@ -212,9 +212,9 @@ func (a *Acks) Reported(version string, current Response) bool {
 	default:
 		for i := range a.entries {
 			st := &a.entries[i]
-			was := a.unacked.of(st)
-			st.acked, st.seq = content{}, 0
-			a.unacked.note(st, was)
+			was := a.unacked.get(st)
+			st.acked, st.seq = internedVersion{}, 0
+			a.unacked.set(st, was)
 		}
 		return false
 	}
@@ -222,20 +222,20 @@ func (a *Acks) Reported(version string, current Response) bool {
 
 // RecordPollResponse records the response to a poll that reported the given version. The response may be sent in full
 // or as "not modified".
-func (a *Acks) Answered(version string, with Response) {
+func (a *Acks) RecordPollResponse(version string, response Response) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.noteSent(with.Items)
-	if version == with.Version { // A "not modified" response needs no acknowledgement.
-		a.accept(with)
+	a.recordItemsSent(response.Items)
+	if version == response.Version { // A "not modified" response needs no acknowledgement.
+		a.accept(response)
 	}
 	// Keep only the response that the client is using, and the response that it may use next.
-	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool { return s.Version != version || s.Version == with.Version })
-	a.pending = append(a.pending, with)
+	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool { return s.Version != version || s.Version == response.Version })
+	a.pending = append(a.pending, response)
 }
 
 // WasSentVersion reports whether a REST client was recently sent this version.
-func (a *Acks) Knows(version string) bool {
+func (a *Acks) WasSentVersion(version string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.pending, func(s Response) bool { return s.Version == version })
@@ -243,7 +243,7 @@ func (a *Acks) Knows(version string) bool {
 
 // AckedSeq returns the push sequence number up to which the client has acknowledged name, or 0 if it has not
 // acknowledged it.
-func (a *Acks) Since(name string) uint64 {
+func (a *Acks) AckedSeq(name string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if st := a.entries.find(name); st != nil {
@@ -253,7 +253,7 @@ func (a *Acks) Since(name string) uint64 {
 }
 
 // lastNACK returns the client's latest NACK, or nil if there was none.
-func (a *Acks) refusal() *NACK {
+func (a *Acks) lastNACK() *NACK {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.nack
@@ -261,16 +261,16 @@ func (a *Acks) refusal() *NACK {
 
 // snapshot returns the client's progress with each service (sorted by name), its progress with the other resource
 // types, and its latest NACK.
-func (a *Acks) list() ([]Progress, []Kind, *NACK) {
+func (a *Acks) snapshot() ([]Progress, []TypeProgress, *NACK) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	list := make([]Progress, 0, len(a.entries))
 	for i := range a.entries {
-		p := a.entries[i].view(a.unacked.of(&a.entries[i]))
+		p := a.entries[i].progress(a.unacked.get(&a.entries[i]))
 		p.Denied = a.Denied(p.Name)
 		list = append(list, p)
 	}
-	return list, slices.Clone(a.kinds), a.nack
+	return list, slices.Clone(a.types), a.nack
 }
 
 // Advance records that the content of name that the client has, or is being sent, is still current at push seq. If the
@@ -283,10 +283,10 @@ func (a *Acks) Advance(name, version string, seq uint64) bool {
 
 func (a *Acks) advance(name, version string, seq uint64) bool {
 	st := a.entries.find(name)
-	if st == nil || a.unacked.of(st).content != contentOf(version) {
+	if st == nil || a.unacked.get(st).internedVersion != internVersion(version) {
 		return false
 	}
-	if a.unacked.of(st).waits == 0 {
+	if a.unacked.get(st).behindSince == 0 {
 		st.seq = max(st.seq, seq)
 		return true
 	}
@@ -301,7 +301,7 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 
 // lowerToAcked lowers the sequence number of each name in acked to what this client has acknowledged. It skips names
 // that the client does not subscribe to.
-func (a *Acks) lower(acked map[string]uint64) {
+func (a *Acks) lowerToAcked(acked map[string]uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.entries) < len(acked) {
@@ -320,63 +320,63 @@ func (a *Acks) lower(acked map[string]uint64) {
 }
 
 // lookupSeq returns the push up to which the client has acknowledged name, or 0, and whether it subscribes to name.
-func (a *Acks) seq(name string) (uint64, bool) {
-	seq, _, asked := a.progress(name)
-	return seq, asked
+func (a *Acks) lookupSeq(name string) (uint64, bool) {
+	seq, _, subscribed := a.progress(name)
+	return seq, subscribed
 }
 
 // progressWithHint is like progress, but first tries the index in hint, and updates it. Most clients subscribe to the
 // same names, so the index from the previous client is usually right.
-func (a *Acks) progressNear(name unique.Handle[string], at *int) (seq uint64, p *parts, asked bool) {
+func (a *Acks) progressWithHint(name unique.Handle[string], hint *int) (seq uint64, p *partState, subscribed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if *at >= len(a.entries) || a.entries[*at].name != name {
+	if *hint >= len(a.entries) || a.entries[*hint].name != name {
 		i, ok := a.entries.search(name.Value())
 		if !ok {
 			return 0, nil, false
 		}
-		*at = i
+		*hint = i
 	}
-	return a.entries[*at].seq, a.known(name.Value()), true
+	return a.entries[*hint].seq, a.reliableParts(name.Value()), true
 }
 
-func (a *Acks) noteSent(items []Item) {
+func (a *Acks) recordItemsSent(items []Item) {
 	now := time.Now().UnixNano()
 	if a.unacked == nil {
 		a.unacked = make(unacked, len(items))
 	}
 	for _, i := range items {
-		st := a.entries.put(i.Name, a.most)
+		st := a.entries.findOrAdd(i.Name, a.maxNames)
 		if st == nil {
 			continue
 		}
-		a.unacked.note(st, lastSent{contentOf(i.Version), cmp.Or(a.unacked.of(st).waits, now)})
+		a.unacked.set(st, lastSent{internVersion(i.Version), cmp.Or(a.unacked.get(st).behindSince, now)})
 	}
 }
 
 // accept records that the client has applied s, and reports whether any of the content was new to it. Nothing is new if
 // the push changed only other services.
-func (a *Acks) accept(s Response) (news bool) {
+func (a *Acks) accept(s Response) (isNew bool) {
 	for _, i := range s.Items {
 		seq := max(s.Seq, i.seq)
 		if st := a.entries.find(i.Name); st != nil && seq >= st.seq {
-			was := a.unacked.of(st)
-			a.removals.acked(a.client, i.Name, st.seq, seq)
-			a.changes.acked(a.client, i.Name, st.seq, seq)
-			news = news || st.acked != contentOf(i.Version)
-			st.acked, st.seq = contentOf(i.Version), seq
-			a.ackedPart(i)
-			if was.content == st.acked {
-				was.waits = 0
+			was := a.unacked.get(st)
+			a.removals.recordAck(a.client, i.Name, st.seq, seq)
+			a.changes.recordAck(a.client, i.Name, st.seq, seq)
+			isNew = isNew || st.acked != internVersion(i.Version)
+			st.acked, st.seq = internVersion(i.Version), seq
+			a.recordPartAcked(i)
+			if was.internedVersion == st.acked {
+				was.behindSince = 0
 			}
-			a.unacked.note(st, was)
+			a.unacked.set(st, was)
 		}
 	}
-	return news
+	return isNew
 }
 
-func (a *Acks) take(nonce string) (Response, bool) {
-	i := a.find(nonce)
+func (a *Acks) removePending(nonce string) (Response, bool) {
+	i := a.pendingIndex(nonce)
 	if i < 0 {
 		return Response{}, false
 	}
@@ -385,7 +385,7 @@ func (a *Acks) take(nonce string) (Response, bool) {
 	return s, true
 }
 
-func (a *Acks) find(nonce string) int {
+func (a *Acks) pendingIndex(nonce string) int {
 	if nonce == "" {
 		return -1
 	}

@@ -31,16 +31,16 @@ func apply(t *testing.T, a *Acks, step string) {
 	case "ackv":
 		a.AckVersion(f[1], f[2])
 	case "nack":
-		a.Reject(f[1], "because", time.Now())
+		a.Nack(f[1], "because", time.Now())
 	case "push", "next":
-		a.Sent(response(t, f[2], f[1], f[3:]), f[0] == "next")
+		a.RecordSent(response(t, f[2], f[1], f[3:]), f[0] == "next")
 	case "hold":
 		r := response(t, "", f[1], f[2:])
-		a.HasCurrent(r.Seq, r.Items)
+		a.MarkCurrent(r.Seq, r.Items)
 	case "poll":
 		current := response(t, "", f[2], f[3:])
-		a.Reported(f[1], current)
-		a.Answered(f[1], current)
+		a.AckPoll(f[1], current)
+		a.RecordPollResponse(f[1], current)
 	default:
 		t.Fatalf("no such step: %q", step)
 	}
@@ -102,11 +102,11 @@ func TestAcks(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			a := Acks{most: someNames}
+			a := Acks{maxNames: someNames}
 			for _, step := range c.steps {
 				apply(t, &a, step)
 			}
-			services, _, _ := a.list()
+			services, _, _ := a.snapshot()
 			var got []string
 			for _, s := range services {
 				got = append(got, fmt.Sprintf("%s %s/%s/%d", s.Name, s.Sent, s.Acked, s.AckedSeq))
@@ -119,7 +119,7 @@ func TestAcks(t *testing.T) {
 }
 
 func TestAcksAreBounded(t *testing.T) {
-	a := Acks{most: someNames}
+	a := Acks{maxNames: someNames}
 	for i := range 10 * maxPending {
 		apply(t, &a, fmt.Sprintf("push 2 %d a@x", i))
 	}
@@ -127,13 +127,13 @@ func TestAcksAreBounded(t *testing.T) {
 		t.Errorf("%d responses wait for their ACK", len(a.pending))
 	}
 	for i := range someNames + 10 {
-		a.Sent(Response{Nonce: "n", Items: []Item{{Name: fmt.Sprint(i), Version: "x"}}}, true)
+		a.RecordSent(Response{Nonce: "n", Items: []Item{{Name: fmt.Sprint(i), Version: "x"}}}, true)
 	}
 	if len(a.entries) > someNames {
 		t.Errorf("%d names are kept", len(a.entries))
 	}
-	a.Reject("n", strings.Repeat("é", MaxDetail), time.Now())
-	if _, _, nack := a.list(); nack == nil || len(nack.Detail) > MaxDetail {
+	a.Nack("n", strings.Repeat("é", MaxDetail), time.Now())
+	if _, _, nack := a.snapshot(); nack == nil || len(nack.Detail) > MaxDetail {
 		t.Errorf("the NACK is %+v", nack)
 	}
 }
@@ -141,7 +141,7 @@ func TestAcksAreBounded(t *testing.T) {
 func TestClientIsBehindSinceItsFirstUnacknowledgedPush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const not = -1 * time.Second
-		a := Acks{most: someNames}
+		a := Acks{maxNames: someNames}
 		began := time.Now()
 		for i, c := range []struct {
 			step string // at second i
@@ -164,7 +164,7 @@ func TestClientIsBehindSinceItsFirstUnacknowledgedPush(t *testing.T) {
 		} {
 			apply(t, &a, c.step)
 			got := not
-			if services, _, _ := a.list(); len(services) > 0 && !services[0].BehindSince.IsZero() {
+			if services, _, _ := a.snapshot(); len(services) > 0 && !services[0].BehindSince.IsZero() {
 				got = services[0].BehindSince.Sub(began)
 			}
 			if got != c.want {

@@ -10,7 +10,7 @@ func TestBehindCountsWhatClientsShowAsBehind(t *testing.T) {
 	l := New(100, 10)
 	for i, node := range []string{"a", "b", "c"} {
 		c := following(l, node, 1)
-		c.Acks.Sent(Response{Nonce: "2", Seq: 2, Items: []Item{{Name: "web", Version: "2"}, {Name: node, Version: "2"}}}, false)
+		c.Acks.RecordSent(Response{Nonce: "2", Seq: 2, Items: []Item{{Name: "web", Version: "2"}, {Name: node, Version: "2"}}}, false)
 		if i == 0 {
 			c.Acks.Ack("2")
 		}
@@ -23,7 +23,7 @@ func TestBehindCountsWhatClientsShowAsBehind(t *testing.T) {
 			}
 		}
 	}
-	if got := l.Behind(); !maps.Equal(got, want) || got["web"] != 2 || got["a"] != 0 {
+	if got := l.BehindCounts(); !maps.Equal(got, want) || got["web"] != 2 || got["a"] != 0 {
 		t.Errorf("%v are behind, want %v", got, want)
 	}
 }
@@ -40,11 +40,11 @@ func BenchmarkBehind(b *testing.B) {
 	for range 1000 {
 		c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 		c.Acks.Subscribe(names)
-		c.Acks.Sent(Response{Nonce: "1", Seq: 1, Items: items}, true)
+		c.Acks.RecordSent(Response{Nonce: "1", Seq: 1, Items: items}, true)
 		c.Acks.Ack("1")
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		l.Behind()
+		l.BehindCounts()
 	}
 }

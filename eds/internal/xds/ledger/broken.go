@@ -14,37 +14,37 @@ import (
 // applies. The Envoy reaches another server after a single backoff, which is at most 2 s with our bootstrap and 1 s
 // with its defaults.
 const (
-	comeBack  = 5 * time.Second
-	moveOn    = 2500 * time.Millisecond
-	maxBroken = 10_000
+	reconnectGrace = 5 * time.Second
+	redirectGrace  = 2500 * time.Millisecond
+	maxBroken      = 10_000
 )
 
 // Close removes a stream. A stream that broke still counts as a client for a grace period. If that stream was itself a
 // reconnection, it replaces the older broken stream of its node. Close reports whether this was the last client of its
 // process.
-func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Who, last bool) {
+func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, last bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.streams, c)
-	if l.from[c.from]--; l.from[c.from] <= 0 {
-		delete(l.from, c.from)
+	if l.streamsByAddress[c.from]--; l.streamsByAddress[c.from] <= 0 {
+		delete(l.streamsByAddress, c.from)
 	}
-	l.counted(c, -1)
-	who, last = c.who(), l.silent(c)
-	for len(l.broken) > 0 && l.broken[0].past(now) { // The list is ordered oldest first.
+	l.adjustCount(c, -1)
+	who, last = c.identity(), l.leaveProcess(c)
+	for len(l.broken) > 0 && l.broken[0].isPastGrace(now) { // The list is ordered oldest first.
 		l.broken[0], l.broken = nil, l.broken[1:]
 	}
 	if !broke {
 		return who, last
 	}
-	before := func(b *Account) bool {
-		return b.node == c.node && !c.connected.Before(b.broke) && b.Acks.shares(&c.Acks)
+	isPredecessor := func(b *Account) bool {
+		return b.node == c.node && !c.connectedAt.Before(b.brokeAt) && b.Acks.sharesName(&c.Acks)
 	}
-	if i := slices.IndexFunc(l.broken, before); i >= 0 {
+	if i := slices.IndexFunc(l.broken, isPredecessor); i >= 0 {
 		l.broken = slices.Delete(l.broken, i, i+1)
 	}
 	if len(l.broken) < maxBroken {
-		c.broke = now
+		c.brokeAt = now
 		l.broken = append(l.broken, c)
 	}
 	return who, last
@@ -54,49 +54,49 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Who, last boo
 // connectTimes holds the connection times of the current subscribers, by node ID. A client that connected after a
 // stream of its node broke replaces exactly one broken stream, because several Envoys may share a node ID. The caller
 // must hold mu.
-func (l *Ledger) away(name string, here map[string][]time.Time, now time.Time) (list []clientSeq) {
+func (l *Ledger) brokenClients(name string, connectTimes map[string][]time.Time, now time.Time) (list []clientProgress) {
 	// Start with the newest, because a client that connected after it could replace any of the streams.
 	for _, b := range slices.Backward(l.broken) {
-		seq, parts, asked := b.Acks.progress(name)
-		if !asked || b.past(now) {
+		seq, parts, subscribed := b.Acks.progress(name)
+		if !subscribed || b.isPastGrace(now) {
 			continue
 		}
-		came := here[b.node]
-		if i := slices.IndexFunc(came, func(at time.Time) bool { return !at.Before(b.broke) }); i >= 0 {
-			here[b.node] = slices.Delete(came, i, i+1)
+		times := connectTimes[b.node]
+		if i := slices.IndexFunc(times, func(at time.Time) bool { return !at.Before(b.brokeAt) }); i >= 0 {
+			connectTimes[b.node] = slices.Delete(times, i, i+1)
 			continue
 		}
-		list = append(list, b.at(seq, parts))
+		list = append(list, b.progressAt(seq, parts))
 	}
 	return list
 }
 
 // isPastGrace reports whether the grace period of a broken stream is over.
-func (c *Account) past(now time.Time) bool {
-	limit := comeBack
+func (c *Account) isPastGrace(now time.Time) bool {
+	limit := reconnectGrace
 	if c.SentAway.Load() {
-		limit = moveOn
+		limit = redirectGrace
 	}
-	return now.Sub(c.broke) >= limit
+	return now.Sub(c.brokeAt) >= limit
 }
 
 // sharesName reports whether the two clients subscribe to at least one common name.
-func (a *Acks) shares(other *Acks) bool {
-	names, _, _ := a.list()
+func (a *Acks) sharesName(other *Acks) bool {
+	names, _, _ := a.snapshot()
 	return slices.ContainsFunc(names, func(s Progress) bool {
-		_, asked := other.seq(s.Name)
-		return asked
+		_, subscribed := other.lookupSeq(s.Name)
+		return subscribed
 	})
 }
 
 // MarkCertExpired records that a client's certificate has expired, and returns the client's node ID.
-func (l *Ledger) Expire(c *Account, end time.Time) (node string) {
+func (l *Ledger) MarkCertExpired(c *Account, expiry time.Time) (node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, ok := l.streams[c]; ok && c.expired.IsZero() {
-		l.counted(c, -1)
-		c.expired = end
-		l.counted(c, 1)
+	if _, ok := l.streams[c]; ok && c.certExpiredAt.IsZero() {
+		l.adjustCount(c, -1)
+		c.certExpiredAt = expiry
+		l.adjustCount(c, 1)
 	}
 	return c.node
 }

@@ -18,7 +18,7 @@ func opened(t *testing.T, cs *Ledger, node string, seq uint64) *Account {
 	c.node = node
 	c.Acks.Subscribe([]string{"web"})
 	if seq > 0 {
-		c.Acks.HasCurrent(seq, []Item{{Name: "web", Version: "v"}})
+		c.Acks.MarkCurrent(seq, []Item{{Name: "web", Version: "v"}})
 	}
 	return c
 }
@@ -29,7 +29,7 @@ func TestBrokenStreamCountsUntilItsNodeReconnects(t *testing.T) {
 		want := func(what string, seqs ...uint64) {
 			t.Helper()
 			var got []uint64
-			for _, s := range cs.ackedBy("web") {
+			for _, s := range cs.subscriberProgress("web") {
 				got = append(got, s.seq)
 			}
 			if fmt.Sprint(got) != fmt.Sprint(seqs) {
@@ -38,7 +38,7 @@ func TestBrokenStreamCountsUntilItsNodeReconnects(t *testing.T) {
 		}
 		cs.Close(opened(t, cs, "a", 4), true, time.Now())
 		want("it broke", 4)
-		time.Sleep(comeBack - 1)
+		time.Sleep(reconnectGrace - 1)
 		want("it may still come back", 4)
 		again := opened(t, cs, "a", 0)
 		want("it is back and has acknowledged nothing", 0)
@@ -52,7 +52,7 @@ func TestBrokenStreamCountsUntilItsNodeReconnects(t *testing.T) {
 
 		cs.Close(opened(t, cs, "c", 7), true, time.Now())
 		cs.Close(opened(t, cs, "d", 7), true, time.Now())
-		time.Sleep(comeBack)
+		time.Sleep(reconnectGrace)
 		cs.Close(opened(t, cs, "e", 7), false, time.Now())
 		if len(cs.broken) != 0 {
 			t.Errorf("%d streams of long ago are kept", len(cs.broken))
@@ -71,7 +71,7 @@ func TestClientThatWasSentAwayCountsUntilItIsElsewhere(t *testing.T) {
 		if n := cs.Subscribers("web"); n != 1 {
 			t.Errorf("%d are waited for while it may be under way, want 1", n)
 		}
-		time.Sleep(moveOn - 2*time.Second)
+		time.Sleep(redirectGrace - 2*time.Second)
 		if n := cs.Subscribers("web"); n != 0 {
 			t.Errorf("%d are waited for, want none: it is elsewhere", n)
 		}
@@ -84,7 +84,7 @@ func TestReconnectReplacesOneBrokenStream(t *testing.T) {
 		want := func(what string, seqs ...uint64) {
 			t.Helper()
 			got := make([]uint64, 0)
-			for _, s := range cs.ackedBy("web") {
+			for _, s := range cs.subscriberProgress("web") {
 				got = append(got, s.seq)
 			}
 			slices.Sort(got)

@@ -36,8 +36,8 @@ type Client struct {
 	Services  []Progress // Services lists the client's subscriptions, sorted by name.
 	// All is true if the client has the clusters of all services, and subscribes to the endpoints of each.
 	All   bool
-	Kinds []Kind // Kinds holds the client's progress with clusters, listeners and routes.
-	NACK  *NACK  // NACK is the latest NACK on this stream, or nil.
+	Kinds []TypeProgress // Kinds holds the client's progress with clusters, listeners and routes.
+	NACK  *NACK          // NACK is the latest NACK on this stream, or nil.
 
 	// CertExpired is when the client's certificate expired. It is zero if the certificate is valid or absent.
 	CertExpired time.Time

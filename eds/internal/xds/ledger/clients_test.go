@@ -38,9 +38,9 @@ func TestPollersLeaveRoomForStreams(t *testing.T) {
 		if polls(cs, "10.0.0.1", 100) != 100 {
 			t.Error("those that are in are not let in again")
 		}
-		time.Sleep(2 * minPollLife)
-		if in := polls(cs, "10.0.2.1", 1); in != 1 || len(cs.shares) != 1 {
-			t.Errorf("those of long ago take up room: %d of %v", in, cs.shares)
+		time.Sleep(2 * minPollerTTL)
+		if in := polls(cs, "10.0.2.1", 1); in != 1 || len(cs.pollUsage) != 1 {
+			t.Errorf("those of long ago take up room: %d of %v", in, cs.pollUsage)
 		}
 		if in := polls(cs, "10.0.0.1", 200); in != 100 {
 			t.Errorf("%d from the first address, want 100 again", in)
@@ -49,7 +49,7 @@ func TestPollersLeaveRoomForStreams(t *testing.T) {
 }
 
 func TestSmallServerAllowsSeveralPollersPerAddress(t *testing.T) {
-	if in := polls(New(60, someNames), "10.0.0.1", 100); in != minPollers {
+	if in := polls(New(60, someNames), "10.0.0.1", 100); in != minPollersPerAddress {
 		t.Errorf("%d", in)
 	}
 }
@@ -61,14 +61,14 @@ func TestPollerIsGoneAfterItsOwnInterval(t *testing.T) {
 		polls, burst int // each time, so many at once
 		every, most  time.Duration
 	}{
-		"one poll":                   {1, 1, 0, minPollLife},
-		"a burst of several":         {1, 9, 0, minPollLife},
-		"quick ones, not for long":   {60, 1, time.Second, minPollLife},
-		"quick ones":                 {61, 1, time.Second, 3*time.Second + comeBack},
-		"very quick ones":            {601, 1, 100 * time.Millisecond, 300*time.Millisecond + comeBack},
+		"one poll":                   {1, 1, 0, minPollerTTL},
+		"a burst of several":         {1, 9, 0, minPollerTTL},
+		"quick ones, not for long":   {60, 1, time.Second, minPollerTTL},
+		"quick ones":                 {61, 1, time.Second, 3*time.Second + reconnectGrace},
+		"very quick ones":            {601, 1, 100 * time.Millisecond, 300*time.Millisecond + reconnectGrace},
 		"slow ones, not for long":    {2, 1, 50 * time.Second, 150 * time.Second},
-		"slow ones":                  {3, 1, 30 * time.Second, 90*time.Second + comeBack},
-		"slow ones, several at once": {4, 2, 32 * time.Second, 90*time.Second + comeBack},
+		"slow ones":                  {3, 1, 30 * time.Second, 90*time.Second + reconnectGrace},
+		"slow ones, several at once": {4, 2, 32 * time.Second, 90*time.Second + reconnectGrace},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cs := New(100, someNames)
@@ -80,7 +80,7 @@ func TestPollerIsGoneAfterItsOwnInterval(t *testing.T) {
 				if !ok {
 					t.Fatal("it is not let in")
 				}
-				cs.Heard(c, "n", false, time.Now())
+				cs.RecordRequest(c, "n", false, time.Now())
 			}
 			here := func() int { return len(cs.Clients()) }
 			if time.Sleep(tc.most); here() != 1 {
@@ -99,7 +99,7 @@ func TestAskedNamesAreListedOnceForAllClients(t *testing.T) {
 		c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 		c.Acks.Subscribe([]string{"web", "wbe", "apj"})
 	}
-	got := l.Asked(func(name string) bool { return name != "web" })
+	got := l.SubscribedNames(func(name string) bool { return name != "web" })
 	if fmt.Sprint(got) != "[apj wbe]" {
 		t.Errorf("%v are asked for, want apj and wbe", got)
 	}

@@ -11,14 +11,14 @@ import (
 // small. Names and versions are interned for that reason.
 type entry struct {
 	name  unique.Handle[string]
-	acked content // Zero if nothing has been acknowledged.
-	seq   uint64  // The push at which acked was current. Zero if nothing has been acknowledged.
+	acked internedVersion // Zero if nothing has been acknowledged.
+	seq   uint64          // The push at which acked was current. Zero if nothing has been acknowledged.
 }
 
 // lastSent describes the last version of a name that was sent to a client.
 type lastSent struct {
-	content
-	waits int64 // Unix time in nanoseconds of the oldest unacknowledged send. Zero if everything is acknowledged.
+	internedVersion
+	behindSince int64 // Unix time in nanoseconds of the oldest unacknowledged send. Zero if everything is acknowledged.
 }
 
 // unacked holds, by name, what has been sent but not acknowledged. Most names are fully acknowledged and therefore
@@ -26,16 +26,16 @@ type lastSent struct {
 type unacked map[unique.Handle[string]]lastSent
 
 // get returns what was last sent for the entry's name.
-func (u unacked) of(st *entry) lastSent {
+func (u unacked) get(st *entry) lastSent {
 	if s, ok := u[st.name]; ok {
 		return s
 	}
-	return lastSent{content: st.acked}
+	return lastSent{internedVersion: st.acked}
 }
 
 // set records what was last sent for the entry's name, or deletes the record if that has been acknowledged.
-func (u *unacked) note(st *entry, s lastSent) {
-	if s != (lastSent{content: st.acked}) {
+func (u *unacked) set(st *entry, s lastSent) {
+	if s != (lastSent{internedVersion: st.acked}) {
 		if *u == nil {
 			*u = make(unacked)
 		}
@@ -52,26 +52,26 @@ func (u *unacked) forget(name unique.Handle[string]) {
 }
 
 // internedVersion is the interned version of an assignment. The zero value means no version.
-type content struct{ unique.Handle[string] }
+type internedVersion struct{ unique.Handle[string] }
 
-func contentOf(v string) content {
+func internVersion(v string) internedVersion {
 	if v == "" {
-		return content{}
+		return internedVersion{}
 	}
-	return content{unique.Make(v)}
+	return internedVersion{unique.Make(v)}
 }
 
-func (v content) String() string {
-	if v == (content{}) {
+func (v internedVersion) String() string {
+	if v == (internedVersion{}) {
 		return ""
 	}
 	return v.Value()
 }
 
-func (s entry) view(sent lastSent) Progress {
+func (s entry) progress(sent lastSent) Progress {
 	v := Progress{Name: s.name.Value(), Sent: sent.String(), Acked: s.acked.String(), AckedSeq: s.seq}
-	if sent.waits != 0 {
-		v.BehindSince = time.Unix(0, sent.waits)
+	if sent.behindSince != 0 {
+		v.BehindSince = time.Unix(0, sent.behindSince)
 	}
 	return v
 }
@@ -93,10 +93,10 @@ func (s entries) find(name string) *entry {
 }
 
 // findOrAdd returns the entry for name, and adds it if necessary. It returns nil if that would exceed limit.
-func (s *entries) put(name string, most int) *entry {
+func (s *entries) findOrAdd(name string, limit int) *entry {
 	i, ok := s.search(name)
 	if !ok {
-		if len(*s) >= most {
+		if len(*s) >= limit {
 			return nil
 		}
 		*s = slices.Insert(*s, i, entry{name: unique.Make(name)})
@@ -105,7 +105,7 @@ func (s *entries) put(name string, most int) *entry {
 }
 
 // add adds entries for the names that have none, until the list has limit entries.
-func (s *entries) add(names []string, most int) {
+func (s *entries) add(names []string, limit int) {
 	fresh := make([]entry, 0, len(names))
 	for _, name := range names {
 		if _, ok := s.search(name); !ok {
@@ -115,7 +115,7 @@ func (s *entries) add(names []string, most int) {
 	byName := func(a, b entry) int { return strings.Compare(a.name.Value(), b.name.Value()) }
 	slices.SortFunc(fresh, byName)
 	fresh = slices.CompactFunc(fresh, func(a, b entry) bool { return a.name == b.name })
-	fresh = fresh[:min(len(fresh), max(most-len(*s), 0))]
+	fresh = fresh[:min(len(fresh), max(limit-len(*s), 0))]
 	end := len(*s)
 	*s = slices.Grow(*s, len(fresh))[:end+len(fresh)]
 	for n, st := range slices.Backward(fresh) { // Inserting from the back moves each existing entry only once.

@@ -18,18 +18,18 @@ type Envoy struct {
 // Envoys groups clients by node, transport and peer, preserving their order.
 func Envoys(clients []Client) []Envoy {
 	type key struct{ node, transport, peer string }
-	at := make(map[key]int, len(clients))
+	indexes := make(map[key]int, len(clients))
 	envoys := make([]Envoy, 0, len(clients))
 	for _, c := range clients {
 		k := key{c.Node, c.Transport, c.Peer}
-		if i, ok := at[k]; ok {
-			envoys[i].add(c)
+		if i, ok := indexes[k]; ok {
+			envoys[i].merge(c)
 			continue
 		}
-		at[k] = len(envoys)
+		indexes[k] = len(envoys)
 		// Clip the slices, because merge appends to them.
 		c.Services, c.Kinds = slices.Clip(c.Services), slices.Clip(c.Kinds)
-		envoys = append(envoys, Envoy{Client: c, Streams: 1, Refusing: c.refuses()})
+		envoys = append(envoys, Envoy{Client: c, Streams: 1, Refusing: c.isRejecting()})
 	}
 	for i := range envoys {
 		if e := &envoys[i]; e.Streams > 1 {
@@ -49,8 +49,8 @@ func compareProgress(a, b Progress) int {
 	return b.BehindSince.Compare(a.BehindSince)
 }
 
-func (e *Envoy) add(c Client) {
-	refusing := c.refuses()
+func (e *Envoy) merge(c Client) {
+	refusing := c.isRejecting()
 	if c.NACK != nil && (e.NACK == nil || refusing && !e.Refusing || refusing == e.Refusing && c.NACK.At.After(e.NACK.At)) {
 		e.NACK = c.NACK
 	}
@@ -70,24 +70,24 @@ func (e *Envoy) add(c Client) {
 
 // BehindSince returns when the oldest update that c has not acknowledged was sent, or zero if c has acknowledged
 // everything.
-func (c *Client) Behind() (since time.Time) {
-	earlier := func(t time.Time) {
+func (c *Client) BehindSince() (since time.Time) {
+	keepEarliest := func(t time.Time) {
 		if !t.IsZero() && (since.IsZero() || t.Before(since)) {
 			since = t
 		}
 	}
 	for _, s := range c.Services {
-		earlier(s.BehindSince)
+		keepEarliest(s.BehindSince)
 	}
 	for _, k := range c.Kinds {
-		earlier(k.BehindSince)
+		keepEarliest(k.BehindSince)
 	}
 	return since
 }
 
 // isRejecting reports whether c is stuck on older content because it rejected the latest response. A NACK that was
 // followed by an ACK no longer matters.
-func (c *Client) refuses() bool {
+func (c *Client) isRejecting() bool {
 	return c.NACK != nil && (slices.ContainsFunc(c.Services, func(s Progress) bool { return s.Sent != s.Acked }) ||
-		slices.ContainsFunc(c.Kinds, func(k Kind) bool { return len(k.Refused) > 0 }))
+		slices.ContainsFunc(c.Kinds, func(k TypeProgress) bool { return len(k.Refused) > 0 }))
 }

@@ -19,7 +19,7 @@ func TestStreamsOfOneEnvoyAreOneRow(t *testing.T) {
 		t.Fatalf("%+v, want two Envoys with the same node id, the first with 2 streams", envoys)
 	}
 	e := envoys[0]
-	if !e.Refusing || e.NACK.Detail != "bad port" || !e.Connected.Equal(at(2)) || !e.Seen.Equal(at(9)) || !e.Behind().Equal(at(4)) {
+	if !e.Refusing || e.NACK.Detail != "bad port" || !e.Connected.Equal(at(2)) || !e.Seen.Equal(at(9)) || !e.BehindSince().Equal(at(4)) {
 		t.Errorf("%+v, want what its streams say together", e)
 	}
 	if len(e.Services) != 2 || e.Services[0].Sent != "2" || e.Services[0].Acked != "1" || e.Services[1].Name != "b" {

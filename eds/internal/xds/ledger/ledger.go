@@ -27,22 +27,22 @@ const (
 
 	// One address may use half of all streams. The share is this large because many Envoys may be behind one address,
 	// each with a stream for each of a thousand clusters.
-	streamShare = 2
-	minStreams  = 16
+	streamShareDivisor   = 2
+	minStreamsPerAddress = 16
 )
 
 // Ledger is the table of all xDS clients. It is safe for concurrent use.
 type Ledger struct {
-	max   int
-	names int // Maximum number of names tracked per client.
+	maxClients int
+	maxNames   int // Maximum number of names tracked per client.
 
-	mu      sync.Mutex
-	streams map[*Account]struct{}
-	pollers map[Poller]*Account
-	from    map[netip.Addr]int       // Number of streams from each address.
-	shares  map[netip.Addr]pollShare // What the REST clients at each address use.
-	held    map[netip.Addr]int       // Number of long polls in progress from each address.
-	broken  []*Account               // Recently broken streams, oldest first.
+	mu               sync.Mutex
+	streams          map[*Account]struct{}
+	pollers          map[Poller]*Account
+	streamsByAddress map[netip.Addr]int       // Number of streams from each address.
+	pollUsage        map[netip.Addr]pollUsage // What the REST clients at each address use.
+	longPolls        map[netip.Addr]int       // Number of long polls in progress from each address.
+	broken           []*Account               // Recently broken streams, oldest first.
 
 	processes map[process]int // Number of identified clients of each process.
 
@@ -50,15 +50,15 @@ type Ledger struct {
 
 	revision uint64 // Incremented whenever a client connects, disconnects or sends a NACK.
 
-	pushing  sync.Mutex         // Guards the next three fields. It must be locked before mu.
-	services map[string]*pushes // What has been pushed, by service.
-	removed  map[string]*pushes // The entries of services that no longer exist.
-	last     uint64             // Sequence number of the latest push.
+	pushMu   sync.Mutex              // Guards the next three fields. It must be locked before mu.
+	services map[string]*pushHistory // What has been pushed, by service.
+	removed  map[string]*pushHistory // The entries of services that no longer exist.
+	lastPush uint64                  // Sequence number of the latest push.
 
-	removals removals
-	changes  *removals // Nil unless MeasureChanges was called.
+	removals latencyTracker
+	changes  *latencyTracker // Nil unless MeasureChanges was called.
 
-	moved latest.Signal // Backs the channel that Acked returns.
+	progressed latest.Signal // Backs the channel that Acked returns.
 }
 
 // Count holds the number of clients.
@@ -69,12 +69,12 @@ type Count struct {
 }
 
 // New returns a Ledger that tracks at most maxClients clients, with at most maxNames names each.
-func New(clients, names int) *Ledger {
+func New(maxClients, maxNames int) *Ledger {
 	return &Ledger{
-		max: clients, names: names, streams: make(map[*Account]struct{}), pollers: make(map[Poller]*Account),
-		from: make(map[netip.Addr]int), shares: make(map[netip.Addr]pollShare), held: make(map[netip.Addr]int),
+		maxClients: maxClients, maxNames: maxNames, streams: make(map[*Account]struct{}), pollers: make(map[Poller]*Account),
+		streamsByAddress: make(map[netip.Addr]int), pollUsage: make(map[netip.Addr]pollUsage), longPolls: make(map[netip.Addr]int),
 		processes: make(map[process]int), count: Count{Transports: make(map[string]int)},
-		services: make(map[string]*pushes), removed: make(map[string]*pushes), moved: latest.NewSignal(),
+		services: make(map[string]*pushHistory), removed: make(map[string]*pushHistory), progressed: latest.NewSignal(),
 	}
 }
 
@@ -87,13 +87,13 @@ func (l *Ledger) Count() Count {
 }
 
 // adjustCount adds a client to the counters if n is 1, and removes it if n is -1. The caller must hold mu.
-func (l *Ledger) counted(c *Account, n int) {
+func (l *Ledger) adjustCount(c *Account, n int) {
 	l.revision++
 	l.count.Transports[c.Transport] += n
-	if c.refused {
+	if c.hasNACKed {
 		l.count.NACKing += n
 	}
-	if !c.expired.IsZero() {
+	if !c.certExpiredAt.IsZero() {
 		l.count.Expired += n
 	}
 }
@@ -103,18 +103,18 @@ func (l *Ledger) Open(transport, peer string, now time.Time) (*Account, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	from := fleet.PartyOf(peer)
-	if !l.room(now) || l.from[from] >= max(minStreams, l.max/streamShare) {
+	if !l.hasRoom(now) || l.streamsByAddress[from] >= max(minStreamsPerAddress, l.maxClients/streamShareDivisor) {
 		return nil, false
 	}
-	c := l.account(transport, from, peer, now)
+	c := l.newAccount(transport, from, peer, now)
 	l.streams[c] = struct{}{}
-	l.from[from]++
-	l.counted(c, 1)
+	l.streamsByAddress[from]++
+	l.adjustCount(c, 1)
 	return c, true
 }
 
 // Identity identifies a client in the log.
-type Who struct{ Node, Transport, Peer string }
+type Identity struct{ Node, Transport, Peer string }
 
 // process identifies the process behind an xDS client, as well as the server can tell. One process can be several
 // clients, because an Envoy without ADS opens a stream for each cluster.
@@ -126,35 +126,35 @@ type process struct {
 func (c *Account) process() process { return process{c.node, c.Transport, c.from} }
 
 // identity returns the Identity of c. The caller must hold Ledger.mu.
-func (c *Account) who() Who { return Who{c.node, c.Transport, c.peer} }
+func (c *Account) identity() Identity { return Identity{c.node, c.Transport, c.peer} }
 
 // RecordRequest records a request from c. Only the first request on a stream has to include the node ID. RecordRequest
 // reports whether c is the first client of its process to send a request.
-func (l *Ledger) Heard(c *Account, node string, rejects bool, now time.Time) (who Who, first bool) {
+func (l *Ledger) RecordRequest(c *Account, node string, isNACK bool, now time.Time) (who Identity, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if rejects && !c.refused {
-		l.counted(c, -1)
-		c.refused = true
-		l.counted(c, 1)
+	if isNACK && !c.hasNACKed {
+		l.adjustCount(c, -1)
+		c.hasNACKed = true
+		l.adjustCount(c, 1)
 	}
-	if rejects || node != "" && c.node == "" {
+	if isNACK || node != "" && c.node == "" {
 		l.revision++
 	}
-	c.seen = now
-	if !c.heard || c.node == "" && node != "" {
-		l.silent(c) // Until now, c may have been counted under an empty node ID.
-		c.heard, c.node = true, sanitize.Shorten(node, MaxNode)
+	c.lastSeen = now
+	if !c.identified || c.node == "" && node != "" {
+		l.leaveProcess(c) // Until now, c may have been counted under an empty node ID.
+		c.identified, c.node = true, sanitize.Shorten(node, MaxNode)
 		l.processes[c.process()]++
 		first = l.processes[c.process()] == 1
 	}
-	return c.who(), first
+	return c.identity(), first
 }
 
 // leaveProcess removes c from the count of its process, and reports whether it was the last client of that process. The
 // caller must hold mu.
-func (l *Ledger) silent(c *Account) (last bool) {
-	if !c.heard {
+func (l *Ledger) leaveProcess(c *Account) (last bool) {
+	if !c.identified {
 		return false
 	}
 	p := c.process()
@@ -166,7 +166,7 @@ func (l *Ledger) silent(c *Account) (last bool) {
 }
 
 // revisionAfterSweep removes expired REST clients and returns the revision of the client table.
-func (l *Ledger) swept(now time.Time) uint64 {
+func (l *Ledger) revisionAfterSweep(now time.Time) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sweep(now)
@@ -184,13 +184,13 @@ func (l *Ledger) AckedByAll(names []string) map[string]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.streams {
-		c.Acks.lower(acked)
+		c.Acks.lowerToAcked(acked)
 	}
 	return acked
 }
 
 // activeClients iterates over the streams and the REST clients that are still polling. The caller must hold mu.
-func (l *Ledger) all(now time.Time) iter.Seq[*Account] {
+func (l *Ledger) activeClients(now time.Time) iter.Seq[*Account] {
 	return func(yield func(*Account) bool) {
 		for c := range l.streams {
 			if !yield(c) {
@@ -198,7 +198,7 @@ func (l *Ledger) all(now time.Time) iter.Seq[*Account] {
 			}
 		}
 		for _, c := range l.pollers {
-			if !c.gone(now) && !yield(c) {
+			if !c.hasStoppedPolling(now) && !yield(c) {
 				return
 			}
 		}
@@ -206,9 +206,9 @@ func (l *Ledger) all(now time.Time) iter.Seq[*Account] {
 }
 
 // ackingClients iterates over the active clients that are able to acknowledge, and are therefore waited for.
-func (l *Ledger) acking(now time.Time) iter.Seq[*Account] {
+func (l *Ledger) ackingClients(now time.Time) iter.Seq[*Account] {
 	return func(yield func(*Account) bool) {
-		for c := range l.all(now) {
+		for c := range l.activeClients(now) {
 			if !c.Barred.Load() && !yield(c) {
 				return
 			}
@@ -217,47 +217,47 @@ func (l *Ledger) acking(now time.Time) iter.Seq[*Account] {
 }
 
 // Subscribers returns the number of clients that subscribe to name.
-func (l *Ledger) Subscribers(name string) int { return len(l.ackedBy(name)) }
+func (l *Ledger) Subscribers(name string) int { return len(l.subscriberProgress(name)) }
 
 // subscriberProgress returns what each subscriber of name has acknowledged. A recently broken stream counts as a
 // subscriber until its node reconnects.
-func (l *Ledger) ackedBy(name string) []clientSeq {
+func (l *Ledger) subscriberProgress(name string) []clientProgress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	var list []clientSeq
+	var list []clientProgress
 	// Connection times by node ID. It is filled only if there are broken streams.
-	here := make(map[string][]time.Time)
-	handle, at := unique.Make(name), 0
+	connectTimes := make(map[string][]time.Time)
+	handle, hint := unique.Make(name), 0
 	add := func(c *Account) {
-		seq, parts, asked := c.Acks.progressNear(handle, &at)
-		if !asked {
+		seq, parts, subscribed := c.Acks.progressWithHint(handle, &hint)
+		if !subscribed {
 			return
 		}
-		list = append(list, c.at(seq, parts))
+		list = append(list, c.progressAt(seq, parts))
 		if len(l.broken) > 0 {
-			here[c.node] = append(here[c.node], c.connected)
+			connectTimes[c.node] = append(connectTimes[c.node], c.connectedAt)
 		}
 	}
-	for c := range l.acking(now) {
+	for c := range l.ackingClients(now) {
 		add(c)
 	}
-	return append(list, l.away(name, here, now)...)
+	return append(list, l.brokenClients(name, connectTimes, now)...)
 }
 
 // hasRoom reports whether another client fits. If the table is full, it first removes expired REST clients.
-func (l *Ledger) room(now time.Time) bool {
-	if len(l.streams)+len(l.pollers) >= l.max {
+func (l *Ledger) hasRoom(now time.Time) bool {
+	if len(l.streams)+len(l.pollers) >= l.maxClients {
 		l.sweep(now)
 	}
-	return len(l.streams)+len(l.pollers) < l.max
+	return len(l.streams)+len(l.pollers) < l.maxClients
 }
 
 // sweep removes the REST clients that have stopped polling. The caller must hold mu.
 func (l *Ledger) sweep(now time.Time) {
 	for key, c := range l.pollers {
-		if c.gone(now) {
-			l.drop(key, c)
+		if c.hasStoppedPolling(now) {
+			l.removePoller(key, c)
 		}
 	}
 }

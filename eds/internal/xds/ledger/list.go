@@ -14,9 +14,9 @@ import (
 // Clients returns all current xDS clients, sorted by node, transport and connection time. A REST client expires 5 s
 // after it has missed three polls. During its first minute, it expires only after a minute without a poll.
 func (l *Ledger) Clients() []Client {
-	list, acks := l.views(time.Now())
+	list, acks := l.listClients(time.Now())
 	for i := range list { // This is the slow part, so it runs without the ledger's lock.
-		list[i].Services, list[i].Kinds, list[i].NACK = acks[i].list()
+		list[i].Services, list[i].Kinds, list[i].NACK = acks[i].snapshot()
 	}
 	sortClients(list)
 	return list
@@ -33,14 +33,14 @@ func sortClients(list []Client) {
 // equals known, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
 func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
 	now := time.Now()
-	revision = l.swept(now)
+	revision = l.revisionAfterSweep(now)
 	if revision == known {
 		return nil, known
 	}
 	// A client that has connected in the meantime is included, and also changes the next revision.
-	views, acks := l.views(now)
+	views, acks := l.listClients(now)
 	for i := range views {
-		views[i].NACK = acks[i].refusal()
+		views[i].NACK = acks[i].lastNACK()
 	}
 	sortClients(views)
 	return views, revision
@@ -48,7 +48,7 @@ func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
 
 // ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals
 // known, which implies that there has been no new NACK.
-func (l *Ledger) Refusing(known uint64) (list []Client, revision uint64) {
+func (l *Ledger) ClientsIfChanged(known uint64) (list []Client, revision uint64) {
 	if _, revision = l.Connected(known); revision == known {
 		return nil, known
 	}
@@ -56,12 +56,12 @@ func (l *Ledger) Refusing(known uint64) (list []Client, revision uint64) {
 }
 
 // listClients returns the basic details of every client, and a parallel slice with their Acks.
-func (l *Ledger) views(now time.Time) (list []Client, acked []*Acks) {
+func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sweep(now)
 	add := func(c *Account) {
-		list = append(list, Client{Node: c.node, Locality: c.locality(), Transport: c.Transport, Peer: c.peer, Connected: c.connected, Seen: c.seen, All: c.All.Load(), CertExpired: c.expired})
+		list = append(list, Client{Node: c.node, Locality: c.locality(), Transport: c.Transport, Peer: c.peer, Connected: c.connectedAt, Seen: c.lastSeen, All: c.All.Load(), CertExpired: c.certExpiredAt})
 		acked = append(acked, &c.Acks)
 	}
 	list, acked = make([]Client, 0, len(l.streams)+len(l.pollers)), make([]*Acks, 0, len(l.streams)+len(l.pollers))
@@ -76,13 +76,13 @@ func (l *Ledger) views(now time.Time) (list []Client, acked []*Acks) {
 
 // BehindCounts returns, for each service, the number of clients with an unacknowledged update. It visits only the
 // unacknowledged entries, which are few.
-func (l *Ledger) Behind() map[string]int {
-	_, acks := l.views(time.Now())
+func (l *Ledger) BehindCounts() map[string]int {
+	_, acks := l.listClients(time.Now())
 	behind := make(map[string]int)
 	for _, a := range acks {
 		a.mu.Lock()
 		for name, sent := range a.unacked {
-			if sent.waits != 0 {
+			if sent.behindSince != 0 {
 				behind[name.Value()]++
 			}
 		}
@@ -92,28 +92,28 @@ func (l *Ledger) Behind() map[string]int {
 }
 
 // SubscriberCounts returns the number of subscribers of each service.
-func (l *Ledger) Asking() map[string]int {
-	_, acks := l.views(time.Now())
+func (l *Ledger) SubscriberCounts() map[string]int {
+	_, acks := l.listClients(time.Now())
 	// Keyed by handle for speed, because many clients subscribe to the same names.
-	asking := make(map[unique.Handle[string]]int)
+	counts := make(map[unique.Handle[string]]int)
 	for _, a := range acks {
 		a.mu.Lock()
 		for _, e := range a.entries {
-			asking[e.name]++
+			counts[e.name]++
 		}
 		a.mu.Unlock()
 	}
-	services := make(map[string]int, len(asking))
-	for name, n := range asking {
+	services := make(map[string]int, len(counts))
+	for name, n := range counts {
 		services[name.Value()] = n
 	}
 	return services
 }
 
 // SubscribedNames returns the sorted names that have subscribers and satisfy match.
-func (l *Ledger) Asked(which func(name string) bool) (names []string) {
-	for name := range l.Asking() {
-		if which(name) {
+func (l *Ledger) SubscribedNames(match func(name string) bool) (names []string) {
+	for name := range l.SubscriberCounts() {
+		if match(name) {
 			names = append(names, name)
 		}
 	}
@@ -122,7 +122,7 @@ func (l *Ledger) Asked(which func(name string) bool) (names []string) {
 }
 
 // IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
-func (l *Ledger) Alone(zone fleet.Locality, machine netip.Addr) bool {
+func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bool {
 	list, _ := l.Connected(0)
 	return !slices.ContainsFunc(list, func(c Client) bool { return c.Locality == zone && fleet.PartyOf(c.Peer) != machine })
 }
@@ -139,12 +139,12 @@ func (l *Ledger) Machines() []netip.Addr {
 		}
 		return len(machines) < 2
 	}
-	for m := range l.from {
+	for m := range l.streamsByAddress {
 		if !add(m) {
 			return machines
 		}
 	}
-	for m := range l.shares {
+	for m := range l.pollUsage {
 		if !add(m) {
 			return machines
 		}

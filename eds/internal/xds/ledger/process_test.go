@@ -12,10 +12,10 @@ func TestProcessConnectsWithItsFirstStreamAndLeavesWithItsLast(t *testing.T) {
 	for i := range 3 {
 		c, _ := l.Open(TransportEDS, "10.0.0.1:1", now)
 		open = append(open, c)
-		if who, first := l.Heard(c, "envoy", false, now); first != (i == 0) || who != (Who{"envoy", TransportEDS, "10.0.0.1:1"}) {
+		if who, first := l.RecordRequest(c, "envoy", false, now); first != (i == 0) || who != (Identity{"envoy", TransportEDS, "10.0.0.1:1"}) {
 			t.Errorf("stream %d: %+v, first is %t", i, who, first)
 		}
-		if _, again := l.Heard(c, "envoy", false, now); again {
+		if _, again := l.RecordRequest(c, "envoy", false, now); again {
 			t.Errorf("the second request of stream %d is a first one", i)
 		}
 	}

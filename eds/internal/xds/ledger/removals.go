@@ -15,11 +15,11 @@ import (
 // Limits on measuring how long clients take to acknowledge a removal.
 const (
 	// Minimum age before a removal is reported, so that the report's readers already know of the removal.
-	removalLeast = 100 * time.Millisecond
-	removalMost  = time.Minute // Clients that are still behind after this long are no longer waited for.
-	maxRemovals  = 1000        // Further concurrent removals are not measured.
-	maxTimes     = 1024        // When a removal has this many samples, every second sample is discarded.
-	maxLate      = 5
+	minReportDelay     = 100 * time.Millisecond
+	measurementTimeout = time.Minute // Clients that are still behind after this long are no longer waited for.
+	maxMeasurements    = 1000        // Further concurrent removals are not measured.
+	maxSamples         = 1024        // When a removal has this many samples, every second sample is discarded.
+	maxSlowClients     = 5
 )
 
 // Removed identifies an endpoint that is no longer served.
@@ -29,7 +29,7 @@ type Removed struct {
 }
 
 // SlowClient is a client that was among the last to acknowledge a removal.
-type Late struct {
+type SlowClient struct {
 	Node string
 	Took time.Duration
 }
@@ -42,99 +42,99 @@ type Removal struct {
 	At        time.Time
 	Clients   int
 	Median    time.Duration
-	Worst     []Late // Worst lists the slowest clients, slowest first.
+	Worst     []SlowClient // Worst lists the slowest clients, slowest first.
 }
 
 // measurement is a Removal that is still being measured.
-type removal struct {
+type measurement struct {
 	Removal
-	seq    uint64
-	times  []time.Duration // Ascending, because samples are appended as the ACKs arrive.
-	stride int             // One ACK in stride is sampled.
-	late   []lateClient    // The latest clients to acknowledge, in order of arrival.
+	seq     uint64
+	samples []time.Duration // Ascending, because samples are appended as the ACKs arrive.
+	stride  int             // One ACK in stride is sampled.
+	slowest []clientLatency // The latest clients to acknowledge, in order of arrival.
 }
 
-type lateClient struct {
+type clientLatency struct {
 	client *Account
 	took   time.Duration
 }
 
 // latencyTracker measures the pushes that not all clients have acknowledged yet. Its mutex must be locked after all
 // others.
-type removals struct {
-	added bool        // If true, added and changed endpoints are measured too.
-	some  atomic.Bool // True if any measurement is open. Most ACKs arrive while none is, and can skip the lock.
+type latencyTracker struct {
+	includeAdded bool        // If true, added and changed endpoints are measured too.
+	anyOpen      atomic.Bool // True if any measurement is open. Most ACKs arrive while none is, and can skip the lock.
 
 	mu    sync.Mutex
-	open  map[string][]*removal // Keyed by service, because a client may acknowledge a thousand services at once.
+	open  map[string][]*measurement // Keyed by service, because a client may acknowledge a thousand services at once.
 	count int
 }
 
-func (r *removals) begin(service string, seq uint64, removed []Removed) {
+func (r *latencyTracker) begin(service string, seq uint64, removed []Removed) {
 	if len(removed) == 0 {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.count == maxRemovals {
+	if r.count == maxMeasurements {
 		return
 	}
 	if r.open == nil {
-		r.open = make(map[string][]*removal)
+		r.open = make(map[string][]*measurement)
 	}
-	r.open[service] = append(r.open[service], &removal{Removal: Removal{Service: service, Endpoints: removed, At: time.Now()}, seq: seq, stride: 1})
+	r.open[service] = append(r.open[service], &measurement{Removal: Removal{Service: service, Endpoints: removed, At: time.Now()}, seq: seq, stride: 1})
 	r.count++
-	r.some.Store(true)
+	r.anyOpen.Store(true)
 }
 
 // recordAck records that a client's acknowledged push for a service advanced from one sequence number to another. A
 // client that had acknowledged nothing before never had the removed endpoints, but it may have been waiting for the
 // added ones.
-func (r *removals) acked(c *Account, service string, from, to uint64) {
-	if r == nil || from == 0 && !r.added || !r.some.Load() {
+func (r *latencyTracker) recordAck(c *Account, service string, from, to uint64) {
+	if r == nil || from == 0 && !r.includeAdded || !r.anyOpen.Load() {
 		return
 	}
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.open[service] {
-		if r.concerns(m, c, from) && m.seq <= to {
-			m.note(c, now.Sub(m.At))
+		if r.isWaitingFor(m, c, from) && m.seq <= to {
+			m.addSample(c, now.Sub(m.At))
 		}
 	}
 }
 
 // isWaitingFor reports whether m still needs an ACK from c, which has acknowledged the service up to push seq.
-func (r *removals) concerns(m *removal, c *Account, seq uint64) bool {
-	return seq < m.seq && (seq > 0 || r.added && c.connected.Before(m.At))
+func (r *latencyTracker) isWaitingFor(m *measurement, c *Account, seq uint64) bool {
+	return seq < m.seq && (seq > 0 || r.includeAdded && c.connectedAt.Before(m.At))
 }
 
-func (m *removal) note(c *Account, took time.Duration) {
+func (m *measurement) addSample(c *Account, took time.Duration) {
 	if m.Clients++; m.Clients%m.stride == 0 {
-		m.times = append(m.times, took)
+		m.samples = append(m.samples, took)
 	}
-	if len(m.times) == maxTimes {
-		for i := range maxTimes / 2 {
-			m.times[i] = m.times[2*i+1]
+	if len(m.samples) == maxSamples {
+		for i := range maxSamples / 2 {
+			m.samples[i] = m.samples[2*i+1]
 		}
-		m.times, m.stride = m.times[:maxTimes/2], 2*m.stride
+		m.samples, m.stride = m.samples[:maxSamples/2], 2*m.stride
 	}
-	if len(m.late) == maxLate {
-		m.late = slices.Delete(m.late, 0, 1)
+	if len(m.slowest) == maxSlowClients {
+		m.slowest = slices.Delete(m.slowest, 0, 1)
 	}
-	m.late = append(m.late, lateClient{c, took})
+	m.slowest = append(m.slowest, clientLatency{c, took})
 }
 
 // takeFinished removes and returns the measurements that all clients have acknowledged or that have timed out.
-func (r *removals) end(now time.Time, acked map[string]uint64) (ended []*removal) {
+func (r *latencyTracker) takeFinished(now time.Time, acked map[string]uint64) (finished []*measurement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for service, open := range r.open {
-		open = slices.DeleteFunc(open, func(m *removal) bool {
+		open = slices.DeleteFunc(open, func(m *measurement) bool {
 			age := now.Sub(m.At)
-			over := age >= removalMost || age >= removalLeast && acked[service] >= m.seq
+			over := age >= measurementTimeout || age >= minReportDelay && acked[service] >= m.seq
 			if over {
-				ended = append(ended, m)
+				finished = append(finished, m)
 			}
 			return over
 		})
@@ -142,12 +142,12 @@ func (r *removals) end(now time.Time, acked map[string]uint64) (ended []*removal
 			delete(r.open, service)
 		}
 	}
-	r.count -= len(ended)
-	r.some.Store(r.count > 0)
-	return ended
+	r.count -= len(finished)
+	r.anyOpen.Store(r.count > 0)
+	return finished
 }
 
-func (r *removals) services() []string {
+func (r *latencyTracker) services() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Keys(r.open))
@@ -155,15 +155,15 @@ func (r *removals) services() []string {
 
 // Removals returns the removals that clients have finished acknowledging since the last call. A client that has not
 // acknowledged after a minute is counted with that duration.
-func (l *Ledger) Removals(now time.Time) []Removal { return l.ended(&l.removals, now) }
+func (l *Ledger) Removals(now time.Time) []Removal { return l.collectFinished(&l.removals, now) }
 
 // MeasureChanges enables Changes. It must be called before any client connects.
-func (l *Ledger) MeasureChanges() { l.changes = &removals{added: true} }
+func (l *Ledger) MeasureChanges() { l.changes = &latencyTracker{includeAdded: true} }
 
 // Changes is like Removals, but covers every push that changed served endpoints.
-func (l *Ledger) Changes(now time.Time) []Removal { return l.ended(l.changes, now) }
+func (l *Ledger) Changes(now time.Time) []Removal { return l.collectFinished(l.changes, now) }
 
-func (l *Ledger) ended(r *removals, now time.Time) []Removal {
+func (l *Ledger) collectFinished(r *latencyTracker, now time.Time) []Removal {
 	names := r.services()
 	if len(names) == 0 {
 		return nil
@@ -173,22 +173,22 @@ func (l *Ledger) ended(r *removals, now time.Time) []Removal {
 		acked[name] = math.MaxUint64
 	}
 	l.mu.Lock()
-	for c := range l.acking(now) {
-		c.Acks.lower(acked)
+	for c := range l.ackingClients(now) {
+		c.Acks.lowerToAcked(acked)
 	}
 	l.mu.Unlock()
 	var list []Removal
-	for _, m := range r.end(now, acked) {
-		if now.Sub(m.At) >= removalMost {
-			l.addBehind(r, m, now)
+	for _, m := range r.takeFinished(now, acked) {
+		if now.Sub(m.At) >= measurementTimeout {
+			l.addUnackedClients(r, m, now)
 		}
 		if m.Clients == 0 {
 			continue
 		}
-		m.Median = m.times[len(m.times)/2]
+		m.Median = m.samples[len(m.samples)/2]
 		l.mu.Lock()
-		for _, late := range slices.Backward(m.late) {
-			m.Worst = append(m.Worst, Late{late.client.node, late.took})
+		for _, slow := range slices.Backward(m.slowest) {
+			m.Worst = append(m.Worst, SlowClient{slow.client.node, slow.took})
 		}
 		l.mu.Unlock()
 		list = append(list, m.Removal)
@@ -197,12 +197,12 @@ func (l *Ledger) ended(r *removals, now time.Time) []Removal {
 }
 
 // addUnackedClients adds a sample for each client that has not acknowledged m.
-func (l *Ledger) addBehind(r *removals, m *removal, now time.Time) {
+func (l *Ledger) addUnackedClients(r *latencyTracker, m *measurement, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c := range l.acking(now) {
-		if seq, asked := c.Acks.seq(m.Service); asked && r.concerns(m, c, seq) {
-			m.note(c, now.Sub(m.At))
+	for c := range l.ackingClients(now) {
+		if seq, subscribed := c.Acks.lookupSeq(m.Service); subscribed && r.isWaitingFor(m, c, seq) {
+			m.addSample(c, now.Sub(m.At))
 		}
 	}
 }

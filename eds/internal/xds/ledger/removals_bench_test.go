@@ -9,7 +9,7 @@ import (
 
 // A client in state of the world acknowledges all of its services with each response.
 func BenchmarkAcknowledgementWhileEndpointsAreRemoved(b *testing.B) {
-	for _, removed := range []int{0, maxRemovals} {
+	for _, removed := range []int{0, maxMeasurements} {
 		b.Run(fmt.Sprint(removed), func(b *testing.B) {
 			l := New(100, 1000)
 			c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
@@ -22,15 +22,15 @@ func BenchmarkAcknowledgementWhileEndpointsAreRemoved(b *testing.B) {
 			c.Acks.Subscribe(names)
 			seq := uint64(1)
 			push := func() {
-				c.Acks.Sent(Response{Nonce: "n", Seq: seq, Items: items}, true)
+				c.Acks.RecordSent(Response{Nonce: "n", Seq: seq, Items: items}, true)
 				c.Acks.Ack("n")
 				seq++
 			}
 			push()
 			addr := netip.MustParseAddrPort("10.0.0.7:80")
 			for i := range removed {
-				l.Published(uint64(2*i+1), []Publication{{Service: names[i], Changes: []Change{{Addr: addr, In: true}}}})
-				l.Published(1<<40, []Publication{{Service: names[i], Changes: []Change{{Addr: addr}}}})
+				l.RecordPush(uint64(2*i+1), []Publication{{Service: names[i], Changes: []Change{{Addr: addr, In: true}}}})
+				l.RecordPush(1<<40, []Publication{{Service: names[i], Changes: []Change{{Addr: addr}}}})
 			}
 			for b.Loop() {
 				push()

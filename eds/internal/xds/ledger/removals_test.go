@@ -13,7 +13,7 @@ import (
 // following returns a client of "web" that has acknowledged one push.
 func following(l *Ledger, node string, seq uint64) *Account {
 	c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
-	l.Heard(c, node, false, time.Now())
+	l.RecordRequest(c, node, false, time.Now())
 	c.Acks.Subscribe([]string{"web"})
 	acknowledge(c, seq)
 	return c
@@ -21,7 +21,7 @@ func following(l *Ledger, node string, seq uint64) *Account {
 
 func acknowledge(c *Account, seq uint64) {
 	nonce := fmt.Sprint(seq)
-	c.Acks.Sent(Response{Nonce: nonce, Seq: seq, Items: []Item{{Name: "web", Version: nonce}}}, true)
+	c.Acks.RecordSent(Response{Nonce: nonce, Seq: seq, Items: []Item{{Name: "web", Version: nonce}}}, true)
 	c.Acks.Ack(nonce)
 }
 
@@ -30,20 +30,20 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 	for _, slowest := range []time.Duration{796 * time.Millisecond, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			l := New(100, 10)
-			l.Published(1, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id, In: true}}}})
+			l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id, In: true}}}})
 			var clients []*Account
 			for i := range 41 {
 				clients = append(clients, following(l, fmt.Sprintf("edge-%d", i), 1))
 			}
-			l.Published(2, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id}}}})
+			l.RecordPush(2, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id}}}})
 			time.Sleep(3 * time.Millisecond)
 			for _, c := range clients[1:] {
 				acknowledge(c, 2)
 			}
 			following(l, "a client that came later", 2)
-			l.Published(3, []Publication{{Service: "web", Changes: []Change{{Addr: addr, Out: true}}}})
+			l.RecordPush(3, []Publication{{Service: "web", Changes: []Change{{Addr: addr, Out: true}}}})
 			time.Sleep(slowest - 3*time.Millisecond)
-			if slowest < removalMost {
+			if slowest < measurementTimeout {
 				if got := l.Removals(time.Now()); got != nil {
 					t.Errorf("before the last client it is %+v", got)
 				}
@@ -51,7 +51,7 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 			}
 			got := l.Removals(time.Now())
 			if len(got) != 1 || got[0].Endpoints[0] != (Removed{addr, id}) || got[0].Clients != 41 || got[0].Median != 3*time.Millisecond ||
-				got[0].Worst[0] != (Late{"edge-0", slowest}) || len(got[0].Worst) != 5 {
+				got[0].Worst[0] != (SlowClient{"edge-0", slowest}) || len(got[0].Worst) != 5 {
 				t.Errorf("it is %+v", got)
 			}
 			if again := l.Removals(time.Now()); again != nil {
@@ -67,19 +67,19 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 		l := New(100, 10)
 		l.MeasureChanges()
 		c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
-		l.Heard(c, "edge", false, time.Now())
+		l.RecordRequest(c, "edge", false, time.Now())
 		c.Acks.Subscribe([]string{"web"})
 		clients := []*Account{c}
 		time.Sleep(time.Second)
 		addr, id := netip.MustParseAddrPort("10.0.0.7:80"), uuid.UUID{7}
 		for seq, change := range []Change{{Addr: addr, ID: id, In: true}, {Addr: addr}, {Addr: addr, Out: true}} {
-			l.Published(uint64(seq+1), []Publication{{Service: "web", Changes: []Change{change}}})
+			l.RecordPush(uint64(seq+1), []Publication{{Service: "web", Changes: []Change{change}}})
 			time.Sleep(5 * time.Millisecond)
 			for _, c := range clients {
 				acknowledge(c, uint64(seq+1))
 			}
 			clients = append(clients, following(l, "a client that came later", uint64(seq+1)))
-			time.Sleep(removalLeast)
+			time.Sleep(minReportDelay)
 			got := l.Changes(time.Now())
 			if change.Out { // it was out of service before
 				if got != nil {
@@ -95,12 +95,12 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 }
 
 func TestMedianOfManyClientsIsKeptInLittleMemory(t *testing.T) {
-	m := removal{stride: 1}
+	m := measurement{stride: 1}
 	const clients = 100_000
 	for i := range clients {
-		m.note(nil, time.Duration(i))
+		m.addSample(nil, time.Duration(i))
 	}
-	if median := m.times[len(m.times)/2]; median < clients*49/100 || median > clients*51/100 || cap(m.times) > 2*maxTimes {
-		t.Errorf("the median is %d of %d, of %d times", median, clients, cap(m.times))
+	if median := m.samples[len(m.samples)/2]; median < clients*49/100 || median > clients*51/100 || cap(m.samples) > 2*maxSamples {
+		t.Errorf("the median is %d of %d, of %d times", median, clients, cap(m.samples))
 	}
 }

@@ -14,30 +14,30 @@ type Rollout struct {
 const maxLaggards = 5
 
 // ChangedSince returns the services that have changed after the given push, and the number of the latest push.
-func (l *Ledger) Changed(after uint64) (services []string, last uint64) {
-	l.pushing.Lock()
-	defer l.pushing.Unlock()
-	if l.last == after {
+func (l *Ledger) ChangedSince(after uint64) (services []string, last uint64) {
+	l.pushMu.Lock()
+	defer l.pushMu.Unlock()
+	if l.lastPush == after {
 		return nil, after
 	}
 	for name, s := range l.services {
-		if s.last > after {
+		if s.lastPush > after {
 			services = append(services, name)
 		}
 	}
-	return services, l.last
+	return services, l.lastPush
 }
 
 // Rollout returns the progress of a service's latest change. If the service no longer exists, every client counts as up
 // to date.
 func (l *Ledger) Rollout(service string) Rollout {
 	r := Rollout{Service: service}
-	l.pushing.Lock()
+	l.pushMu.Lock()
 	if s := l.services[service]; s != nil {
-		r.Push = s.last
+		r.Push = s.lastPush
 	}
-	l.pushing.Unlock()
-	acked := l.ackedBy(service)
+	l.pushMu.Unlock()
+	acked := l.subscriberProgress(service)
 	r.Of = len(acked)
 	for _, c := range acked {
 		if c.seq >= r.Push {

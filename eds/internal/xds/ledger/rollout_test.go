@@ -10,7 +10,7 @@ import (
 // served publishes that a service has one more endpoint.
 func served(l *Ledger, service string, seq uint64) {
 	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(seq)}), 80)
-	l.Published(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, In: true}}}})
+	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, In: true}}}})
 }
 
 func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
@@ -42,9 +42,9 @@ func TestServicesThatChangedAfterAPushAreListed(t *testing.T) {
 	l := New(100, 10)
 	served(l, "web", 1)
 	served(l, "other", 2)
-	l.Published(3, nil)
+	l.RecordPush(3, nil)
 	for after, want := range [][]string{{"other", "web"}, {"other"}, nil, nil} {
-		got, last := l.Changed(uint64(after))
+		got, last := l.ChangedSince(uint64(after))
 		slices.Sort(got)
 		if !slices.Equal(got, want) || last != 3 {
 			t.Errorf("after push %d: %v, %d, want %v", after, got, last, want)
@@ -70,12 +70,12 @@ func BenchmarkRollout(b *testing.B) {
 	})
 	b.Run("nothing changed", func(b *testing.B) {
 		for b.Loop() {
-			l.Changed(1000)
+			l.ChangedSince(1000)
 		}
 	})
 	b.Run("one of them changed", func(b *testing.B) {
 		for b.Loop() {
-			l.Changed(999)
+			l.ChangedSince(999)
 		}
 	})
 }

@@ -83,7 +83,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				queued = false
 				nonces++
 				s := c.Collect(w, full).Response(fmt.Sprint(nonces))
-				a.Sent(s, full)
+				a.RecordSent(s, full)
 				onItsWay[s.Nonce] = s
 			},
 			"answer": func(t *rapid.T) {
@@ -103,13 +103,13 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 						a.Ack(s.Nonce)
 					}
 				} else {
-					a.Reject(s.Nonce, "no", time.Time{})
+					a.Nack(s.Nonce, "no", time.Time{})
 				}
 				c.Watch(w, Interest{Fresh: full}, notify)
 			},
 			"": func(t *rapid.T) {
 				for _, name := range names {
-					seq := a.Since(name)
+					seq := a.AckedSeq(name)
 					if seq == 0 || seq < changed[name] {
 						continue
 					}

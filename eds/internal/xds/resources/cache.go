@@ -232,7 +232,7 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 		c.await(w)
 	}
 	if len(has) > 0 {
-		w.client.HasCurrent(c.seq, has)
+		w.client.MarkCurrent(c.seq, has)
 	}
 }
 
@@ -267,7 +267,7 @@ func (c *Cache) Collect(w *Watcher, full bool) Push {
 		if len(r.leaving) == 0 {
 			return r.Assignment
 		}
-		return r.after(w.client.Since(r.Name), w.NoPanic)
+		return r.after(w.client.AckedSeq(r.Name), w.NoPanic)
 	})
 	return p
 }

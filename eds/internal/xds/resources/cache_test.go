@@ -9,13 +9,13 @@ import (
 // blank is a client that has nothing.
 type blank struct{}
 
-func (blank) HasCurrent(uint64, []ledger.Item) {}
+func (blank) MarkCurrent(uint64, []ledger.Item) {}
 
 func (blank) Advance(string, string, uint64) bool { return false }
 
-func (blank) Due(ledger.Item, uint64) bool { return false }
+func (blank) SetDesired(ledger.Item, uint64) bool { return false }
 
-func (blank) Since(string) uint64 { return 0 }
+func (blank) AckedSeq(string) uint64 { return 0 }
 
 func (blank) Denied(string) string { return "" }
 

@@ -20,7 +20,7 @@ func (p *Publisher) release(now time.Time) {
 	for name, sv := range p.leaving {
 		known := func(_ netip.AddrPort, seq uint64) bool { return seq <= acked[name] }
 		if sv.current.HasParts() {
-			known = p.Ledger.Streams(name).Know
+			known = p.Ledger.Streams(name).AllAcked
 		}
 		if sv.release(now, known) {
 			touched = append(touched, sv)
@@ -80,7 +80,7 @@ func (p *Publisher) Unfinished(w *Watcher, accepted []ledger.Item) (names []stri
 		for accepted[0].Name != r.Name {
 			accepted = accepted[1:]
 		}
-		if since := w.client.Since(r.Name); r.told(since) && w.item(r.after(since, w.NoPanic)).Version != accepted[0].Version {
+		if since := w.client.AckedSeq(r.Name); r.told(since) && w.item(r.after(since, w.NoPanic)).Version != accepted[0].Version {
 			names = append(names, r.Name)
 		}
 	}

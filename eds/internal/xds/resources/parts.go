@@ -171,7 +171,7 @@ func (c *Cache) work() {
 			return
 		}
 		w := t.watcher
-		c.compare(t, w.item(t.current.after(w.client.Since(t.name), w.NoPanic)))
+		c.compare(t, w.item(t.current.after(w.client.AckedSeq(t.name), w.NoPanic)))
 		c.compared()
 	}
 }
@@ -211,7 +211,7 @@ func (c *Cache) compare(t turn, due ledger.Item) {
 	if !c.entries[t.name].watched(w) {
 		return
 	}
-	if w.seat(t.name) != t.seat || !w.client.Due(due, t.seq) { // due may be by the size of another seat
+	if w.seat(t.name) != t.seat || !w.client.SetDesired(due, t.seq) { // due may be by the size of another seat
 		w.mark(t.name, t.canWait, nil)
 		c.fire(w)
 	}

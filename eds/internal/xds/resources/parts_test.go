@@ -51,7 +51,7 @@ func (s *sharing) join(n int, zone string, alter ...func(*taker)) {
 	for range n {
 		node := fmt.Sprint("envoy-", len(s.clients))
 		account, _ := s.Ledger.Open(ledger.TransportEDS, "10.9.0.1:1", time.Now())
-		s.Ledger.Heard(account, node, false, time.Now())
+		s.Ledger.RecordRequest(account, node, false, time.Now())
 		account.Acks.Subscribe([]string{"crowd"})
 		c := &taker{Watcher: NewWatcher(&account.Acks), account: account}
 		c.Names, c.Who, c.At = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
@@ -81,9 +81,9 @@ func (s *sharing) step(c *taker) bool {
 	if c.hangs || !c.notified.Swap(false) {
 		return false
 	}
-	c.account.Acks.Collects()
+	c.account.Acks.BeginResponse()
 	p := s.Cache.Collect(c.Watcher, true)
-	c.account.Acks.Sent(p.Response("nonce"), true)
+	c.account.Acks.RecordSent(p.Response("nonce"), true)
 	c.has, c.received = p.Assignments[0], c.received+1
 	acked, _ := c.account.Acks.Ack("nonce")
 	s.Cache.Watch(c.Watcher, Interest{Resend: s.Unfinished(c.Watcher, acked.Items)}, c.wake)
@@ -139,7 +139,7 @@ func TestChangeReachesTheClientsThatHaveTheEndpointAndNoOthers(t *testing.T) {
 		s.join(200, "")
 		addr := all.Endpoints[7].Addr
 		holders := s.holders(addr)
-		if h := s.Ledger.Standings("crowd").Holders(addr); h.Have != len(holders) || h.Of != 200 || len(h.Nodes) != h.Have || h.Have < 20 || h.Have > 75 {
+		if h := s.Ledger.ServiceAcks("crowd").Holders(addr); h.Have != len(holders) || h.Of != 200 || len(h.Nodes) != h.Have || h.Have < 20 || h.Have > 75 {
 			t.Errorf("%d clients have it, and the ledger says %+v", len(holders), h)
 		}
 		for _, next := range []registry.Service{without(all, 7), all} {
@@ -149,7 +149,7 @@ func TestChangeReachesTheClientsThatHaveTheEndpointAndNoOthers(t *testing.T) {
 			if least, most := s.sizes(); least != 25 || most != 25 {
 				t.Errorf("clients have %d to %d endpoints, want 25", least, most)
 			}
-			if st := s.Ledger.Standings("crowd").At(addr); !st.Acked() || st.In == st.Out {
+			if st := s.Ledger.ServiceAcks("crowd").At(addr); !st.Acked() || st.In == st.Out {
 				t.Errorf("the endpoint stands at %+v", st)
 			}
 		}
@@ -166,16 +166,16 @@ func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
 		own := slices.IndexFunc(all.Endpoints, func(e *registry.Endpoint) bool { return hung.holds(e.Addr) })
 		rest := without(all, own)
 		s.change(rest)
-		if st := s.Ledger.Standings("crowd").At(all.Endpoints[own].Addr); st.Out || !slices.Equal(st.Behind, []string{"envoy-0"}) {
+		if st := s.Ledger.ServiceAcks("crowd").At(all.Endpoints[own].Addr); st.Out || !slices.Equal(st.Behind, []string{"envoy-0"}) {
 			t.Errorf("an endpoint that a client has which hangs stands at %+v", st)
 		}
-		users := s.Ledger.Users("crowd")
+		users := s.Ledger.ListSubscribers("crowd")
 		lacks := func(e *registry.Endpoint) bool {
-			return users[slices.IndexFunc(users, func(u ledger.User) bool { return u.Node == "envoy-0" })].Lacks(e.Addr)
+			return users[slices.IndexFunc(users, func(u ledger.Subscriber) bool { return u.Node == "envoy-0" })].Excludes(e.Addr)
 		}
 		other := slices.IndexFunc(rest.Endpoints, lacks)
 		s.change(without(rest, other))
-		if st := s.Ledger.Standings("crowd").At(rest.Endpoints[other].Addr); !st.Out || !st.Acked() || hung.holds(rest.Endpoints[other].Addr) {
+		if st := s.Ledger.ServiceAcks("crowd").At(rest.Endpoints[other].Addr); !st.Out || !st.Acked() || hung.holds(rest.Endpoints[other].Addr) {
 			t.Errorf("an endpoint that it does not have stands at %+v", st)
 		}
 	})
@@ -224,12 +224,12 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25}, crowd(100, 1))
 		s.join(1, "")
-		s.join(199, "", func(c *taker) { c.account.Acks.Permit(func(string) string { return "denied" }) })
+		s.join(199, "", func(c *taker) { c.account.Acks.SetAccessCheck(func(string) string { return "denied" }) })
 		if n := len(s.clients[0].has.Endpoints); n != 100 {
 			t.Errorf("the only client that may read it has %d endpoints", n)
 		}
 		for _, c := range s.clients[1:] {
-			c.account.Acks.Permit(nil)
+			c.account.Acks.SetAccessCheck(nil)
 			s.Cache.Review(c.Watcher, func(string) bool { return true })
 		}
 		s.settle()
@@ -300,8 +300,8 @@ func TestClientsEndWithWhatANewServerWouldSendThem(t *testing.T) {
 			fresh := share(t, PublisherOptions{Aperture: 25}, now)
 			fresh.join(120, "")
 			for i, c := range s.clients {
-				if got, want := c.has.Version(), fresh.clients[i].has.Version(); got != want || c.account.Acks.Since("crowd") != s.Cache.Seq() {
-					t.Fatalf("seed %d: client %d has %s as of push %d, want %s as of %d", seed, i, got, c.account.Acks.Since("crowd"), want, s.Cache.Seq())
+				if got, want := c.has.Version(), fresh.clients[i].has.Version(); got != want || c.account.Acks.AckedSeq("crowd") != s.Cache.Seq() {
+					t.Fatalf("seed %d: client %d has %s as of push %d, want %s as of %d", seed, i, got, c.account.Acks.AckedSeq("crowd"), want, s.Cache.Seq())
 				}
 			}
 		})

@@ -49,12 +49,12 @@ func (c *Cache) Changed(name, version string, form Form) (news <-chan struct{}, 
 // waiter is the holder of a poll that waits: what leaves concerns only streams.
 type waiter struct{}
 
-func (waiter) HasCurrent(uint64, []ledger.Item) {}
+func (waiter) MarkCurrent(uint64, []ledger.Item) {}
 
 func (waiter) Advance(string, string, uint64) bool { return true }
 
-func (waiter) Due(ledger.Item, uint64) bool { return true }
+func (waiter) SetDesired(ledger.Item, uint64) bool { return true }
 
-func (waiter) Since(string) uint64 { return 0 }
+func (waiter) AckedSeq(string) uint64 { return 0 }
 
 func (waiter) Denied(string) string { return "" }

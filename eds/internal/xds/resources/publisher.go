@@ -200,7 +200,7 @@ func (p *Publisher) publish(touched []*serving) {
 		_, kept := p.services[sv.name]
 		published[i] = ledger.Publication{Service: sv.name, Changes: sv.changes(), Gone: !kept}
 	}
-	p.Ledger.Published(seq, published)
+	p.Ledger.RecordPush(seq, published)
 }
 
 // notify notifies streams that there is something to collect, on a goroutine of its own:

@@ -16,20 +16,20 @@ import (
 // Holder knows what a client has. Its methods may be called with the cache locked, and
 // must not call the cache.
 type Holder interface {
-	// HasCurrent notes that the client came with the current content of names, and as of
+	// MarkCurrent notes that the client came with the current content of names, and as of
 	// which push sequence number.
-	HasCurrent(seq uint64, items []ledger.Item)
+	MarkCurrent(seq uint64, items []ledger.Item)
 
 	// Advance notes that of name only the leaving endpoints have changed. It reports whether
 	// the client has the content already.
 	Advance(name, version string, seq uint64) bool
 
-	// Due notes what the client is to have of a service of which it has a part. It reports whether the
+	// SetDesired notes what the client is to have of a service of which it has a part. It reports whether the
 	// client has that already.
-	Due(item ledger.Item, seq uint64) bool
+	SetDesired(item ledger.Item, seq uint64) bool
 
-	// Since returns what the client has acknowledged of a name.
-	Since(name string) uint64
+	// AckedSeq returns what the client has acknowledged of a name.
+	AckedSeq(name string) uint64
 
 	// Denied returns why the client receives no endpoints of a name; "" if it may have them.
 	Denied(name string) string
@@ -174,7 +174,7 @@ func (w *Watcher) has(version string, a *assignment.Assignment) bool {
 // learns reports whether w is to know of a service that it asks for by the wildcard alone. Of one
 // that it may not have it learns no more than that the endpoints left that it had.
 func (w *Watcher) learns(name string) bool {
-	return w.client.Denied(name) == "" || w.client.Since(name) > 0
+	return w.client.Denied(name) == "" || w.client.AckedSeq(name) > 0
 }
 
 // keptStale is how large the map of stale names may stay, in names.

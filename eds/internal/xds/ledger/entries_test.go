@@ -24,7 +24,7 @@ func TestStandingsAreASortedMap(t *testing.T) {
 				}
 			case "put":
 				for _, name := range list {
-					s.put(name, someNames).seq++
+					s.findOrAdd(name, someNames).seq++
 					want[name]++
 				}
 			case "remove":
@@ -55,7 +55,7 @@ func TestClientWithMoreNamesIsFollowedOnAllOfThem(t *testing.T) {
 	}
 	c, _ := New(10, len(names)).Open(TransportADS, "10.0.0.1:2", time.Now())
 	c.Acks.Subscribe(names)
-	if _, asked := c.Acks.seq(names[len(names)-1]); !asked {
+	if _, asked := c.Acks.lookupSeq(names[len(names)-1]); !asked {
 		t.Error("the last of them is not followed")
 	}
 }

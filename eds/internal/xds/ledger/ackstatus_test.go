@@ -7,22 +7,22 @@ import (
 )
 
 func TestAddressesOfThePastAreForgotten(t *testing.T) {
-	h := newPushes()
+	h := newPushHistory()
 	var last netip.AddrPort
-	for i := range maxPast + 10 { // at each address for one push
+	for i := range maxRemovedAddresses + 10 { // at each address for one push
 		now := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 80)
-		h.note(uint64(i+1), []Change{{Addr: now, In: true}, {Addr: last, Out: true}})
+		h.apply(uint64(i+1), []Change{{Addr: now, In: true}, {Addr: last, Out: true}})
 		last = now
 	}
-	if n := len(h.at); n > maxPast+2 {
+	if n := len(h.byAddr); n > maxRemovedAddresses+2 {
 		t.Errorf("%d addresses are kept", n)
 	}
 }
 
 func TestOthersCountForEndpointsThatLeft(t *testing.T) {
 	l, in, out := New(10, someNames), netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	l.Published(1, []Publication{{Service: "web", Changes: []Change{{Addr: in, In: true}, {Addr: out, Out: true}}}})
-	st := l.Standings("web").Beside(func(netip.AddrPort) (int, []string) { return 1, []string{"reader"} })
+	l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: in, In: true}, {Addr: out, Out: true}}}})
+	st := l.ServiceAcks("web").WithOtherReaders(func(netip.AddrPort) (int, []string) { return 1, []string{"reader"} })
 	if got := st.At(out); got.Of != 2 || got.Have != 1 || !slices.Equal(got.Behind, []string{"reader"}) {
 		t.Errorf("of one that left: %+v", got)
 	}

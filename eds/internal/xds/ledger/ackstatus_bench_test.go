@@ -14,7 +14,7 @@ func BenchmarkStandings(b *testing.B) {
 	for i := range 10_000 {
 		changes = append(changes, Change{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80), In: true})
 	}
-	l.Published(1, []Publication{{Service: "web", Changes: changes}})
+	l.RecordPush(1, []Publication{{Service: "web", Changes: changes}})
 	for i := range 1000 {
 		c, ok := l.Open(TransportADS, fmt.Sprintf("10.0.%d.1:%d", i%200, i+1), time.Now())
 		if !ok {
@@ -24,6 +24,6 @@ func BenchmarkStandings(b *testing.B) {
 		acknowledge(c, 1)
 	}
 	for b.Loop() {
-		l.Standings("web")
+		l.ServiceAcks("web")
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // TypeProgress describes how up to date a client is with clusters, listeners or routes. Unlike assignments, each of
 // these types is tracked as a whole.
-type Kind struct {
+type TypeProgress struct {
 	Name        string // Name is "clusters", "listeners" or "routes".
 	Sent, Acked string // Sent and Acked are versions, or "" for none.
 
@@ -20,18 +20,18 @@ type Kind struct {
 }
 
 // SetTypeProgress records the client's progress with one resource type.
-func (a *Acks) Note(k Kind) {
+func (a *Acks) SetTypeProgress(k TypeProgress) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	i := slices.IndexFunc(a.kinds, func(b Kind) bool { return b.Name == k.Name })
+	i := slices.IndexFunc(a.types, func(b TypeProgress) bool { return b.Name == k.Name })
 	if i < 0 {
-		i = len(a.kinds)
-		a.kinds = append(a.kinds, Kind{})
+		i = len(a.types)
+		a.types = append(a.types, TypeProgress{})
 	}
 	if k.Sent != k.Acked {
-		if k.BehindSince = a.kinds[i].BehindSince; k.BehindSince.IsZero() {
+		if k.BehindSince = a.types[i].BehindSince; k.BehindSince.IsZero() {
 			k.BehindSince = time.Now()
 		}
 	}
-	a.kinds[i] = k
+	a.types[i] = k
 }

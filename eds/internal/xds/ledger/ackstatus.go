@@ -11,7 +11,7 @@ import (
 )
 
 // maxRemovedAddresses limits how many removed addresses are remembered for each service.
-const maxPast = 10_000
+const maxRemovedAddresses = 10_000
 
 // Change describes the new state of the endpoint at an address after a push. If neither In nor Out is set, the endpoint
 // is leaving: it is still in the assignment, but marked unhealthy.
@@ -31,51 +31,53 @@ type Publication struct {
 }
 
 // pushedChange is a change together with the sequence number of its push.
-type published struct {
+type pushedChange struct {
 	Change
 	seq uint64
 }
 
 // pushHistory holds the latest pushed change for each address of one service. It covers the addresses in the assignment
 // and those that were removed recently.
-type pushes struct {
-	at   map[netip.AddrPort]published
-	past int    // Number of addresses in byAddr that are out of the assignment.
-	last uint64 // The latest push that changed any address.
+type pushHistory struct {
+	byAddr       map[netip.AddrPort]pushedChange
+	removedCount int    // Number of addresses in byAddr that are out of the assignment.
+	lastPush     uint64 // The latest push that changed any address.
 
 	shared bool // True if a ServiceAcks refers to byAddr, which must then be copied before the next write.
 }
 
-func newPushes() *pushes { return &pushes{at: make(map[netip.AddrPort]published)} }
+func newPushHistory() *pushHistory {
+	return &pushHistory{byAddr: make(map[netip.AddrPort]pushedChange)}
+}
 
 // apply records the changes of a push, and returns the endpoints that it took out of service.
-func (s *pushes) note(seq uint64, changes []Change) (removed []Removed) {
+func (s *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
 	if len(changes) > 0 && s.shared {
-		s.at, s.shared = maps.Clone(s.at), false
+		s.byAddr, s.shared = maps.Clone(s.byAddr), false
 	}
 	for _, c := range changes {
-		if was := s.at[c.Addr]; was.In && !c.In {
+		if was := s.byAddr[c.Addr]; was.In && !c.In {
 			removed = append(removed, Removed{c.Addr, was.ID})
 		}
-		if s.at[c.Addr].Out {
-			s.past--
+		if s.byAddr[c.Addr].Out {
+			s.removedCount--
 		}
 		if c.Out {
-			s.past++
+			s.removedCount++
 		}
-		s.at[c.Addr], s.last = published{c, seq}, seq
+		s.byAddr[c.Addr], s.lastPush = pushedChange{c, seq}, seq
 	}
-	if s.past > maxPast { // Forget the removed addresses. The oldest were acknowledged long ago.
-		maps.DeleteFunc(s.at, func(_ netip.AddrPort, p published) bool { return p.Out })
-		s.past = 0
+	if s.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
+		maps.DeleteFunc(s.byAddr, func(_ netip.AddrPort, p pushedChange) bool { return p.Out })
+		s.removedCount = 0
 	}
 	return removed
 }
 
 // affectedEndpoints returns the changed endpoints that are in service either before or after the changes.
-func (s *pushes) served(changes []Change) (list []Removed) {
+func (s *pushHistory) affectedEndpoints(changes []Change) (list []Removed) {
 	for _, c := range changes {
-		if was := s.at[c.Addr]; c.In {
+		if was := s.byAddr[c.Addr]; c.In {
 			list = append(list, Removed{c.Addr, c.ID})
 		} else if was.In {
 			list = append(list, Removed{c.Addr, was.ID})
@@ -85,39 +87,39 @@ func (s *pushes) served(changes []Change) (list []Removed) {
 }
 
 // RecordPush records a push. The list must contain exactly the addresses that changed.
-func (l *Ledger) Published(seq uint64, list []Publication) {
-	l.pushing.Lock()
-	defer l.pushing.Unlock()
-	l.last = seq
+func (l *Ledger) RecordPush(seq uint64, list []Publication) {
+	l.pushMu.Lock()
+	defer l.pushMu.Unlock()
+	l.lastPush = seq
 	for _, p := range list {
 		s := l.services[p.Service]
 		if s == nil {
-			s = newPushes()
+			s = newPushHistory()
 			l.services[p.Service] = s
 		}
 		if l.changes != nil {
-			l.changes.begin(p.Service, seq, s.served(p.Changes))
+			l.changes.begin(p.Service, seq, s.affectedEndpoints(p.Changes))
 		}
-		l.removals.begin(p.Service, seq, s.note(seq, p.Changes))
+		l.removals.begin(p.Service, seq, s.apply(seq, p.Changes))
 		if p.Gone {
 			l.removed[p.Service] = s
 		} else {
 			delete(l.removed, p.Service)
 		}
 	}
-	l.tidy()
+	l.pruneRemovedServices()
 	l.Signal()
 }
 
 // pruneRemovedServices forgets deleted services once all streams have acknowledged the deletion. The caller must hold
 // pushMu.
-func (l *Ledger) tidy() {
+func (l *Ledger) pruneRemovedServices() {
 	if len(l.removed) == 0 {
 		return
 	}
 	acked := l.AckedByAll(slices.Collect(maps.Keys(l.removed)))
 	for name, s := range l.removed {
-		if acked[name] >= s.last {
+		if acked[name] >= s.lastPush {
 			delete(l.removed, name)
 			delete(l.services, name)
 		}
@@ -126,7 +128,7 @@ func (l *Ledger) tidy() {
 
 // AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. In, Out and ID
 // apply only to endpoints.
-type Standing struct {
+type AckStatus struct {
 	In  bool      // In is true if the endpoint is in the assignment and not leaving.
 	Out bool      // Out is true if the endpoint is not in the assignment at all.
 	ID  uuid.UUID // ID identifies the member if In is true.
@@ -136,56 +138,56 @@ type Standing struct {
 	Of     int      // Of counts the clients that subscribe to the service, or to routes.
 	Behind []string // Behind lists the node IDs of up to ten of the other clients, sorted.
 
-	Programs Programs // Programs describes the proxyless gRPC clients of the service.
+	Programs ProxylessClients // Programs describes the proxyless gRPC clients of the service.
 }
 
 // ProxylessClients describes proxyless gRPC applications. They are reported separately because they may stay connected
 // to an EDS server that has died.
-type Programs struct {
+type ProxylessClients struct {
 	Count int
 	Names []string // Names lists the node IDs and addresses of up to ten clients, sorted.
 }
 
 // Acked reports whether every client has acknowledged the change.
-func (s Standing) Acked() bool { return s.Have == s.Of }
+func (s AckStatus) Acked() bool { return s.Have == s.Of }
 
 // maxBehind is the maximum number of nodes that an AckStatus lists.
 const maxBehind = 10
 
 // ServiceAcks is a snapshot of the AckStatus of every endpoint of one service.
-type Standings struct {
-	at       map[netip.AddrPort]published
-	acked    []clientSeq // Sorted by seq.
-	lacking  []lack
-	programs Programs
-	parted   bool // True if any client has only a part of the service.
-	beside   func(netip.AddrPort) (have int, behind []string)
+type ServiceAcks struct {
+	byAddr       map[netip.AddrPort]pushedChange
+	acked        []clientProgress // Sorted by seq.
+	unrouted     []unroutedClient
+	proxyless    ProxylessClients
+	hasParts     bool // True if any client has only a part of the service.
+	otherReaders func(netip.AddrPort) (have int, behind []string)
 }
 
 // clientProgress records the push up to which one client has acknowledged a service.
-type clientSeq struct {
-	seq     uint64
-	node    string
-	program *Account // Nil for an Envoy.
-	parts   *parts
+type clientProgress struct {
+	seq       uint64
+	node      string
+	proxyless *Account // Nil for an Envoy.
+	parts     *partState
 }
 
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
-func (c *Account) at(seq uint64, p *parts) clientSeq {
-	at := clientSeq{seq: seq, node: c.node, parts: p}
+func (c *Account) progressAt(seq uint64, p *partState) clientProgress {
+	progress := clientProgress{seq: seq, node: c.node, parts: p}
 	if c.Program.Load() {
-		at.program = c
+		progress.proxyless = c
 	}
-	return at
+	return progress
 }
 
-func programsOf(clients []clientSeq) (p Programs) {
+func proxylessClientsOf(clients []clientProgress) (p ProxylessClients) {
 	for _, c := range clients {
-		if c.program == nil {
+		if c.proxyless == nil {
 			continue
 		}
 		if p.Count++; p.Count <= maxBehind {
-			p.Names = append(p.Names, c.node+" at "+c.program.from.String())
+			p.Names = append(p.Names, c.node+" at "+c.proxyless.from.String())
 		}
 	}
 	slices.Sort(p.Names)
@@ -193,70 +195,72 @@ func programsOf(clients []clientSeq) (p Programs) {
 }
 
 // unroutedClient is a client that cannot send requests to a service yet, because it lacks the cluster or the routes.
-type lack struct {
-	clientSeq
-	asked bool // True if the client subscribes to the service's endpoints.
+type unroutedClient struct {
+	clientProgress
+	subscribed bool // True if the client subscribes to the service's endpoints.
 }
 
 // ServiceAcks returns what the clients of a service have acknowledged. Any goroutine may call it.
-func (l *Ledger) Standings(service string) Standings { return l.StandingsBut(service, nil) }
+func (l *Ledger) ServiceAcks(service string) ServiceAcks {
+	return l.ServiceAcksWithUnrouted(service, nil)
+}
 
 // ServiceAcksWithUnrouted is like ServiceAcks, but counts the unrouted clients as behind. They lack the service's
 // cluster or routes, so they cannot use its endpoints even if they have acknowledged them.
-func (l *Ledger) StandingsBut(service string, lacking []*Account) Standings {
-	l.pushing.Lock()
-	var at map[netip.AddrPort]published
+func (l *Ledger) ServiceAcksWithUnrouted(service string, unrouted []*Account) ServiceAcks {
+	l.pushMu.Lock()
+	var byAddr map[netip.AddrPort]pushedChange
 	if s := l.services[service]; s != nil {
-		at, s.shared = s.at, true
+		byAddr, s.shared = s.byAddr, true
 	}
-	l.pushing.Unlock()
-	acked := l.ackedBy(service)
-	slices.SortFunc(acked, func(a, b clientSeq) int { return int(min(max(int64(a.seq)-int64(b.seq), -1), 1)) })
-	return Standings{
-		at:       at,
-		acked:    acked,
-		lacking:  l.standing(service, lacking),
-		programs: programsOf(acked),
-		parted:   slices.ContainsFunc(acked, func(c clientSeq) bool { return c.parts != nil }),
+	l.pushMu.Unlock()
+	acked := l.subscriberProgress(service)
+	slices.SortFunc(acked, func(a, b clientProgress) int { return int(min(max(int64(a.seq)-int64(b.seq), -1), 1)) })
+	return ServiceAcks{
+		byAddr:    byAddr,
+		acked:     acked,
+		unrouted:  l.unroutedProgress(service, unrouted),
+		proxyless: proxylessClientsOf(acked),
+		hasParts:  slices.ContainsFunc(acked, func(c clientProgress) bool { return c.parts != nil }),
 	}
 }
 
 // WithOtherReaders returns a copy of s that also counts readers other than xDS clients for endpoints that are out of
 // service. otherReaders returns how many of them know of the removal, and the names of those that do not. It may be
 // nil.
-func (s Standings) Beside(heard func(netip.AddrPort) (have int, behind []string)) Standings {
-	s.beside = heard
+func (s ServiceAcks) WithOtherReaders(otherReaders func(netip.AddrPort) (have int, behind []string)) ServiceAcks {
+	s.otherReaders = otherReaders
 	return s
 }
 
 // Clients returns the number of clients that subscribe to the service.
-func (s Standings) Clients() int { return len(s.acked) }
+func (s ServiceAcks) Clients() int { return len(s.acked) }
 
 // At returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment, and
 // needs no further acknowledgement.
-func (s Standings) At(addr netip.AddrPort) Standing {
-	p, ok := s.at[addr]
+func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
+	p, ok := s.byAddr[addr]
 	if !ok {
 		p.Out = true
 	}
 	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
 	seq := max(p.seq, 1)
 	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
-	st := Standing{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.programs}
-	if !s.parted {
+	st := AckStatus{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.proxyless}
+	if !s.hasParts {
 		behind = min(behind, maxBehind)
 	}
 	for _, c := range s.acked[:behind] {
-		if c.parts.spare(addr, seq) {
+		if c.parts.isUnaffected(addr, seq) {
 			st.Have++
 		} else if len(st.Behind) < maxBehind {
 			st.Behind = append(st.Behind, c.node)
 		}
 	}
 	if p.In {
-		s.addLacking(&st, addr, seq)
-	} else if s.beside != nil {
-		have, others := s.beside(addr)
+		s.addUnrouted(&st, addr, seq)
+	} else if s.otherReaders != nil {
+		have, others := s.otherReaders(addr)
 		st.Have, st.Of, st.Behind = st.Have+have, st.Of+have+len(others), append(st.Behind, others[:min(len(others), maxBehind-len(st.Behind))]...)
 	}
 	slices.Sort(st.Behind)
@@ -264,9 +268,9 @@ func (s Standings) At(addr netip.AddrPort) Standing {
 }
 
 // Each iterates over the AckStatus of every pushed endpoint that has not been forgotten.
-func (s Standings) Each() iter.Seq2[netip.AddrPort, Standing] {
-	return func(yield func(netip.AddrPort, Standing) bool) {
-		for addr := range s.at {
+func (s ServiceAcks) Each() iter.Seq2[netip.AddrPort, AckStatus] {
+	return func(yield func(netip.AddrPort, AckStatus) bool) {
+		for addr := range s.byAddr {
 			if !yield(addr, s.At(addr)) {
 				return
 			}
@@ -275,7 +279,7 @@ func (s Standings) Each() iter.Seq2[netip.AddrPort, Standing] {
 }
 
 // WithBehind returns a copy of s with the given nodes added to Behind.
-func (s Standing) Without(nodes []string) Standing {
+func (s AckStatus) WithBehind(nodes []string) AckStatus {
 	s.Behind = slices.Concat(s.Behind, nodes[:min(len(nodes), maxBehind-len(s.Behind))])
 	slices.Sort(s.Behind)
 	return s
@@ -293,29 +297,29 @@ func (l *Ledger) Nodes(clients []*Account) (nodes []string) {
 }
 
 // unroutedProgress returns what the given clients have acknowledged for a service. It skips closed streams.
-func (l *Ledger) standing(service string, clients []*Account) []lack {
+func (l *Ledger) unroutedProgress(service string, clients []*Account) []unroutedClient {
 	if len(clients) == 0 {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list := make([]lack, 0, len(clients))
+	list := make([]unroutedClient, 0, len(clients))
 	for _, c := range clients {
 		if _, open := l.streams[c]; open {
-			seq, parts, asked := c.Acks.progress(service)
-			list = append(list, lack{c.at(seq, parts), asked})
+			seq, parts, subscribed := c.Acks.progress(service)
+			list = append(list, unroutedClient{c.progressAt(seq, parts), subscribed})
 		}
 	}
 	return list
 }
 
 // addUnrouted counts the clients that cannot route to the service as behind.
-func (s Standings) addLacking(st *Standing, addr netip.AddrPort, seq uint64) {
-	for _, c := range s.lacking {
+func (s ServiceAcks) addUnrouted(st *AckStatus, addr netip.AddrPort, seq uint64) {
+	for _, c := range s.unrouted {
 		switch {
-		case !c.asked:
+		case !c.subscribed:
 			st.Of++
-		case c.seq >= seq || c.parts.spare(addr, seq):
+		case c.seq >= seq || c.parts.isUnaffected(addr, seq):
 			st.Have--
 		default: // The client is already counted as behind.
 			continue
@@ -328,7 +332,7 @@ func (s Standings) addLacking(st *Standing, addr netip.AddrPort, seq uint64) {
 
 // Acked returns a channel that is signalled when a client acknowledges an update, is sent one, connects or disconnects.
 // Signals are coalesced.
-func (l *Ledger) Acked() <-chan struct{} { return l.moved }
+func (l *Ledger) Acked() <-chan struct{} { return l.progressed }
 
 // Signal announces on the Acked channel that the result of ServiceAcks may have changed.
-func (l *Ledger) Signal() { l.moved.Set() }
+func (l *Ledger) Signal() { l.progressed.Set() }
