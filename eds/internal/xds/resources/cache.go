@@ -12,32 +12,33 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Cache holds the current assignments and knows who asked for which. A change
-// touches only the watchers of that name: it marks the name stale with each, and
-// a watcher collects what is current when its stream is ready for it. So no
-// stream waits for a slow one, and what is skipped costs nothing.
+// Cache holds the current assignment of every service and tracks which streams subscribe to it. A change marks the
+// service stale in each subscriber's Watcher, and the stream collects the current content when it is ready to send. No
+// stream has to wait for a slower stream, and updates that a slow stream skips cost nothing.
 //
-// It takes the place of go-control-plane's cachev3.Cache; that package's own caches
-// either loop on a NACK or encode again for each stream.
+// Cache replaces go-control-plane's cachev3.Cache, whose implementations either resend rejected content forever or
+// encode it again for each stream.
 type Cache struct {
-	// Slept reports whether this process was paused since the latest snapshot; nil: never.
+	// WasPaused reports whether this process has been paused since the latest snapshot. It may be nil.
 	Slept func() bool
 
-	mu       sync.Mutex // guards what follows and the marked fields of watchers; held for no I/O
+	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
+	mu       sync.Mutex
 	settled  bool
-	seq      uint64 // counts updates that changed something; 1 before the first one
+	seq      uint64 // The push sequence number. It starts at 1 and counts the updates that changed something.
 	entries  map[string]*entry
-	lastID   uint64 // of a watcher
+	lastID   uint64 // The ID of the newest Watcher.
 	watchers map[*Watcher]struct{}
 	wildcard map[*Watcher]struct{}
 	priors   priors
 	queue    queue
 
-	compared func() // is called, without mu, after each seat of queue
+	compared func() // Called without mu after each comparison from queue.
 }
 
-// NewCache returns an empty cache. Before priorsEnd, which may change meanwhile, no client is answered about
-// services of which it has more endpoints than the snapshots; logger is for such clients.
+// NewCache returns an empty cache. Until the time that priorsEnd returns, the cache withholds services from any client
+// that already has more of their endpoints than this server knows (see prior.go), and logs such clients to logger. The
+// result of priorsEnd may change before that time.
 func NewCache(priorsEnd func() time.Time, logger *slog.Logger) *Cache {
 	return &Cache{
 		seq: 1, entries: make(map[string]*entry),
@@ -46,15 +47,15 @@ func NewCache(priorsEnd func() time.Time, logger *slog.Logger) *Cache {
 	}
 }
 
-// Seq is the push sequence number: it counts the updates that changed something.
+// Seq returns the push sequence number, which counts the updates that changed something.
 func (c *Cache) Seq() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.seq
 }
 
-// update makes changed current and empties the services in gone. It returns the
-// push sequence number as of which they are, and those who are to be notified.
+// update stores the changed resources and empties the services in gone. It returns the resulting push sequence number
+// and the watchers to notify.
 func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq uint64, touched []*Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,8 +74,8 @@ func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq ui
 	return c.seq, touched
 }
 
-// notify notifies the watchers that have something to collect. It holds the lock
-// for one at a time: the next update does not wait for all of them.
+// notify notifies the watchers that have something to collect. It locks the cache for one watcher at a time, so that
+// the next update does not have to wait for all of them.
 func (c *Cache) notify(touched []*Watcher) {
 	for _, w := range touched {
 		c.encode(c.initialNames(w))
@@ -90,6 +91,8 @@ func (c *Cache) notifyOne(w *Watcher) {
 	}
 }
 
+// initialNames returns the names whose current version must be compared with the version that w's client connected
+// with.
 func (c *Cache) initialNames(w *Watcher) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,27 +103,26 @@ func (c *Cache) initialNames(w *Watcher) []string {
 	return names
 }
 
-// encode encodes what is current of the names that a client came with, so that comparing
-// it with the cache locked does not have to.
+// preEncode encodes the current assignments of names, so that a later version comparison does not have to encode them
+// while the cache is locked.
 func (c *Cache) encode(names []string) {
 	if len(names) == 0 {
 		return
 	}
 	for _, r := range c.gathered(names).resources {
-		_ = r.Encode() // Push.Err has the error
+		_ = r.Encode() // Push.Err reports the error later.
 	}
 }
 
-// gathered is gather for callers that have not locked the cache.
+// lockAndGather is gather for callers that do not hold mu.
 func (c *Cache) gathered(names []string) Push {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.gather(names)
 }
 
-// set replaces one resource, marks it stale with those who watch it, and appends
-// them to touched. Where only the leaving endpoints have changed, streams that
-// have the content are not marked.
+// set replaces one resource, marks it stale in its watchers, and appends the watchers that need a notification to
+// touched. If only the list of leaving endpoints has changed, streams that already have the content are not marked.
 func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*Watcher {
 	e := c.entry(r.Name)
 	differs, discovered := !e.current.same(r), known && !e.known
@@ -154,8 +156,8 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 	return touched
 }
 
-// Watch applies a request to w and opens a watch, which calls notify once, at
-// once or later. The cancel returned may be called any number of times.
+// Watch applies a subscription change to w and opens a watch. The watch calls notify once, either immediately or when
+// there is something to collect. The returned cancel function is idempotent.
 func (c *Cache) Watch(w *Watcher, ch Interest, notify func()) (cancel func()) {
 	c.encode(slices.Collect(maps.Keys(ch.Initial)))
 	c.mu.Lock()
@@ -174,10 +176,11 @@ func (c *Cache) Watch(w *Watcher, ch Interest, notify func()) (cancel func()) {
 	}
 }
 
-// ready reports whether clients may be given what is current.
+// isReady reports whether the cache's content may be sent to clients.
 func (c *Cache) ready() bool { return c.settled && (c.Slept == nil || !c.Slept()) }
 
-// Waits reports whether the client of w is not answered yet, since less may be known here than elsewhere.
+// IsWithholding reports whether w's client is waiting for a response because this server may still know less than other
+// servers do.
 func (c *Cache) Waits(w *Watcher) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,8 +188,8 @@ func (c *Cache) Waits(w *Watcher) bool {
 	return priors || !c.ready()
 }
 
-// fire notifies w if its watch is open and there is something to collect. Until
-// the pool has settled there never is.
+// notifyIfDue notifies w if its watch is open and there is something to collect. It never notifies before the gossip
+// pool has settled. The caller must hold mu.
 func (c *Cache) fire(w *Watcher) {
 	if w.notify == nil || !c.ready() {
 		return
@@ -207,8 +210,8 @@ func (c *Cache) fire(w *Watcher) {
 	}
 }
 
-// compareInitial takes off the stale names those that the client came with in their
-// current content, and withholds those of which it has more than is known.
+// compareInitial checks the versions that a delta client connected with. It clears the stale mark of each name that is
+// already current, and withholds each name for which the client has more endpoints than this server knows.
 func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 	if len(w.initial)+len(w.withheld) == 0 {
 		return
@@ -220,7 +223,8 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 		case !stale:
 		case c.withholdName(w, name, version, now):
 			withheld[name] = version
-		case c.entries[name].seat(w) != nil: // to make its part takes too long here
+		case c.entries[name].seat(w) != nil:
+			// Building the client's part would take too long while the cache is locked.
 		case w.has(version, c.current(name).Assignment):
 			delete(w.stale, name)
 			has = append(has, ledger.Item{Name: name, Version: version})
@@ -236,7 +240,7 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 	}
 }
 
-// both walks over two maps.
+// iterateBoth iterates over the entries of two maps.
 func both(a, b map[string]string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, m := range []map[string]string{a, b} {
@@ -249,8 +253,8 @@ func both(a, b map[string]string) iter.Seq2[string, string] {
 	}
 }
 
-// Collect takes what is stale, or with full everything that w asked for. Only
-// the goroutine of w's stream may call it.
+// Collect returns the current content of w's stale names, or of all its names if full is true. Only the goroutine of
+// w's stream may call it.
 func (c *Cache) Collect(w *Watcher, full bool) Push {
 	p := c.take(w, full)
 	p.view = func(a *assignment.Assignment) *assignment.Assignment {
@@ -272,6 +276,7 @@ func (c *Cache) Collect(w *Watcher, full bool) Push {
 	return p
 }
 
+// takeStale clears w's stale marks, except for withheld names, and returns the resources to send.
 func (c *Cache) take(w *Watcher, full bool) Push {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -295,7 +300,7 @@ func (c *Cache) take(w *Watcher, full bool) Push {
 			}
 		}
 	}
-	if len(w.stale) > keptStale { // a map never frees its memory
+	if len(w.stale) > keptStale { // A Go map never shrinks, so replace it.
 		w.stale = make(map[string]struct{})
 	}
 	clear(w.stale)
@@ -306,7 +311,7 @@ func (c *Cache) take(w *Watcher, full bool) Push {
 	return c.gather(names)
 }
 
-// Forget ends w. Only the goroutine of w's stream may call it.
+// RemoveWatcher unsubscribes w from everything. Only the goroutine of w's stream may call it.
 func (c *Cache) Forget(w *Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -322,7 +327,7 @@ func (c *Cache) Forget(w *Watcher) {
 	delete(c.priors.waiting, w)
 }
 
-// Size returns how many names are kept, and how many interests of streams in them.
+// Size returns the number of cached names, and the number of references to watchers that the cache holds.
 func (c *Cache) Size() (names, interests int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -333,7 +338,7 @@ func (c *Cache) Size() (names, interests int) {
 	return len(c.entries), interests
 }
 
-// gather returns what is current of names, without assignments.
+// gather returns a Push with the current resources for names. Its Assignments are not set yet. The caller must hold mu.
 func (c *Cache) gather(names []string) Push {
 	p := Push{seq: c.seq, resources: make([]*resource, len(names))}
 	for i, name := range names {
@@ -342,7 +347,7 @@ func (c *Cache) gather(names []string) Push {
 	return p
 }
 
-// leaving returns those of the items that have a leaving endpoint.
+// withLeavingEndpoints returns the resources among items that have a leaving endpoint.
 func (c *Cache) leaving(items []ledger.Item) (some []*resource) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

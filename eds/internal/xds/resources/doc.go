@@ -1,31 +1,31 @@
-// Package resources holds what is current under each name, and who waits for it. A Publisher puts
-// in what Snapshots change; a Cache hands it to each client's stream or poll as soon as that is
-// ready for it, and keeps from a client what would be less than it has.
+// Package resources caches the current assignment of each service, and tracks the clients that are waiting for it.
+// Package xds is its only caller. A Publisher applies each Snapshot to the Cache. The Cache hands the result to each
+// stream or REST poll when that client is ready, and withholds it from a client that may know more than this server
+// does.
 //
-// # What no client asked for is never encoded
+// # Assignments are encoded lazily
 //
-// The registry's goroutine only replaces an assignment, and marks it stale with the streams that
-// asked for that service; another goroutine notifies them. A stream that is ready takes what is
-// current, and the first one that does so has it encoded, for all. So a slow stream skips what was
-// replaced meanwhile.
+// The registry's goroutine only replaces an assignment and marks it stale for the streams that subscribe to the
+// service. Another goroutine notifies those streams. When a stream is ready, it collects the current assignment, and
+// the first stream to do so encodes it for all of them. Updates are thereby coalesced: a slow stream skips the
+// assignments that were replaced in the meantime.
 //
-// # Endpoints leave each client separately
+// # Endpoints are removed in two steps, for each client separately
 //
-// A resource is an assignment and the endpoints that left it lately (resource.go). What a client is
-// sent depends on that and on the push that it acknowledged last: endpoints that left since are in
-// it as unhealthy. So a client that acknowledges is done, whatever the others do, and streams and
-// polls follow one rule.
+// A resource consists of an assignment and the endpoints that recently left it (resource.go). A client first receives a
+// leaving endpoint as unhealthy, and once it has acknowledged that, receives an assignment without it. What a client is
+// sent depends only on the resource and on the last push that it acknowledged. No client has to wait for another, and
+// the same rule covers streams and polls.
 //
-// In the end a drained endpoint is removed. It is not sent as DRAINING, since Envoy treats that as
-// UNHEALTHY, and sends requests to unhealthy endpoints again below its panic threshold. A removed
-// one gets none, and its requests in flight finish.
+// A drained endpoint is always removed in the end. It is not sent as DRAINING, because Envoy treats that like
+// UNHEALTHY, and sends requests to unhealthy endpoints again when it falls below its panic threshold. A removed
+// endpoint gets no new requests, and its requests in flight finish.
 //
 // # A client may know more than a new server
 //
-// The version that a client names when it connects says how many endpoints it has. For its first 10
-// s a server does not answer a client about services of which that has more endpoints than the
-// server knows (prior.go). That time counts from the start of the server, so that no client can
-// make it longer, be it by reconnecting or by lying. Over delta and REST each service is compared
-// by itself; a state-of-the-world stream has one version for all its names, so their sums are
-// compared.
+// The version that a client reports when it connects contains the number of endpoints that it has. For the first 10 s
+// after it starts, a server withholds any service for which the client has more endpoints than the server knows
+// (prior.go). The period is measured from the server's start, so a client cannot extend it by reconnecting or by
+// reporting a false version. Over delta xDS and REST, each service is compared separately. A state-of-the-world stream
+// has a single version for all its services, so the totals are compared.
 package resources

@@ -7,19 +7,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-// entry is a name that is served or watched.
+// entry is the cache's state for a name that is served or has subscribers.
 type entry struct {
-	current  *resource                        // never nil
-	known    bool                             // in the snapshot, if only with no endpoint
-	watchers []*Watcher                       // sorted by id: there are many names of many, and a map takes three times the memory
-	crowds   map[zoneaware.Client]*sizedCrowd // of the watchers, by crowdOf; nil unless the service has parts
+	current *resource // Never nil.
+	// True if the service is in the latest snapshot, even without endpoints.
+	known bool
+	// Sorted by ID. A map would take three times the memory, and there are many names with many watchers.
+	watchers []*Watcher
+	// The watchers, grouped by populationKey. Nil unless the service has parts.
+	crowds map[zoneaware.Client]*sizedCrowd
 }
 
 func (e *entry) search(w *Watcher) (int, bool) {
 	return slices.BinarySearchFunc(e.watchers, w.id, func(w *Watcher, id uint64) int { return cmp.Compare(w.id, id) })
 }
 
-// watched reports whether w asks for the name; e may be nil.
+// isWatchedBy reports whether w subscribes to the entry's name. The receiver may be nil.
 func (e *entry) watched(w *Watcher) bool {
 	if e == nil {
 		return false
@@ -54,7 +57,7 @@ func (c *Cache) drop(w *Watcher, name string) {
 	}
 }
 
-// prune forgets a name that is neither served nor watched.
+// prune deletes the entry for a name that is neither served nor watched.
 func (c *Cache) prune(name string) {
 	if e := c.entries[name]; e != nil && !e.known && len(e.watchers) == 0 {
 		delete(c.entries, name)

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// release removes the endpoints that may be removed by now, and sets the timer for the
-// others. The push that says that they leave was made before. The caller holds mu.
+// finishDepartures removes the leaving endpoints whose departure has been acknowledged or has timed out, and sets the
+// timer for the rest. The push that announces their departure must already have been made. The caller must hold mu.
 func (p *Publisher) release(now time.Time) {
 	if len(p.leaving) == 0 {
 		return
@@ -32,7 +32,7 @@ func (p *Publisher) release(now time.Time) {
 	p.wake(now)
 }
 
-// wake sets the timer to when the next endpoint must be removed.
+// scheduleNextDeadline sets the timer to the earliest deadline of any leaving endpoint.
 func (p *Publisher) wake(now time.Time) {
 	var next time.Time
 	for _, sv := range p.leaving {
@@ -51,8 +51,8 @@ func (p *Publisher) wake(now time.Time) {
 	}
 }
 
-// ReleaseSoon is called after an event that may have been the last that a leaving endpoint
-// waited for: a client acknowledged, unsubscribed or disconnected. It only schedules look.
+// CheckDeparturesSoon schedules a debounced check of the leaving endpoints. Call it after any event that a departure
+// may have been waiting for: a client acknowledged, unsubscribed or disconnected.
 func (p *Publisher) ReleaseSoon() {
 	p.Ledger.Signal()
 	if p.departing.Load() && p.looking.CompareAndSwap(false, true) {
@@ -60,7 +60,7 @@ func (p *Publisher) ReleaseSoon() {
 	}
 }
 
-// look releases endpoints; timers call it.
+// checkDepartures is the timer callback that runs finishDepartures.
 func (p *Publisher) look() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,13 +70,13 @@ func (p *Publisher) look() {
 	}
 }
 
-// Unfinished returns the names of which the client of w must be sent more after it has accepted
-// items: it has acknowledged that endpoints leave, but still has them.
+// PendingRemovals returns the services that must be sent to w's client again after it has acknowledged the given items.
+// In those services, the client has acknowledged that endpoints are leaving, but still has the endpoints.
 func (p *Publisher) Unfinished(w *Watcher, accepted []ledger.Item) (names []string) {
 	if !p.departing.Load() {
 		return nil
 	}
-	for _, r := range p.Cache.leaving(accepted) { // in the order of accepted
+	for _, r := range p.Cache.leaving(accepted) { // The results have the same order as accepted.
 		for accepted[0].Name != r.Name {
 			accepted = accepted[1:]
 		}
@@ -87,8 +87,7 @@ func (p *Publisher) Unfinished(w *Watcher, accepted []ledger.Item) (names []stri
 	return names
 }
 
-// Close stops the timers and notifications. An endpoint that is leaving stays so for
-// clients that still poll.
+// Close stops the timers and notifications. Clients that still poll continue to see leaving endpoints as leaving.
 func (p *Publisher) Close() {
 	defer p.Cache.endPriors()
 	defer p.Cache.endQueue()

@@ -8,7 +8,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// Stays reports whether Envoys have an endpoint as unhealthy that stays until its member has left. See Watcher for noPanic.
+// IsLingering reports whether Envoys have the endpoint in their assignment as a lingering endpoint. A lingering
+// endpoint is kept as unhealthy until its member has left, so that Envoy keeps reporting its requests in flight.
+// noPanic has the same meaning as Watcher.NoPanic.
 func (p *Publisher) Stays(service string, addr netip.AddrPort, noPanic bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -22,7 +24,7 @@ func (p *Publisher) Stays(service string, addr netip.AddrPort, noPanic bool) boo
 	})
 }
 
-// LetGo ends the stay of such an endpoint: it leaves as any other does.
+// StopLingering makes a lingering endpoint leave in the same way as any other endpoint.
 func (p *Publisher) LetGo(service string, addr netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

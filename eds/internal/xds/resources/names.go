@@ -6,17 +6,17 @@ import (
 	"unique"
 )
 
-// Wildcard is the name that stands for all resources.
+// Wildcard is the resource name that subscribes to all resources.
 const Wildcard = "*"
 
-// Names is sorted. Clients share the names.
+// Names is a sorted list of resource names. The names are interned, so that clients share them.
 type Names []unique.Handle[string]
 
 func (l Names) search(name string) (int, bool) {
 	return slices.BinarySearchFunc(l, name, func(h unique.Handle[string], name string) int { return strings.Compare(h.Value(), name) })
 }
 
-// Size is how many bytes the names have.
+// Size returns the total length of the names in bytes.
 func (l Names) Size() (n int) {
 	for _, h := range l {
 		n += len(h.Value())
@@ -24,7 +24,7 @@ func (l Names) Size() (n int) {
 	return n
 }
 
-// Strings returns the names.
+// Strings returns the names as strings.
 func (l Names) Strings() []string {
 	names := make([]string, len(l))
 	for i, h := range l {
@@ -38,7 +38,7 @@ func (l Names) Has(name string) bool {
 	return ok
 }
 
-// NamesOf lists names, but for the wildcard.
+// NamesOf returns names as a sorted list, without duplicates and without the wildcard.
 func NamesOf(names []string) Names {
 	l := make(Names, 0, len(names))
 	for _, name := range names {
@@ -54,7 +54,7 @@ func (l Names) sort() {
 	slices.SortFunc(l, func(a, b unique.Handle[string]) int { return strings.Compare(a.Value(), b.Value()) })
 }
 
-// Minus returns what is in l and not in other.
+// Minus returns the names that are in l but not in other.
 func (l Names) Minus(other Names) (names []string) {
 	for _, h := range l {
 		for len(other) > 0 && other[0] != h && other[0].Value() < h.Value() {
@@ -67,12 +67,12 @@ func (l Names) Minus(other Names) (names []string) {
 	return names
 }
 
-// With returns a list with the names of both.
+// Union returns the names that are in l or in other.
 func (l Names) With(other Names) Names {
 	switch {
-	case len(other) == 0: // an ACK names nothing
+	case len(other) == 0: // This is the common case, because an ACK adds no names.
 		return l
-	case len(l) == 0: // most clients ask for all at once
+	case len(l) == 0: // Most clients subscribe to all their names at once.
 		return other
 	}
 	both := make(Names, 0, len(l)+len(other))

@@ -13,46 +13,48 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Of a service with an aperture each stream has a part, and most changes are in the parts of others. To find that
-// out takes some 0.2 ms for each stream with 10,000 endpoints, which the registry's goroutine does not wait for: it puts the streams in a
-// queue. Another goroutine marks the name stale with those whose part has changed, and notes of the others that what they
-// have is current.
+// If a service has an aperture, each stream receives only a subset of its endpoints, called the stream's part, and most
+// changes do not affect a given part. Finding out takes about 0.2 ms per stream for 10,000 endpoints, which is too slow
+// for the registry's goroutine, so that goroutine only queues the streams. A worker goroutine then marks the service
+// stale for the streams whose part has changed, and records that the other streams are still up to date.
 
-// sizedCrowd is the streams of a service that prefer the same endpoints.
+// population is the set of a service's streams that prefer the same endpoints, and therefore have parts of the same
+// size.
 type sizedCrowd struct {
-	aperture.Population              // guarded by cache.mu
-	size                atomic.Int64 // of their parts; 0 for all endpoints
+	aperture.Population              // Guarded by Cache.mu.
+	size                atomic.Int64 // The size of the streams' parts, or 0 for all endpoints.
 }
 
-// seat is the place of a stream in a crowd.
+// partSubscription is a stream's subscription to a service that has parts.
 type seat struct {
 	watcher *Watcher
 	name    string
 	crowd   *sizedCrowd
 
-	// Guarded by cache.mu.
+	// Guarded by Cache.mu.
 	queued  bool
-	hurries bool // what it is queued for cannot wait
+	hurries bool // True if the queued change must not be delayed.
 
 	last atomic.Pointer[collected]
 }
 
-// collected is the part that a stream has collected last.
+// collectedPart describes the part that a stream collected last.
 type collected struct {
 	print    uint64
 	settings assignment.Settings
 	item     ledger.Item
 }
 
-// queue is the seats whose part may have changed. It is guarded by cache.mu, but for working.
+// compareQueue holds the subscriptions whose part may have changed. All fields except worker are guarded by Cache.mu.
 type queue struct {
-	first, seats []*seat // those that cannot wait, and the others; one may be in both
+	first, seats []*seat // The urgent list is processed first. A subscription may be in both lists.
 	runs         bool
 	closed       bool
 	working      sync.WaitGroup
 }
 
-// crowdOf returns the key of the crowd of w: clients that prefer their zone are the only ones of its endpoints.
+// populationKey returns the key of the population that w belongs to. Clients that prefer their own zone are the only
+// users of that zone's endpoints, so they form a separate population.
 func crowdOf(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 	at := zoneaware.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
 	switch {
@@ -64,7 +66,7 @@ func crowdOf(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 	return at
 }
 
-// seat returns that of w for a service; nil where it has none.
+// partSubscription returns w's part subscription for a service, or nil.
 func (w *Watcher) seat(name string) *seat {
 	if s, seated := w.seats.Load(name); seated {
 		return s.(*seat)
@@ -72,7 +74,8 @@ func (w *Watcher) seat(name string) *seat {
 	return nil
 }
 
-// seat is the same, and quick for a service without parts; e may be nil. The caller holds mu.
+// partSubscription is like Watcher.partSubscription, but fast for a service without parts. The receiver may be nil. The
+// caller must hold Cache.mu.
 func (e *entry) seat(w *Watcher) *seat {
 	if e == nil || e.crowds == nil {
 		return nil
@@ -80,8 +83,9 @@ func (e *entry) seat(w *Watcher) *seat {
 	return w.seat(e.current.Name)
 }
 
-// sit gives w a seat, if the service has parts. A client that may not read it is no client of its endpoints, and one that chooses by
-// further tags might find none of their values in its part. The caller holds mu, and calls resize.
+// addPartSubscription gives w a part subscription if the service has parts. It skips a client that may not read the
+// service, because that client uses none of the endpoints. It also skips a client that selects on additional tags,
+// because its part might lack the values that it needs. The caller must hold Cache.mu and call resizeParts afterwards.
 func (e *entry) sit(w *Watcher) {
 	if w.Who == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Uses.SelectsOnly(e.current.Aperture.Tags) {
 		return
@@ -97,7 +101,7 @@ func (e *entry) sit(w *Watcher) {
 	w.seats.Store(e.current.Name, &seat{watcher: w, name: e.current.Name, crowd: e.crowds[key]})
 }
 
-// enter has w join the crowd of a service, if there is one. The caller holds mu.
+// joinPopulation adds w to a population of the service, if the service has parts. The caller must hold mu.
 func (c *Cache) enter(e *entry, w *Watcher) {
 	e.sit(w)
 	if s := e.seat(w); s != nil {
@@ -105,7 +109,7 @@ func (c *Cache) enter(e *entry, w *Watcher) {
 	}
 }
 
-// exit is the opposite.
+// leavePopulation undoes joinPopulation. The caller must hold mu.
 func (c *Cache) exit(e *entry, w *Watcher) {
 	s := e.seat(w)
 	if s == nil {
@@ -119,7 +123,8 @@ func (c *Cache) exit(e *entry, w *Watcher) {
 	c.resize(e, s.crowd)
 }
 
-// reseat follows a change of a service, which was as before says. The caller holds mu.
+// updatePopulations adjusts the populations of a service after its assignment has changed from before. The caller must
+// hold mu.
 func (c *Cache) reseat(e *entry, before *assignment.Assignment) {
 	if parted := e.current.HasParts(); parted != before.HasParts() || parted && before.Near != e.current.Near {
 		e.crowds = nil
@@ -133,7 +138,8 @@ func (c *Cache) reseat(e *entry, before *assignment.Assignment) {
 	}
 }
 
-// resize has the parts of a crowd follow how many its clients and the endpoints are. The caller holds mu.
+// resizeParts recomputes a population's part size from the numbers of clients and endpoints. If the size changes, it
+// queues the population's subscriptions for comparison. The caller must hold mu.
 func (c *Cache) resize(e *entry, of *sizedCrowd) {
 	size := int64(of.PartSize(e.current.Aperture.Size, len(e.current.Endpoints)))
 	if of.size.Swap(size) == size {
@@ -146,7 +152,8 @@ func (c *Cache) resize(e *entry, of *sizedCrowd) {
 	}
 }
 
-// enqueue has the part of a seat compared with what its client has. The caller holds mu.
+// enqueue schedules a comparison of the subscription's current part with the part that its client has. The caller must
+// hold mu.
 func (c *Cache) enqueue(s *seat, canWait bool) {
 	q := &c.queue
 	switch {
@@ -163,7 +170,7 @@ func (c *Cache) enqueue(s *seat, canWait bool) {
 	}
 }
 
-// work empties the queue.
+// runComparisons processes the queue until it is empty.
 func (c *Cache) work() {
 	for {
 		t, some := c.dequeue()
@@ -176,7 +183,7 @@ func (c *Cache) work() {
 	}
 }
 
-// turn is a seat, and what was current of its service when it left the queue.
+// comparison is a dequeued subscription, together with the state of its service at that moment.
 type turn struct {
 	*seat
 	current *resource
@@ -184,7 +191,7 @@ type turn struct {
 	canWait bool
 }
 
-// dequeue returns the next turn.
+// dequeue returns the next comparison, or false if the queue is empty.
 func (c *Cache) dequeue() (t turn, some bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,7 +210,7 @@ func (c *Cache) dequeue() (t turn, some bool) {
 	return turn{}, false
 }
 
-// compare has the stream of a seat collect its part unless it has that already.
+// compare marks the service stale for the stream, unless the client already has the desired part.
 func (c *Cache) compare(t turn, due ledger.Item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -211,13 +218,14 @@ func (c *Cache) compare(t turn, due ledger.Item) {
 	if !c.entries[t.name].watched(w) {
 		return
 	}
-	if w.seat(t.name) != t.seat || !w.client.SetDesired(due, t.seq) { // due may be by the size of another seat
+	// If the subscription has been replaced, desired may have the wrong size.
+	if w.seat(t.name) != t.seat || !w.client.SetDesired(due, t.seq) {
 		w.mark(t.name, t.canWait, nil)
 		c.fire(w)
 	}
 }
 
-// endQueue stops the comparisons.
+// stopComparisons closes the queue and waits for the worker.
 func (c *Cache) endQueue() {
 	defer c.queue.working.Wait()
 	c.mu.Lock()
@@ -225,7 +233,7 @@ func (c *Cache) endQueue() {
 	c.queue.closed = true
 }
 
-// part returns what the client of w has of a; false where that is all of it.
+// part returns the client's part of a, or false if the client receives all endpoints.
 func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	if !a.HasParts() {
 		return assignment.Part{}, false
@@ -239,11 +247,11 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 		return assignment.Part{}, false
 	}
 	p, err := a.Part(w.Who, size)
-	return p, err == nil // the whole has the same error
+	return p, err == nil // On error, fall back to the whole assignment, which reports the same error.
 }
 
-// item returns what the client of w is to have of a; without a version where that is a part which it has not collected. Do not call
-// it with the cache locked.
+// desiredItem describes what w's client should have of a. The version is empty if that is a part that the stream has
+// not collected yet. The caller must not hold Cache.mu.
 func (w *Watcher) item(a *assignment.Assignment) ledger.Item {
 	p, some := w.part(a)
 	s := w.seat(a.Name)
@@ -256,7 +264,8 @@ func (w *Watcher) item(a *assignment.Assignment) ledger.Item {
 	return ledger.Item{Name: a.Name, Part: &addresses{p.Endpoints()}}
 }
 
-// collect returns what the client of w receives of a, and which endpoints these are if it has a seat.
+// collect returns a as w's client receives it. If the client has a part subscription, collect also returns the set of
+// endpoints.
 func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, ledger.Part) {
 	if !a.HasParts() {
 		return w.view(a), nil
@@ -275,7 +284,7 @@ func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, led
 	return view, item.Part
 }
 
-// addresses are those of a part.
+// partEndpoints holds the endpoints of a part, sorted by address.
 type addresses struct{ sorted []assignment.Endpoint }
 
 // Has implements ledger.Part.

@@ -7,8 +7,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Lookup returns the current assignments of names in a client's form, and whether they may
-// be sent if it came with a version; "" for none.
+// Lookup returns the current assignments for names, in the given variant. prior is the version that the client already
+// has, or "". The result is false if the assignments must not be sent yet.
 func (c *Cache) Lookup(names []string, prior string, form Form) (Push, bool) {
 	p, settled := c.find(names, prior)
 	p.view = form.of
@@ -18,7 +18,7 @@ func (c *Cache) Lookup(names []string, prior string, form Form) (Push, bool) {
 	return p, settled
 }
 
-// Endpoints returns those of a service that are not leaving, and whether they may be sent.
+// Endpoints returns the endpoints of a service that are not leaving. The result is false if they must not be sent yet.
 func (c *Cache) Endpoints(service string) ([]assignment.Endpoint, bool) {
 	p, settled := c.find([]string{service}, "")
 	if !settled {
@@ -36,8 +36,8 @@ func (c *Cache) find(names []string, prior string) (Push, bool) {
 	return c.gather(names), true
 }
 
-// Changed returns a channel that is closed as soon as the version of name is another one in a
-// client's form. stop must be called.
+// WaitForChange returns a channel that is closed as soon as the given variant of name has a version other than version.
+// The caller must call stop.
 func (c *Cache) Changed(name, version string, form Form) (news <-chan struct{}, stop func()) {
 	ended := make(chan struct{})
 	w := NewWatcher(waiter{})
@@ -46,7 +46,7 @@ func (c *Cache) Changed(name, version string, form Form) (news <-chan struct{}, 
 	return ended, func() { c.Forget(w) }
 }
 
-// waiter is the holder of a poll that waits: what leaves concerns only streams.
+// longPollState is the ClientState of a long poll. It tracks nothing, because departures wait only for streams.
 type waiter struct{}
 
 func (waiter) MarkCurrent(uint64, []ledger.Item) {}

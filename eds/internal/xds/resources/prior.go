@@ -14,30 +14,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The version that a client sends when it reconnects tells how many endpoints it knew. A
-// server that has just started and knows fewer does not answer about those services: the
-// client keeps what it has. That version is its prior. It names one once, with the first request of its
-// stream or with a version that this server never sent. Priors count only for a bounded time
-// after the server's start, so that no prior, however false, has an effect for longer.
+// A client's prior is the version that it already has when it connects, which tells how many endpoints it knew. A
+// server that has just started and knows fewer endpoints withholds those services, so the client keeps what it has. A
+// stream reports its prior once, in its first request. For a REST client, any version that this server never sent is a
+// prior. Priors are honoured only for a limited time after the server starts, so even a false prior cannot have a
+// longer effect.
 //
-// The prior is about endpoints that are known, not those that are served: one that an
-// operator drained, that left or is proven dead is known, and its removal does not wait.
+// A prior is compared with the number of known endpoints, not of served endpoints. An endpoint that an operator
+// drained, that left, or that is proven dead is still known, so its removal is not delayed.
 
-// reviewEvery is how often priors of clients that are not answered are checked again.
+// reviewInterval is how often the priors of waiting clients are checked again.
 const reviewEvery = 50 * time.Millisecond
 
-// prior is how many endpoints of some services a client says it has.
+// prior records how many endpoints a client says that it has for some services.
 type prior struct {
-	services  string // the first few
-	endpoints int    // 0 with a version that does not contain it
+	services  string // The first few service names, for the log.
+	endpoints int    // Zero if the client's version contains no count.
 }
 
-// knowledge is how many endpoints are known of each service, and in all. Its sums are
-// guarded by cache.mu.
+// endpointCounts holds the number of known endpoints for each service and in total. Its sums are guarded by Cache.mu.
 type knowledge struct {
 	services map[string]int
 	total    int
-	sums     map[*unique.Handle[string]]int // of lists, by their first name: many clients share one
+	// Cached totals for lists of names, keyed by the address of the first element. Many clients share one list.
+	sums map[*unique.Handle[string]]int
 }
 
 func newKnowledge(services map[string]int) *knowledge {
@@ -48,7 +48,7 @@ func newKnowledge(services map[string]int) *knowledge {
 	return k
 }
 
-// of sums up what is known of the names that w asks for.
+// sumFor returns the number of known endpoints in the services that w's prior covers.
 func (k *knowledge) of(w *Watcher) (sum int) {
 	if w.all {
 		return k.total
@@ -66,24 +66,26 @@ func (k *knowledge) of(w *Watcher) (sum int) {
 	return sum
 }
 
-// priors are those of all clients. They are guarded by cache.mu, but for the first three.
+// priorTracker tracks the clients whose priors have not been met yet. All fields except the first three are guarded by
+// Cache.mu.
 type priors struct {
-	until  func() time.Time // from then on all clients are answered; never nil
-	over   atomic.Bool      // since then
+	until  func() time.Time // Returns the time from which priors are ignored. Never nil.
+	over   atomic.Bool      // True once that time has passed.
 	logger *slog.Logger
 
 	known   *knowledge
-	waiting map[*Watcher]struct{} // streams that are not answered about something
-	polls   map[string]prior      // polls that were not answered, by their names
-	logged  bool                  // that some clients are not answered
-	timer   *time.Timer           // nil while none waits
+	waiting map[*Watcher]struct{} // Streams from which something is being withheld.
+	polls   map[string]prior      // Polls that got no response, keyed by their joined names.
+	logged  bool                  // True once it has been logged that clients are waiting.
+	timer   *time.Timer           // Nil while no client is waiting.
 	closed  bool
 }
 
-// maxPollPriors bounds how many polls are named when their priors end.
+// maxPollPriors limits how many polls are remembered for logging.
 const maxPollPriors = 1000
 
-// know makes known how many endpoints a snapshot has of each service, while priors count.
+// countEndpoints records how many endpoints the snapshot knows for each service. It does nothing once priors have
+// expired.
 func (c *Cache) know(snap *registry.Snapshot, now time.Time) {
 	if !c.priors.open(now) {
 		return
@@ -98,7 +100,8 @@ func (c *Cache) know(snap *registry.Snapshot, now time.Time) {
 	c.priors.known = k
 }
 
-// open reports whether priors count. Once they do not, they never do again: what is known is no longer counted.
+// isActive reports whether priors are still honoured. Once it returns false, it always does, because the endpoint
+// counts are no longer updated.
 func (c *priors) open(now time.Time) bool {
 	if !c.over.Load() && !now.Before(c.until()) {
 		c.over.Store(true)
@@ -106,8 +109,8 @@ func (c *priors) open(now time.Time) bool {
 	return !c.over.Load()
 }
 
-// exceeds reports whether a version stands for more endpoints than are known, or for
-// unknown content.
+// exceedsKnown reports whether version describes more endpoints than are known. A version without a count exceeds
+// unless it matches the current content.
 func exceeds(version string, known int, current func() string) bool {
 	if version == "" {
 		return false
@@ -120,10 +123,11 @@ func exceeds(version string, known int, current func() string) bool {
 	return digest == "" || digest != now
 }
 
-// withhold reports whether a stream in state of the world must not be answered, since its
-// client has more endpoints than are known of all its names.
+// withhold reports whether a state-of-the-world stream must wait for its response, because its client has more
+// endpoints in total than this server knows.
 func (c *Cache) withhold(w *Watcher, now time.Time) bool {
-	current := func() string { // of several names it would take long, with the cache locked
+	// For several names, computing the version would take too long while the cache is locked.
+	current := func() string {
 		if len(w.priorNames) == 1 && !w.all {
 			return c.current(w.priorNames[0].Value()).Version()
 		}
@@ -137,13 +141,13 @@ func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 	return false
 }
 
-// withholdName is withhold for one name of a delta stream.
+// withholdName is like withhold, for one name on a delta stream.
 func (c *Cache) withholdName(w *Watcher, name, version string, now time.Time) bool {
 	return w.priors && c.priors.open(now) &&
 		exceeds(version, c.priors.known.services[name], func() string { return c.current(name).Version() })
 }
 
-// withholdPoll is withhold for a poll.
+// withholdPoll is like withhold, for a REST poll.
 func (c *Cache) withholdPoll(names []string, version string, now time.Time) bool {
 	if version == "" || !c.priors.open(now) {
 		return false
@@ -168,7 +172,7 @@ func (c *Cache) withholdPoll(names []string, version string, now time.Time) bool
 	return true
 }
 
-// await adds w to the watchers that review checks.
+// addWaiting adds w to the watchers that reviewPriors checks.
 func (c *Cache) await(w *Watcher) {
 	c.priors.waiting[w] = struct{}{}
 	c.schedule()
@@ -180,7 +184,7 @@ func (c *Cache) schedule() {
 	}
 }
 
-// review answers the clients whose priors are met by now, and all clients once priors end.
+// reviewPriors releases the clients whose priors are now met, and all clients once priors have expired.
 func (c *Cache) review() {
 	c.mu.Lock()
 	now := time.Now()
@@ -219,8 +223,8 @@ func (c *Cache) review() {
 	}
 }
 
-// reviewOne checks one stream; it notes in short what its client has and is not known
-// here.
+// reviewWatcher checks one stream. If its client has more endpoints than this server knows, that is recorded in
+// shortfalls.
 func (c *Cache) reviewOne(w *Watcher, short map[prior]shortfall) {
 	c.encode(c.initialNames(w))
 	c.mu.Lock()
@@ -248,20 +252,20 @@ func priorOf(names []string, version string) prior {
 	return prior{strings.Join(sanitize.Few(names), ", "), held}
 }
 
-// maxLogged is how many priors are logged at a time.
+// maxLoggedPriors is the maximum number of priors that are logged at a time.
 const maxLogged = 10
 
-// shortfall is how a prior stands.
+// shortfall describes an unmet prior: how many endpoints this server knows, and how many clients have the prior.
 type shortfall struct{ known, clients int }
 
 func note(short map[prior]shortfall, p prior, known int) {
-	if p.endpoints > 0 && p.endpoints <= known { // met at the last moment
+	if p.endpoints > 0 && p.endpoints <= known { // The prior was met at the last moment.
 		return
 	}
 	short[p] = shortfall{known, short[p].clients + 1}
 }
 
-// report logs which priors keep clients unanswered or, once they end, which were not met.
+// logShortfalls logs the priors that keep clients waiting or, once priors have expired, those that were never met.
 func (c *priors) report(short map[prior]shortfall, open bool, until time.Time) {
 	level, message := slog.LevelWarn, "clients held more endpoints than this server has found since it started: sending the known ones"
 	if open {
@@ -281,7 +285,7 @@ func (c *priors) report(short map[prior]shortfall, open bool, until time.Time) {
 	}
 }
 
-// endPriors stops the reviews.
+// stopReviews stops checking priors.
 func (c *Cache) endPriors() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,37 +15,38 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// PublisherOptions configure a publisher.
+// PublisherOptions configures a Publisher.
 type PublisherOptions struct {
-	Logger   *slog.Logger
-	Cache    *Cache
-	Ledger   *ledger.Ledger
-	Subsets  [][]string // tags by which requests choose endpoints
-	Aperture int        // how many endpoints of a service a client has, unless an operator says otherwise; 0 for all
+	Logger  *slog.Logger
+	Cache   *Cache
+	Ledger  *ledger.Ledger
+	Subsets [][]string // Subsets lists the sets of tags on which requests can select endpoints.
+	// Aperture is the default number of endpoints per service that a client receives, or 0 for all.
+	Aperture int
 
-	// Farewell is for how long an endpoint that leaves is served as unhealthy at most; 0 for
-	// not at all.
+	// DepartureTimeout is the longest time for which a leaving endpoint is served as unhealthy before it is removed.
+	// Zero removes it immediately.
 	Farewell time.Duration
 }
 
-// Publisher puts what Snapshots change into the cache. Its methods may be called from any
-// goroutine, but for Update.
+// Publisher applies the changes in each Snapshot to the Cache, and records them in the ledger. Update must be called
+// from one goroutine. The other methods are safe for concurrent use.
 type Publisher struct {
 	PublisherOptions
-	keys assignment.Keys // of Subsets
-	tags []string        // likewise
+	keys assignment.Keys // The built-in fields among Subsets.
+	tags []string        // The distinct tags in Subsets.
 
-	notifying sync.WaitGroup // close waits for it
+	notifying sync.WaitGroup // Tracks the notification goroutines, which Close waits for.
 
-	departing atomic.Bool // some endpoint is leaving
-	looking   atomic.Bool // look is about to be called
+	departing atomic.Bool // True while any endpoint is leaving.
+	looking   atomic.Bool // True while a call to checkDepartures is pending.
 
-	mu       sync.Mutex // guards what follows; taken before any other lock
+	mu       sync.Mutex // Guards the fields below. It must be locked before any other mutex.
 	settled  bool
-	ready    bool                // clients may be given what is in the latest snapshot
-	services map[string]*serving // by name
-	leaving  map[string]*serving // those of them with a leaving endpoint
-	timer    *time.Timer         // for endpoints whose departure is not acknowledged; nil before the first
+	ready    bool                // True if the latest snapshot may be sent to clients.
+	services map[string]*serving // Keyed by name.
+	leaving  map[string]*serving // The services that have a leaving endpoint.
+	timer    *time.Timer         // Fires when an unacknowledged departure times out. Nil until the first departure.
 	closed   bool
 }
 
@@ -61,8 +62,7 @@ func NewPublisher(opts PublisherOptions) *Publisher {
 	return p
 }
 
-// Update makes snap current, and notifies the streams that it concerns. It waits for no
-// client.
+// Update publishes snap and notifies the affected streams. It does not wait for any client.
 func (p *Publisher) Update(snap *registry.Snapshot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -71,13 +71,13 @@ func (p *Publisher) Update(snap *registry.Snapshot) {
 	touched := p.take(snap, now)
 	p.settled, p.ready = snap.Settled, snap.Ready()
 	p.publish(touched)
-	p.release(now) // at once where no client has asked for it
+	p.release(now) // Endpoints of a service without subscribers are removed immediately.
 }
 
-// take stores a snapshot, and returns the services that it changes.
+// applySnapshot updates the state of every service, and returns the services that changed.
 func (p *Publisher) take(snap *registry.Snapshot, now time.Time) (touched []*serving) {
 	farewell := p.Farewell
-	if !p.settled { // no client has received any endpoint
+	if !p.settled { // No client has received any endpoints yet, so removals need only one step.
 		farewell = 0
 	}
 	for _, sv := range p.services {
@@ -100,15 +100,16 @@ func (p *Publisher) take(snap *registry.Snapshot, now time.Time) (touched []*ser
 	return touched
 }
 
-// finishes reports whether a member drains the endpoint of another program, which it ends once no
-// request is in flight. Envoy reports only requests to endpoints that it has.
+// isDrainingApplication reports whether a member is draining the endpoint of another process, which it will stop once
+// no request is in flight. Such an endpoint has to linger in the assignment, because Envoy reports requests only for
+// endpoints that it has.
 func finishes(snap *registry.Snapshot, id uuid.UUID) bool {
 	m, known := snap.Member(id)
 	return known && m.Probe.OnBehalf && m.Liveness == fleet.Alive && m.Endpoint.Health == fleet.Draining
 }
 
-// want stores a service of a snapshot; nil if it has not changed. The service is checked
-// again here, wherever it comes from: what Envoy would reject is left out and logged.
+// applyService updates the state of one service, and returns nil if nothing changed. It validates the service again
+// regardless of its source, and omits and logs anything that Envoy would reject.
 func (p *Publisher) want(service registry.Service, now time.Time, farewell time.Duration) *serving {
 	sv := p.services[service.Name]
 	fresh := sv == nil
@@ -136,7 +137,9 @@ func (p *Publisher) want(service registry.Service, now time.Time, farewell time.
 		return nil
 	}
 	sv.want(endpoints, now, farewell)
-	if !fresh && !same { // what waits for an endpoint's share waits for this
+	// New settings change each endpoint's share of the traffic, so callers that wait for an endpoint must wait for this
+	// push.
+	if !fresh && !same {
 		sv.hurries = true
 		for _, h := range endpoints {
 			sv.moved = append(sv.moved, h.Addr)
@@ -145,7 +148,7 @@ func (p *Publisher) want(service registry.Service, now time.Time, farewell time.
 	return sv
 }
 
-// settings returns those of the assignment of a service.
+// settings returns the assignment settings for a service.
 func (p *Publisher) settings(service registry.Service) assignment.Settings {
 	s := assignment.Settings{Near: service.Near, Keys: p.keys, Dropped: service.Dropped(), Unreached: assignment.UnreachedOf(service)}
 	if size := service.PartSize(len(service.Endpoints), p.Aperture); size > 0 {
@@ -157,7 +160,7 @@ func (p *Publisher) settings(service registry.Service) assignment.Settings {
 	return s
 }
 
-// leftOut logs which endpoints of a service are left out, when that has changed.
+// logInvalidEndpoints logs the endpoints that were omitted from a service, unless they are the same as last time.
 func (p *Publisher) leftOut(sv *serving, bad error) {
 	was := sv.bad
 	if sv.bad = ""; bad != nil {
@@ -168,7 +171,7 @@ func (p *Publisher) leftOut(sv *serving, bad error) {
 	}
 }
 
-// publish makes current what has changed of these services. The caller holds mu.
+// publish pushes the changes of the given services to the cache and the ledger. The caller must hold mu.
 func (p *Publisher) publish(touched []*serving) {
 	var changed []*resource
 	var gone []string
@@ -189,7 +192,8 @@ func (p *Publisher) publish(touched []*serving) {
 			gone = append(gone, sv.name)
 		}
 	}
-	p.departing.Store(len(p.leaving) > 0) // first: the push may be acknowledged before update returns
+	// Set this first, because a client may acknowledge the push before update returns.
+	p.departing.Store(len(p.leaving) > 0)
 	seq, notified := p.Cache.update(p.ready, changed, gone)
 	p.notify(notified)
 	if len(touched) == 0 {
@@ -203,22 +207,22 @@ func (p *Publisher) publish(touched []*serving) {
 	p.Ledger.RecordPush(seq, published)
 }
 
-// notify notifies streams that there is something to collect, on a goroutine of its own:
-// the registry's waits for no stream. The caller holds mu.
+// notify tells streams that there is something to collect. It uses a separate goroutine, so that the registry's
+// goroutine never waits for a stream. The caller must hold mu.
 func (p *Publisher) notify(streams []*Watcher) {
 	if len(streams) > 0 && !p.closed {
 		p.notifying.Go(func() { p.Cache.notify(streams) })
 	}
 }
 
-// Preview returns the version that a service's assignment would have, and how many clients
-// would receive it: none where they have it already. Without clients of the service there is
-// no version either, since nothing is encoded for them.
+// Preview returns the version that a service's assignment would have, and the number of clients that would receive it,
+// which is 0 if they already have it. If the service has no clients, nothing is encoded and the version is empty.
 func (p *Publisher) Preview(service registry.Service) (version string, clients int) {
 	if clients = p.Ledger.Subscribers(service.Name); clients == 0 {
 		return "", 0
 	}
-	endpoints, _ := assignment.ValidEndpoints(service, nil) // what is left out is logged once it is real
+	// Invalid endpoints are logged only when the change is really applied.
+	endpoints, _ := assignment.ValidEndpoints(service, nil)
 	current := p.Cache.gathered([]string{service.Name}).resources[0].Assignment
 	next := assignment.New(service.Name, assignment.WrapEndpoints(endpoints), current)
 	next.Settings = p.settings(service)

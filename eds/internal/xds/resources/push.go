@@ -9,18 +9,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Push is what one response carries.
+// Push holds the content of one response.
 type Push struct {
-	seq         uint64                                              // of the cache when it was collected
-	resources   []*resource                                         // what is current
-	view        func(*assignment.Assignment) *assignment.Assignment // what the client receives of each
-	parts       map[string]ledger.Part                              // of the services of which the client has a seat
-	Version     string                                              // derived from assignments alone
+	// The cache's push sequence number when the content was collected.
+	seq       uint64
+	resources []*resource // The current resources at that time.
+	// Converts an assignment to the variant that the client receives.
+	view func(*assignment.Assignment) *assignment.Assignment
+	// The client's endpoints, for each service with a part subscription.
+	parts       map[string]ledger.Part
+	Version     string // Version is derived only from Assignments.
 	Assignments []*assignment.Assignment
 }
 
-// choose sets the assignments to what form returns for each resource, as the client receives
-// it, and seals them. Do not call it with the cache locked.
+// setAssignments picks an assignment from each resource, converts it to the client's variant, and seals the push. The
+// caller must not hold Cache.mu.
 func (p *Push) choose(form func(*resource) *assignment.Assignment) {
 	p.Assignments = make([]*assignment.Assignment, len(p.resources))
 	for i, r := range p.resources {
@@ -29,20 +32,19 @@ func (p *Push) choose(form func(*resource) *assignment.Assignment) {
 	p.seal()
 }
 
-// AddDeparted adds to the assignments, as unhealthy, the endpoints that have left lately and
-// that a poller still has. since is what it has acknowledged of a name.
+// AddDeparted adds, as unhealthy, the recently removed endpoints that a REST client still has. ackedSeq returns the
+// push up to which the client has acknowledged a name.
 func (p *Push) AddDeparted(since func(name string) uint64, now time.Time) {
 	p.choose(func(r *resource) *assignment.Assignment { return r.missed(since(r.Name), now) })
 }
 
-// seal sorts the assignments by name, encodes those that are not encoded yet, and sets
-// the version.
+// seal sorts the assignments by name, encodes them if necessary, and sets the version.
 func (p *Push) seal() {
 	slices.SortFunc(p.Assignments, func(a, b *assignment.Assignment) int { return strings.Compare(a.Name, b.Name) })
 	p.Version = assignment.CombinedVersion(p.Assignments)
 }
 
-// Err returns why something could not be encoded.
+// Err returns the first error from encoding the assignments.
 func (p Push) Err() error {
 	for _, a := range p.Assignments {
 		if err := a.Encode(); err != nil {
@@ -52,7 +54,7 @@ func (p Push) Err() error {
 	return nil
 }
 
-// Response describes p as a response with a nonce.
+// Response describes p for the ledger, as a response with the given nonce.
 func (p Push) Response(nonce string) ledger.Response {
 	s := ledger.Response{Nonce: nonce, Version: p.Version, Seq: p.seq, Items: make([]ledger.Item, len(p.Assignments))}
 	for i, a := range p.Assignments {

@@ -9,40 +9,44 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// departure is an endpoint that is leaving or has left.
+// departure describes an endpoint that is leaving an assignment or has recently been removed from it.
 type departure struct {
 	registry.Endpoint
-	dead  bool   // does not answer, or is unhealthy
-	stays bool   // as unhealthy until its member has left: clients report its requests in flight
-	seq   uint64 // of the push that says so; 0 until it is about to be made
+	dead bool // True if the endpoint is leaving because it is unreachable or unhealthy.
+	// True if the endpoint stays, as unhealthy, until its member has left, so that clients report its requests in
+	// flight.
+	stays bool
+	seq   uint64 // The push that announces the departure. Zero until that push is prepared.
 	until time.Time
 }
 
-// old reports whether d is no longer sent to any client.
+// isExpired reports whether d is too old to be sent to any client.
 func (d departure) old(now time.Time) bool { return now.Sub(d.until) > goneFor }
 
-// resource is what is served under a name: an assignment, and the endpoints that left it
-// lately. It does not change.
+// resource is what the cache serves under a name: an assignment and the endpoints that recently left it. It is
+// immutable, apart from its cache of derived assignments.
 type resource struct {
-	*assignment.Assignment             // of those that stay
-	leaving                []departure // sorted by seq; some stream may not have acknowledged it
-	gone                   []departure // every stream has; a poller may not
-	canWait                bool        // it differs from the one before in endpoints that are new, or have another weight or metadata
+	*assignment.Assignment             // Contains only the endpoints that are not leaving.
+	leaving                []departure // Departures that some stream may not have acknowledged, sorted by seq.
+	gone                   []departure // Finished departures, which a REST client may not have seen yet.
+	// True if the only changes from the previous resource are new endpoints, weights or metadata.
+	canWait bool
 
 	mu    sync.Mutex
-	steps map[step]*assignment.Assignment // what after made
+	steps map[step]*assignment.Assignment // Caches the results of forStream.
 }
 
-// step is what clients have in common that are sent the same after a departure.
+// departureKey identifies the clients that receive the same assignment while endpoints are leaving.
 type step struct {
-	shown   int // departures
+	shown   int // Number of departures that the clients are sent.
 	noPanic bool
 }
 
-// nothing is the resource of a service without endpoints.
+// emptyResource returns the resource of a service without endpoints.
 func nothing(name string) *resource { return &resource{Assignment: assignment.Empty(name)} }
 
-// build returns the resource of a service, the one it has if nothing changed.
+// buildResource returns the resource for the service's current state. It returns the existing resource if nothing has
+// changed.
 func (s *serving) build() *resource {
 	var before *assignment.Assignment
 	if s.current != nil {
@@ -61,15 +65,15 @@ func (s *serving) build() *resource {
 	return r
 }
 
-// same reports whether every stream receives the same from r as from o.
+// equal reports whether r and o produce the same content for every stream.
 func (r *resource) same(o *resource) bool {
 	return r.Assignment.Equal(o.Assignment) && slices.EqualFunc(r.leaving, o.leaving, func(a, b departure) bool {
 		return a.seq == b.seq && a.Addr == b.Addr && a.ID == b.ID
 	})
 }
 
-// after is what a stream is sent whose client has acknowledged what was current at seq:
-// the endpoints that left since are in it, as unhealthy, and those that stay. See Watcher for noPanic.
+// forStream returns the assignment for a stream whose client has acknowledged push seq. It includes, as unhealthy, the
+// lingering endpoints and those that started to leave after seq. noPanic has the same meaning as Watcher.NoPanic.
 func (r *resource) after(seq uint64, noPanic bool) *assignment.Assignment {
 	n := 0
 	for i := range r.leaving {
@@ -93,23 +97,25 @@ func (r *resource) after(seq uint64, noPanic bool) *assignment.Assignment {
 	return r.steps[s]
 }
 
-// shown reports whether a client that has acknowledged what was current at seq is sent d.
+// isVisible reports whether d is sent to a client that has acknowledged push seq.
 func (d *departure) shown(seq uint64) bool { return d.stays || d.seq > seq }
 
-// told reports whether such a client knows of all that leave.
+// allDeparturesAcked reports whether a client that has acknowledged push seq knows of every departure.
 func (r *resource) told(seq uint64) bool {
 	return !slices.ContainsFunc(r.leaving, func(d departure) bool { return d.seq > seq })
 }
 
-// missed is what a poller receives that has what was current at seq.
+// forPoller returns the assignment for a REST client that has acknowledged push seq.
 func (r *resource) missed(seq uint64, now time.Time) *assignment.Assignment {
 	return r.with(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool { return !d.shown(seq) || d.old(now) }), false)
 }
 
-// with is the assignment with leaving in it as unhealthy. Where no more than half would
-// be healthy, Envoy ignores health (its panic threshold, 50 % unless the cluster says
-// otherwise): the dead are then left out at once, since they would get requests. So are those that
-// stay where less than half would be healthy, but for clients with noPanic.
+// withUnhealthy returns the assignment with the leaving endpoints added as unhealthy.
+//
+// If too few endpoints are healthy, Envoy ignores health and sends requests to all of them (its panic threshold, which
+// is 50% by default). Dead endpoints are therefore omitted immediately if no more than half of the result would be
+// healthy. Lingering endpoints are omitted if less than half would be healthy, unless the client has panic mode
+// disabled.
 func (r *resource) with(leaving []departure, noPanic bool) *assignment.Assignment {
 	if half := len(r.Endpoints); half <= len(leaving) {
 		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool { return d.dead || d.stays && half < len(leaving) && !noPanic })

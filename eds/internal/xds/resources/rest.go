@@ -2,19 +2,20 @@ package resources
 
 import "time"
 
-// A client that follows a large service is busy with each change for a while: an Envoy reads all of its endpoints again,
-// 10,000 of them in a quarter of a second, on its main thread. So what can wait is collected for a client that
-// has just done that, and goes to it together. An endpoint that leaves never waits, nor does the first one of a service.
+// Every change to a large service keeps its clients busy for a while, because Envoy parses all endpoints again on its
+// main thread, which takes a quarter of a second for 10,000. After a client has applied such an update, it therefore
+// gets a cooldown, during which changes that can wait are coalesced into one response. Removing an endpoint and adding
+// the first endpoint of a service are never delayed.
 
-// rest lets changes that can wait do so from now on: the client of w has just acknowledged a response.
+// startCooldown delays non-urgent changes for d. It is called when w's client has acknowledged a response.
 func (w *Watcher) rest(d time.Duration) {
 	if d > 0 {
 		w.rests = time.Now().Add(d)
 	}
 }
 
-// later reports whether all that w has to collect waits, and has w looked at again once that is over. The caller
-// holds mu.
+// deferForCooldown reports whether everything that w has to collect should wait for its cooldown to end. If so, it
+// schedules another check for that time. The caller must hold mu.
 func (c *Cache) later(w *Watcher, now time.Time) bool {
 	if w.hurries || w.due || !now.Before(w.rests) {
 		return false

@@ -12,38 +12,41 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// An Envoy with active health checks continues to use an endpoint that is absent from its
-// assignment until a check fails, unless the endpoint was unhealthy in the assignment
-// before (or the cluster sets ignore_health_on_host_removal). So an endpoint leaves in two
-// steps: a client first receives it as unhealthy, and an assignment without it as soon as
-// it has acknowledged that, whatever other clients do. An endpoint has left once every
-// stream has acknowledged that it leaves, or farewellMost later. A client that polls may do
-// so less often: it takes the two steps with its own polls.
+// An Envoy with active health checks keeps using an endpoint that has disappeared from its assignment until a check
+// fails, unless the previous assignment marked the endpoint unhealthy or the cluster sets
+// ignore_health_on_host_removal. Endpoints are therefore removed in two steps, together called a departure. A client
+// first receives the endpoint as unhealthy. As soon as it has acknowledged that, it receives an assignment without the
+// endpoint, regardless of other clients.
+//
+// A departure is finished once every stream has acknowledged the first step, or after DefaultDepartureTimeout. A REST
+// client may poll less often than that, so it goes through both steps at its own pace.
 const (
-	Farewell      = time.Second
-	goneFor       = time.Minute          // for so long pollers receive an endpoint that has left as unhealthy
-	staysMost     = 10 * time.Minute     // a member leaves long before, once its drain timeout has passed
-	ackedTogether = 5 * time.Millisecond // acknowledgements within this time are handled together
+	Farewell = time.Second
+	goneFor  = time.Minute // How long REST clients are still sent a removed endpoint as unhealthy.
+	// Only a safety limit. A member leaves much earlier, when its drain times out.
+	staysMost     = 10 * time.Minute
+	ackedTogether = 5 * time.Millisecond // ACKs that arrive within this time are handled together.
 )
 
-// serving is the state of one service.
+// serviceState is the publisher's state for one service.
 type serving struct {
 	name     string
-	known    bool                 // in the latest snapshot
-	offered  registry.Service     // by the snapshot that said something new last
-	wanted   []*registry.Endpoint // the good ones of these that are served, sorted by address
+	known    bool                 // True if the service is in the latest snapshot.
+	offered  registry.Service     // The service as of the last snapshot that changed it.
+	wanted   []*registry.Endpoint // The valid, served endpoints of source, sorted by address.
 	settings assignment.Settings
-	leaving  []departure // none of them wanted; oldest first
-	gone     []departure // lately, none of them wanted
-	bad      string      // why the others are not good
-	current  *resource   // of all of these; nil before the first one
+	leaving  []departure // Departures in progress, oldest first. None of these addresses is in endpoints.
+	gone     []departure // Recently finished departures. None of these addresses is in endpoints.
+	bad      string      // Explains why any endpoints of source were omitted.
+	current  *resource   // Built from the fields above. Nil until the first push.
 
-	moved   []netip.AddrPort // what clients know of these may have changed since the last push
-	hurries bool             // one has left since then, or is the first one, or a setting has changed
+	moved []netip.AddrPort // Addresses whose state may have changed since the last push.
+	// True if, since the last push, an endpoint has left, the first endpoint was added or a setting has changed.
+	hurries bool
 }
 
-// want makes endpoints the ones that are served. Those that were served before and are
-// no longer wanted start to leave, and have left after farewell at the latest.
+// setEndpoints replaces the served endpoints. Each endpoint that is no longer in the list starts a departure, which
+// finishes after departureTimeout at the latest.
 func (s *serving) want(endpoints []*registry.Endpoint, now time.Time, farewell time.Duration) {
 	s.leaving = slices.DeleteFunc(s.leaving, func(d departure) bool { return has(endpoints, d.Addr) })
 	s.gone = slices.DeleteFunc(s.gone, func(d departure) bool { return has(endpoints, d.Addr) || d.old(now) })
@@ -69,8 +72,8 @@ func (s *serving) want(endpoints []*registry.Endpoint, now time.Time, farewell t
 	s.wanted = endpoints
 }
 
-// stay notes which of the endpoints that leave are to stay for a while, and lets go of those whose
-// member has left since.
+// updateLingering makes new departures linger if shouldLinger returns true for their member, and turns lingering
+// departures into ordinary ones once it returns false.
 func (s *serving) stay(busy func(uuid.UUID) bool, now time.Time, farewell time.Duration) {
 	for i := range s.leaving {
 		d := &s.leaving[i]
@@ -90,7 +93,7 @@ func (s *serving) leave(h *registry.Endpoint, now time.Time, farewell time.Durat
 	}
 }
 
-// dead reports whether h is no longer served because it does not answer, or is unhealthy.
+// isDead reports whether h was taken out of service because it is unreachable or unhealthy.
 func (s *serving) dead(h *registry.Endpoint) bool {
 	for _, now := range s.offered.At(h.Addr) {
 		if now.ID == h.ID {
@@ -104,7 +107,7 @@ func has(endpoints []*registry.Endpoint, addr netip.AddrPort) bool {
 	return find(endpoints, addr) != nil
 }
 
-// find returns the host at addr, or nil. The endpoints are sorted by address.
+// findEndpoint returns the endpoint at addr, or nil. The endpoints must be sorted by address.
 func find(endpoints []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
 	i, ok := slices.BinarySearchFunc(endpoints, addr, func(h *registry.Endpoint, a netip.AddrPort) int { return h.Addr.Compare(a) })
 	if !ok {
@@ -113,7 +116,7 @@ func find(endpoints []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoin
 	return endpoints[i]
 }
 
-// announced notes the push that says who leaves.
+// stampDepartures assigns the push that announces them to all new departures.
 func (s *serving) announced(seq uint64) {
 	for i := range s.leaving {
 		if s.leaving[i].seq == 0 {
@@ -122,8 +125,8 @@ func (s *serving) announced(seq uint64) {
 	}
 }
 
-// release removes the endpoints whose time is over or whose departure all streams have
-// acknowledged; known reports whether they have. It reports whether it removed any.
+// finishDepartures finishes the departures that have timed out or that all streams have acknowledged, according to
+// isAcked. It reports whether there were any.
 func (s *serving) release(now time.Time, known func(addr netip.AddrPort, seq uint64) bool) bool {
 	before := len(s.leaving)
 	s.leaving = slices.DeleteFunc(s.leaving, func(d departure) bool {
@@ -137,7 +140,7 @@ func (s *serving) release(now time.Time, known func(addr netip.AddrPort, seq uin
 	return len(s.leaving) < before
 }
 
-// changes returns what clients have to learn of single endpoints since it was last called.
+// takeChanges returns the new state of each address that has changed since the last call.
 func (s *serving) changes() []ledger.Change {
 	leaving := make(map[netip.AddrPort]uuid.UUID, len(s.leaving))
 	for _, d := range s.leaving {

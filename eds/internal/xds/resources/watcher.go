@@ -13,15 +13,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Holder knows what a client has. Its methods may be called with the cache locked, and
-// must not call the cache.
+// ClientState tracks what a client has been sent and has acknowledged. ledger.Acks implements it. Its methods may be
+// called while the cache is locked, so they must not call the cache.
 type Holder interface {
 	// MarkCurrent notes that the client came with the current content of names, and as of
 	// which push sequence number.
 	MarkCurrent(seq uint64, items []ledger.Item)
 
-	// Advance notes that of name only the leaving endpoints have changed. It reports whether
-	// the client has the content already.
+	// Advance records that push seq changed only the list of leaving endpoints of name. It reports whether the client
+	// already has the given version.
 	Advance(name, version string, seq uint64) bool
 
 	// SetDesired notes what the client is to have of a service of which it has a part. It reports whether the
@@ -31,11 +31,11 @@ type Holder interface {
 	// AckedSeq returns what the client has acknowledged of a name.
 	AckedSeq(name string) uint64
 
-	// Denied returns why the client receives no endpoints of a name; "" if it may have them.
+	// Denied returns the reason why the client may not read the named service, or "" if it may.
 	Denied(name string) string
 }
 
-// Form is what an assignment depends on that a client receives.
+// Variant holds the properties of a client that determine which variant of an assignment it receives.
 type Form struct {
 	At   zoneaware.Client
 	Uses assignment.MetadataFilter
@@ -45,73 +45,77 @@ func (f Form) of(a *assignment.Assignment) *assignment.Assignment {
 	return a.ZoneView(f.At).Lean(f.Uses)
 }
 
-// Watcher is the interest of one stream.
+// Watcher holds one stream's subscriptions, and tracks which of them have changed since they were last sent.
 type Watcher struct {
 	client Holder
 
-	// Set before the first Watch alone.
+	// These fields may be set only before the first call to Watch.
 	Form
-	NoPanic bool            // its clusters use no unhealthy endpoint, however few are healthy
-	Who     aperture.Client // 0: it has all endpoints, whatever the aperture
+	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
+	NoPanic bool
+	// ApertureID determines the client's parts. If it is 0, the client receives all endpoints.
+	Who aperture.Client
 
-	seats sync.Map // of *seat, by service; written with cache.mu
+	seats sync.Map // Maps service names to *partSubscription. Writes require Cache.mu.
 
-	Names Names // written by the stream's goroutine alone; once it watches, by Rename
+	Names Names // Names is written only by the stream's goroutine, and only through SetNames after the first Watch.
 
-	// Guarded by cache.mu.
-	id      uint64              // counts watchers
-	all     bool                // wildcard
-	stale   map[string]struct{} // changed or newly asked for since they were last sent
-	due     bool                // wants an answer even when nothing is stale
-	initial map[string]string   // versions that the client came with; nil once compared
-	queued  bool                // notify was called and nothing collected since
-	notify  func()              // called once, with the cache locked, must not block; nil while no watch is open
-	opened  uint64              // counts watches, so that a late cancel does not close a later one
-	hurries bool                // something stale cannot wait
-	rests   time.Time           // until then what can wait does; see rest
-	wakes   *time.Timer         // at that time; nil while nothing waits
+	// The remaining fields are guarded by Cache.mu.
+	id      uint64              // Assigned by the first Watch, in ascending order.
+	all     bool                // True for a wildcard subscription.
+	stale   map[string]struct{} // Names that were changed or newly subscribed since they were last sent.
+	due     bool                // True if the client needs a response even though nothing is stale.
+	initial map[string]string   // The versions that the client connected with. Nil once they have been compared.
+	queued  bool                // True if notify has been called and nothing has been collected since.
+	// Called once, with the cache locked, and must not block. Nil while no watch is open.
+	notify  func()
+	opened  uint64      // Counts watches, so that a late cancel cannot close a newer watch.
+	hurries bool        // True if a stale name must not be delayed.
+	rests   time.Time   // Non-urgent changes are delayed until this time. See startCooldown.
+	wakes   *time.Timer // Fires at cooldownEnd. Nil while nothing is delayed.
 
-	// What the client came with, which may be more than is known here; see prior.
-	priors     bool              // initial is believed
-	prior      string            // version of all names, in state of the world; "" once it is met
-	priorNames Names             // these names
-	withheld   map[string]string // delta: versions of the stale names that are not sent
+	// What the client had when it connected, which may be more than this server knows. See prior.go.
+	priors bool // True if the versions in initial are treated as priors.
+	// For state of the world, the combined version of all names. Empty once it has been met.
+	prior      string
+	priorNames Names             // The names that prior covers.
+	withheld   map[string]string // For delta, the client's versions of the stale names that are being withheld.
 }
 
-// NewWatcher returns a watcher without interest.
+// NewWatcher returns a watcher without any subscriptions.
 func NewWatcher(client Holder) *Watcher {
 	return &Watcher{client: client, stale: make(map[string]struct{})}
 }
 
-// Interest is what a request does to a watcher's interest.
+// WatchRequest describes how a discovery request changes a watcher's subscriptions.
 type Interest struct {
-	Add, Remove []string // an added name is sent even when nothing about it changed
-	Resend      []string // to be sent though the request does not add them
-	All         bool     // wildcard from here on
-	Due         bool     // answer even with nothing
+	Add, Remove []string // An added name is sent even if its content has not changed.
+	Resend      []string // Resend lists already subscribed names that must be sent again.
+	All         bool     // All is true if the subscription is a wildcard from now on.
+	Due         bool     // MustRespond forces a response even if nothing is stale.
 
-	Rest time.Duration // for so long changes that can wait do so
+	Rest time.Duration // Cooldown is how long to delay non-urgent changes.
 
-	// Initial has the versions that the client says it has, by name; not kept.
+	// Initial holds the versions that the client says it has, by name. The map is not retained.
 	Initial map[string]string
 
-	// Only in the first request of a stream.
-	Priors bool   // initial may be more than is known here
-	Prior  string // the same of all names together, in state of the world
+	// These fields are set only for the first request of a stream.
+	Priors bool   // InitialIsPrior is true if Initial may describe more endpoints than this server knows.
+	Prior  string // Prior is the combined version that a state-of-the-world client connected with.
 
-	// Fresh: what was queued before is lost with the older watch.
+	// DiscardsQueued is true if a response that was queued for the previous watch has been discarded with it.
 	Fresh bool
 }
 
-// Rename sets the names that a stream asks for. A Watch with the difference follows.
+// SetNames sets the names that a stream subscribes to. The caller must then call Watch with the difference.
 func (c *Cache) Rename(w *Watcher, names Names) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.Names = names
 }
 
-// Review sends a stream again what it asks for of the services for which changed returns true: its
-// client may have them, and might not before, or the other way round.
+// RecheckAccess resends each subscribed service for which changed returns true, meaning that the client has gained or
+// lost access to it.
 func (c *Cache) Review(w *Watcher, changed func(name string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,7 +139,7 @@ func (c *Cache) Review(w *Watcher, changed func(name string) bool) {
 	c.fire(w)
 }
 
-// Resend sends a stream those of names again that it has asked for, whatever its client has.
+// Resend sends the subscribed services among names again, even if the client already has them.
 func (c *Cache) Resend(w *Watcher, names []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,8 +152,7 @@ func (c *Cache) Resend(w *Watcher, names []string) {
 	c.fire(w)
 }
 
-// view returns what the client of w receives of an assignment: nothing of a service that it may
-// not have, else all of it in the client's form.
+// view returns the assignment in the client's variant, or an empty assignment if the client may not read the service.
 func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name)
@@ -157,7 +160,7 @@ func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
 	return w.of(a)
 }
 
-// version is that of view, which it does not encode: the cache is locked.
+// version returns the version of view(a). It avoids encoding the lean variant, because the cache is locked.
 func (w *Watcher) version(a *assignment.Assignment) string {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name).Version()
@@ -165,19 +168,20 @@ func (w *Watcher) version(a *assignment.Assignment) string {
 	return w.Uses.Version(a.ZoneView(w.At).Version())
 }
 
-// has reports whether a client that came with a version has what it would receive, or more.
+// isUpToDate reports whether a client with the given version already has the content that it would receive, possibly
+// with more metadata.
 func (w *Watcher) has(version string, a *assignment.Assignment) bool {
 	current := w.version(a)
 	return version == current || w.Uses.Version(version) == current
 }
 
-// learns reports whether w is to know of a service that it asks for by the wildcard alone. Of one
-// that it may not have it learns no more than that the endpoints left that it had.
+// isVisibleToWildcard reports whether a service is sent to w on account of a wildcard subscription. A service that the
+// client may not read is sent only if the client had it before, so that its endpoints are removed.
 func (w *Watcher) learns(name string) bool {
 	return w.client.Denied(name) == "" || w.client.AckedSeq(name) > 0
 }
 
-// keptStale is how large the map of stale names may stay, in names.
+// maxRetainedStale is the largest map of stale names that is reused rather than released.
 const keptStale = 32
 
 func (c *Cache) subscribe(w *Watcher, ch Interest) {
@@ -193,10 +197,11 @@ func (c *Cache) subscribe(w *Watcher, ch Interest) {
 	if ch.Initial != nil {
 		w.initial, w.priors = maps.Clone(ch.Initial), ch.Priors
 	}
-	if w.prior = cmp.Or(ch.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 { // later names are not in that version
+	// Names that are subscribed later are not covered by that version.
+	if w.prior = cmp.Or(ch.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 {
 		w.priorNames = w.Names
 	}
-	if len(w.stale) == 0 && len(ch.Add) > keptStale { // at once of the right size
+	if len(w.stale) == 0 && len(ch.Add) > keptStale { // Allocate the map at its final size.
 		w.stale = make(map[string]struct{}, len(ch.Add))
 	}
 	for _, name := range ch.Add {
@@ -226,8 +231,8 @@ func (c *Cache) subscribe(w *Watcher, ch Interest) {
 	w.all = ch.All
 }
 
-// markKnown makes stale what a new wildcard watcher has to learn: all known
-// services, and those that it came with and that are gone.
+// markAllStale marks what a new wildcard watcher must be sent: every known service, and every service that the client
+// connected with, since it may no longer exist.
 func (c *Cache) markKnown(w *Watcher) {
 	for name, e := range c.entries {
 		if e.known && w.learns(name) {
@@ -239,8 +244,8 @@ func (c *Cache) markKnown(w *Watcher) {
 	}
 }
 
-// mark marks name stale and appends w to touched, unless something that is not withheld and waits no less
-// was stale already: w is about to be notified then, or has no watch open.
+// markStale marks name stale, and appends w to touched if it needs a notification. It needs none if a name that is at
+// least as urgent and not withheld was already stale, because w is then about to be notified or has no open watch.
 func (w *Watcher) mark(name string, canWait bool, touched []*Watcher) []*Watcher {
 	if len(w.stale) == len(w.withheld) || !canWait && !w.hurries {
 		touched = append(touched, w)
