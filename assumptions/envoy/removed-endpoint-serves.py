@@ -2,7 +2,7 @@
 ignore_health_on_host_removal.
 
 Relied on by internal/envoyconfig/cluster.go: Cluster.
-Relied on by eds/internal/xds/resources/serving.go: an endpoint is sent as unhealthy before it is removed.
+Relied on by eds/internal/xds/resources/servicestate.go: an endpoint is sent as unhealthy before it is removed.
 """
 from plane import *
 

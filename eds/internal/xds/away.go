@@ -68,7 +68,7 @@ func (a *arrivals) run(ctx context.Context, others func() bool, look func(*strea
 
 // sendAway ends a stream that waits.
 func (s *Server) sendAway(st *stream) {
-	if st.cut != nil && !st.client.Program.Load() && s.cache.Waits(st.watcher) {
+	if st.cut != nil && !st.client.Program.Load() && s.cache.IsWithholding(st.watcher) {
 		st.client.SentAway.Store(true)
 		st.cut(errAway)
 	}

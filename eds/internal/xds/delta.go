@@ -77,9 +77,9 @@ func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscri
 // again is sent again: the client may have dropped it meanwhile. On the first request,
 // names that the client has in their current version are not sent
 // (DeltaDiscoveryRequest.initial_resource_versions).
-func (s *stream) deltaChange() resources.Interest {
+func (s *stream) deltaChange() resources.WatchRequest {
 	s.subscribed.change(&s.server.names, s.asked.names, s.asked.dropped)
-	ch := resources.Interest{All: s.subscribed.all, Resend: s.subscribed.of(s.asked.finish), Rest: s.asked.rest}
+	ch := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.of(s.asked.finish), Rest: s.asked.rest}
 	if !s.started {
 		for _, name := range s.warming { // its endpoints are sent though the client has them
 			delete(s.asked.initial, name)

@@ -53,7 +53,7 @@ func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
 				s.Update(settled(all))
 				version := s.poll(t, "", "web: "+hostA+", "+hostB+", "+hostC+", "+hostD)
 				s.Update(settled(tt.now))
-				time.Sleep(resources.Farewell + 3*time.Second)
+				time.Sleep(resources.DefaultDepartureTimeout + 3*time.Second)
 				s.poll(t, version, web)
 			})
 			onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {

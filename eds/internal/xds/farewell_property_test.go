@@ -82,7 +82,7 @@ func (v *visitor) enter() {
 	v.stream = v.server.newStream(c, assignment.TypeURL)
 	v.stream.watcher.At = v.server.place(v.locality())
 	v.stream.subscribed.set([]string{"web"})
-	v.ask(resources.Interest{Add: []string{"web"}, Due: true})
+	v.ask(resources.WatchRequest{Add: []string{"web"}, Due: true})
 	time.AfterFunc(ms(v.Leaves), v.leave)
 }
 
@@ -90,7 +90,7 @@ func (v *visitor) locality() *corev3.Locality {
 	return &corev3.Locality{Region: zones[v.In].Region, Zone: zones[v.In].Zone}
 }
 
-func (v *visitor) ask(ch resources.Interest) {
+func (v *visitor) ask(ch resources.WatchRequest) {
 	_, err := v.stream.interest(ch, func() { time.AfterFunc(ms(v.Reads), v.read) })
 	if err != nil {
 		v.fail("%v", err)
@@ -119,7 +119,7 @@ func (v *visitor) read() {
 	if v.gone {
 		return
 	}
-	v.learns(v.stream.collect(!v.Delta), resources.Farewell)
+	v.learns(v.stream.collect(!v.Delta), resources.DefaultDepartureTimeout)
 	v.nonce++
 	v.stream.pushed(fmt.Sprint(v.nonce), !v.Delta)
 	if v.Answer != stalls {
@@ -139,7 +139,7 @@ func (v *visitor) reply() {
 	} else {
 		v.stream.client.Acks.Nack(fmt.Sprint(v.nonce), "no", time.Now())
 	}
-	v.ask(resources.Interest{Fresh: !v.Delta, Resend: v.stream.asked.finish})
+	v.ask(resources.WatchRequest{Fresh: !v.Delta, Resend: v.stream.asked.finish})
 	v.stream.asked = asked{}
 }
 
@@ -223,7 +223,7 @@ func TestEveryDepartureIsSentAndEnds(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := drawSteps().Draw(rt, "steps")
 		visitors := rapid.SliceOfN(drawHabits(accepts, rejects, stalls), 0, 4).Draw(rt, "visitors")
-		play(t, rt.Errorf, steps, visitors, resources.Farewell)
+		play(t, rt.Errorf, steps, visitors, resources.DefaultDepartureTimeout)
 	})
 }
 

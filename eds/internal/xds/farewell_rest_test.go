@@ -63,7 +63,7 @@ func TestPollerReceivesADepartureUntilItAccepts(t *testing.T) {
 		for range 3 {
 			s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
 		}
-		time.Sleep(goneFor + 2*resources.Farewell)
+		time.Sleep(goneFor + 2*resources.DefaultDepartureTimeout)
 		s.poll(t, version, "web: "+hostB)
 	})
 }
@@ -119,7 +119,7 @@ func TestOnePollDuringADepartureIsEnough(t *testing.T) {
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
 		version = s.poll(t, version, "web: "+hostB)
 		s.assigns(t, "for others", hostA+" leaves, "+hostB)
-		time.Sleep(resources.Farewell)
+		time.Sleep(resources.DefaultDepartureTimeout)
 		s.assigns(t, "after a second", hostB)
 		s.poll(t, version, "")
 	})

@@ -178,8 +178,8 @@ func (s *Server) leaves(t *testing.T, name, want string) {
 func (s *Server) lines(name string) string {
 	w := resources.NewWatcher(&ledger.Acks{})
 	w.Names = resources.NamesOf([]string{name})
-	defer s.cache.Forget(w)
-	s.cache.Watch(w, resources.Interest{Add: []string{name}}, func() {})
+	defer s.cache.RemoveWatcher(w)
+	s.cache.Watch(w, resources.WatchRequest{Add: []string{name}}, func() {})
 	var lines []string
 	for _, h := range s.cache.Collect(w, true).Assignments[0].Endpoints {
 		line := h.Addr.String()

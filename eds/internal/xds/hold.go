@@ -46,7 +46,7 @@ func (s *Server) hold(ctx context.Context, c *ledger.Account, q question, most t
 // await waits until the one name has another version, the time is over, the client
 // disconnects, or polls are no longer held. It reports whether the version is another one.
 func (s *Server) await(ctx context.Context, q question, most time.Duration) bool {
-	news, stop := s.cache.Changed(q.names[0], q.version, q.form)
+	news, stop := s.cache.WaitForChange(q.names[0], q.version, q.form)
 	defer stop()
 	now := time.Now()
 	end := time.NewTimer(now.Add(most).Truncate(endTogether).Sub(now))

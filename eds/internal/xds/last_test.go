@@ -20,7 +20,7 @@ import (
 // Envoy reports requests to endpoints that it has. One that may send requests to unhealthy endpoints loses the last one at once.
 func TestReportsClearTheLastEndpointOfAServiceWhereEnvoyKeepsItAsUnhealthy(t *testing.T) {
 	for threshold, sure := range map[string]bool{"0": true, "50": false, "": false} {
-		s := serve(t, newServer(Options{}, resources.Farewell))
+		s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
 		program := &fleet.Member{
 			ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "shop", Liveness: fleet.Alive,
 			Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},

@@ -44,7 +44,7 @@ func subscribeFrom(c subscriber, host string, names ...string) {
 
 // versionFor is that of web for a client in the zone of a host.
 func (s *Server) versionFor(host string) string {
-	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Form{At: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
+	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{At: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
 	return p.Version
 }
 

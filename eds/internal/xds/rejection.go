@@ -48,7 +48,7 @@ func (s *stream) why(nonce, reason string) string {
 	if reason != reasonLost || !s.client.Acks.IsPending(nonce) {
 		return reason
 	}
-	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Form)
+	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Variant)
 	if err := faults(current.Assignments); err != nil {
 		return err.Error()
 	}

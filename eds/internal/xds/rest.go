@@ -114,7 +114,7 @@ func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.Discover
 // that finds nothing new is held for at most hold. req is not kept meanwhile: an Envoy's
 // describes the whole Envoy, in 77 KB of JSON.
 func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, hold time.Duration) (current resources.Push, settled bool) {
-	q := question{req.GetResourceNames(), req.GetVersionInfo(), resources.Form{At: s.place(req.GetNode().GetLocality()), Uses: s.forms.of(req.GetNode())}}
+	q := question{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{At: s.place(req.GetNode().GetLocality()), Uses: s.forms.of(req.GetNode())}}
 	c.Acks.Subscribe(q.names)
 	s.ledger.SetLocality(c, q.form.At.Locality)
 	current, settled = s.answer(c, q)
@@ -129,7 +129,7 @@ func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3
 type question struct {
 	names   []string
 	version string // that the client has
-	form    resources.Form
+	form    resources.Variant
 }
 
 // answer returns the current answer to a poll. It notes that the client has the version that it

@@ -97,7 +97,7 @@ func (r *readers) follow(policy Policy) {
 		now := rightsOf(policy, id)
 		before := s.client.Acks.SetAccessCheck(now)
 		var lost []string
-		r.cache.Review(s.watcher, func(service string) bool {
+		r.cache.RecheckAccess(s.watcher, func(service string) bool {
 			had, has := before(service) == "", now(service) == ""
 			if had && !has {
 				lost = append(lost, service)

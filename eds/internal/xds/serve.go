@@ -189,14 +189,14 @@ type cutKey struct{}
 func (s *Server) end(st *stream) {
 	s.arrivals.remove(st)
 	s.readers.forget(st)
-	s.cache.Forget(st.watcher)
+	s.cache.RemoveWatcher(st.watcher)
 	if st.other != nil {
 		s.feed.forget(&st.other.follower)
 	}
 	if who, last := s.ledger.Close(st.client, !st.closed.Load(), time.Now()); last {
 		s.logClient(slog.LevelInfo, "client disconnected", who, "broke", !st.closed.Load())
 	}
-	s.publisher.ReleaseSoon()
+	s.publisher.CheckDeparturesSoon()
 }
 
 // maxOtherStreams bounds the open streams of health and reflection. Such streams only wait for

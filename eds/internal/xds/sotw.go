@@ -91,7 +91,7 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 	}
 	s.subscribed.set(s.asked.names)
 	names, before := s.subscribed.names, s.watcher.Names
-	ch := resources.Interest{
+	ch := resources.WatchRequest{
 		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.of(s.asked.finish), All: s.subscribed.all, Fresh: true, Rest: s.asked.rest,
 	}
 	ch.Due = (s.asked.again || !s.started) && !s.subscribed.empty()

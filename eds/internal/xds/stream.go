@@ -87,7 +87,7 @@ func shared(names []string) {
 }
 
 // interest applies a request to the watcher and the acknowledgements, and opens a watch.
-func (s *stream) interest(ch resources.Interest, notify func()) (cancel func(), err error) {
+func (s *stream) interest(ch resources.WatchRequest, notify func()) (cancel func(), err error) {
 	size := 0
 	if len(ch.Add) > 0 {
 		size = s.subscribed.names.Size()
@@ -102,7 +102,7 @@ func (s *stream) interest(ch resources.Interest, notify func()) (cancel func(), 
 	s.started = true
 	s.explain(ch.Add)
 	if len(ch.Add)+len(ch.Remove) > 0 {
-		s.server.cache.Rename(s.watcher, s.server.names.shared(s.subscribed.names))
+		s.server.cache.SetNames(s.watcher, s.server.names.shared(s.subscribed.names))
 	}
 	s.subscribed.names = s.watcher.Names
 	s.client.Acks.Subscribe(ch.Add)
@@ -112,7 +112,7 @@ func (s *stream) interest(ch resources.Interest, notify func()) (cancel func(), 
 	}
 	s.all = ch.All
 	cancel = s.server.cache.Watch(s.watcher, ch, notify)
-	s.server.publisher.ReleaseSoon()
+	s.server.publisher.CheckDeparturesSoon()
 	return cancel, nil
 }
 
@@ -208,7 +208,7 @@ func (s *stream) within(count, size int) error {
 // finish notes which services the client is to be sent again after it acknowledged a
 // response: those in which it has acknowledged that endpoints leave, but still has them.
 func (s *stream) finish(acked ledger.Response) {
-	s.asked.finish = s.server.publisher.Unfinished(s.watcher, acked.Items)
+	s.asked.finish = s.server.publisher.PendingRemovals(s.watcher, acked.Items)
 	s.asked.rest = rest(s.size, time.Since(s.sentAt))
 }
 

@@ -31,12 +31,12 @@ func (s *lastList) shared(l resources.Names) resources.Names {
 // with is l.With(added). When a service is new, each stream adds its name to the same list.
 func (s *lastList) with(l, added resources.Names) resources.Names {
 	if len(l) == 0 || len(added) == 0 {
-		return l.With(added)
+		return l.Union(added)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(s.before, l) || !slices.Equal(s.added, added) {
-		s.before, s.added, s.sum = l, added, l.With(added)
+		s.before, s.added, s.sum = l, added, l.Union(added)
 	}
 	return s.sum
 }

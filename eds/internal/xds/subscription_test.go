@@ -66,7 +66,7 @@ func TestStreamsWithTheSameNamesShareOneList(t *testing.T) {
 		c, _ := s.ledger.Open(transport, "peer", time.Now())
 		st := s.newStream(c, assignment.TypeURL)
 		st.subscribed.set([]string{"b", "a"})
-		if _, err := st.interest(resources.Interest{Add: []string{"b", "a"}}, func() {}); err != nil {
+		if _, err := st.interest(resources.WatchRequest{Add: []string{"b", "a"}}, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if list := &st.watcher.Names[0]; first == nil {

@@ -31,7 +31,7 @@ func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
 func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 	cleared, shown := s.loads.Cleared(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
-		shown[noPanic] = s.publisher.Stays(e.Service, e.Addr, noPanic)
+		shown[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
@@ -48,4 +48,4 @@ func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 
 // LetGo takes an endpoint of a program that drains out of the assignments in which it stays as unhealthy.
 // Clients then close their connections to it once no request needs them.
-func (s *Server) LetGo(e loadstats.Leaver) { s.publisher.LetGo(e.Service, e.Addr) }
+func (s *Server) LetGo(e loadstats.Leaver) { s.publisher.StopLingering(e.Service, e.Addr) }

@@ -20,7 +20,7 @@ import (
 
 // Envoy's reports lack the requests of a cluster that another one has replaced.
 func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T) {
-	s := serve(t, newServer(Options{}, resources.Farewell))
+	s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
 	program := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "shop", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},

@@ -30,7 +30,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 		a.Subscribe([]string{"a", "b"})
 		queued := false
 		notify := func() { queued = true }
-		c.Watch(w, Interest{Add: []string{"a", "b"}, Due: full}, notify)
+		c.Watch(w, WatchRequest{Add: []string{"a", "b"}, Due: full}, notify)
 
 		changed := map[string]uint64{}           // name → seq of its latest change
 		client := map[string]string{}            // what it holds
@@ -38,7 +38,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 		nonces := 0
 		content := func(name string) string { return c.current(name).Version() }
 		is := func(name, version string) bool { // the current content, or that with the leaving endpoints
-			for _, a := range c.current(name).steps {
+			for _, a := range c.current(name).derived {
 				if a.Version() == version {
 					return true
 				}
@@ -105,7 +105,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				} else {
 					a.Nack(s.Nonce, "no", time.Time{})
 				}
-				c.Watch(w, Interest{Fresh: full}, notify)
+				c.Watch(w, WatchRequest{Fresh: full}, notify)
 			},
 			"": func(t *rapid.T) {
 				for _, name := range names {

@@ -30,10 +30,10 @@ type Cache struct {
 	lastID   uint64 // The ID of the newest Watcher.
 	watchers map[*Watcher]struct{}
 	wildcard map[*Watcher]struct{}
-	priors   priors
-	queue    queue
+	priors   priorTracker
+	queue    compareQueue
 
-	compared func() // Called without mu after each comparison from queue.
+	onCompared func() // Called without mu after each comparison from queue.
 }
 
 // NewCache returns an empty cache. Until the time that priorsEnd returns, the cache withholds services from any client
@@ -43,7 +43,7 @@ func NewCache(priorsEnd func() time.Time, logger *slog.Logger) *Cache {
 	return &Cache{
 		seq: 1, entries: make(map[string]*entry),
 		watchers: make(map[*Watcher]struct{}), wildcard: make(map[*Watcher]struct{}),
-		priors: priors{until: priorsEnd, known: newKnowledge(nil), waiting: make(map[*Watcher]struct{}), polls: make(map[string]prior), logger: logger},
+		priors: priorTracker{deadline: priorsEnd, known: newEndpointCounts(nil), waiting: make(map[*Watcher]struct{}), polls: make(map[string]prior), logger: logger},
 	}
 }
 
@@ -64,7 +64,7 @@ func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq ui
 		touched = c.set(r, true, before+1, touched)
 	}
 	for _, name := range gone {
-		touched = c.set(nothing(name), false, before+1, touched)
+		touched = c.set(emptyResource(name), false, before+1, touched)
 		c.prune(name)
 	}
 	if settled && !c.settled {
@@ -78,7 +78,7 @@ func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq ui
 // the next update does not have to wait for all of them.
 func (c *Cache) notify(touched []*Watcher) {
 	for _, w := range touched {
-		c.encode(c.initialNames(w))
+		c.preEncode(c.initialNames(w))
 		c.notifyOne(w)
 	}
 }
@@ -87,7 +87,7 @@ func (c *Cache) notifyOne(w *Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, open := c.watchers[w]; open {
-		c.fire(w)
+		c.notifyIfDue(w)
 	}
 }
 
@@ -105,17 +105,17 @@ func (c *Cache) initialNames(w *Watcher) []string {
 
 // preEncode encodes the current assignments of names, so that a later version comparison does not have to encode them
 // while the cache is locked.
-func (c *Cache) encode(names []string) {
+func (c *Cache) preEncode(names []string) {
 	if len(names) == 0 {
 		return
 	}
-	for _, r := range c.gathered(names).resources {
+	for _, r := range c.lockAndGather(names).resources {
 		_ = r.Encode() // Push.Err reports the error later.
 	}
 }
 
 // lockAndGather is gather for callers that do not hold mu.
-func (c *Cache) gathered(names []string) Push {
+func (c *Cache) lockAndGather(names []string) Push {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.gather(names)
@@ -124,21 +124,21 @@ func (c *Cache) gathered(names []string) Push {
 // set replaces one resource, marks it stale in its watchers, and appends the watchers that need a notification to
 // touched. If only the list of leaving endpoints has changed, streams that already have the content are not marked.
 func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*Watcher {
-	e := c.entry(r.Name)
-	differs, discovered := !e.current.same(r), known && !e.known
-	sent := r.Assignment == e.current.Assignment && r.IsEncoded()
+	e := c.ensureEntry(r.Name)
+	differs, discovered := !e.current.equal(r), known && !e.known
+	sameContent := r.Assignment == e.current.Assignment && r.IsEncoded()
 	before := e.current.Assignment
 	e.current, e.known = r, known
-	c.reseat(e, before)
+	c.updatePopulations(e, before)
 	mark := func(w *Watcher) {
-		if s := e.seat(w); s != nil {
+		if s := e.partSubscription(w); s != nil {
 			c.enqueue(s, r.canWait)
 			return
 		}
-		if (sent || w.client.Denied(r.Name) != "") && w.client.Advance(r.Name, w.version(r.Assignment), seq) {
+		if (sameContent || w.client.Denied(r.Name) != "") && w.client.Advance(r.Name, w.version(r.Assignment), seq) {
 			return
 		}
-		touched = w.mark(r.Name, r.canWait, touched)
+		touched = w.markStale(r.Name, r.canWait, touched)
 	}
 	if differs {
 		c.seq = seq
@@ -148,7 +148,7 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 	}
 	if differs || discovered {
 		for w := range c.wildcard {
-			if w.learns(r.Name) {
+			if w.isVisibleToWildcard(r.Name) {
 				mark(w)
 			}
 		}
@@ -158,40 +158,40 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 
 // Watch applies a subscription change to w and opens a watch. The watch calls notify once, either immediately or when
 // there is something to collect. The returned cancel function is idempotent.
-func (c *Cache) Watch(w *Watcher, ch Interest, notify func()) (cancel func()) {
-	c.encode(slices.Collect(maps.Keys(ch.Initial)))
+func (c *Cache) Watch(w *Watcher, change WatchRequest, notify func()) (cancel func()) {
+	c.preEncode(slices.Collect(maps.Keys(change.Initial)))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subscribe(w, ch)
-	w.opened++
+	c.subscribe(w, change)
+	w.watchCount++
 	w.notify = notify
-	c.fire(w)
-	opened := w.opened
+	c.notifyIfDue(w)
+	watchCount := w.watchCount
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if w.opened == opened {
+		if w.watchCount == watchCount {
 			w.notify = nil
 		}
 	}
 }
 
 // isReady reports whether the cache's content may be sent to clients.
-func (c *Cache) ready() bool { return c.settled && (c.Slept == nil || !c.Slept()) }
+func (c *Cache) isReady() bool { return c.settled && (c.Slept == nil || !c.Slept()) }
 
 // IsWithholding reports whether w's client is waiting for a response because this server may still know less than other
 // servers do.
-func (c *Cache) Waits(w *Watcher) bool {
+func (c *Cache) IsWithholding(w *Watcher) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, priors := c.priors.waiting[w]
-	return priors || !c.ready()
+	_, waiting := c.priors.waiting[w]
+	return waiting || !c.isReady()
 }
 
 // notifyIfDue notifies w if its watch is open and there is something to collect. It never notifies before the gossip
 // pool has settled. The caller must hold mu.
-func (c *Cache) fire(w *Watcher) {
-	if w.notify == nil || !c.ready() {
+func (c *Cache) notifyIfDue(w *Watcher) {
+	if w.notify == nil || !c.isReady() {
 		return
 	}
 	now := time.Now()
@@ -199,7 +199,7 @@ func (c *Cache) fire(w *Watcher) {
 		return
 	}
 	c.compareInitial(w, now)
-	if !w.queued && (!w.due && len(w.stale) == len(w.withheld) || c.later(w, now)) {
+	if !w.queued && (!w.mustRespond && len(w.stale) == len(w.withheld) || c.deferForCooldown(w, now)) {
 		return
 	}
 	notify := w.notify
@@ -216,32 +216,32 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 	if len(w.initial)+len(w.withheld) == 0 {
 		return
 	}
-	var has []ledger.Item
+	var upToDate []ledger.Item
 	withheld := make(map[string]string)
-	for name, version := range both(w.initial, w.withheld) {
+	for name, version := range iterateBoth(w.initial, w.withheld) {
 		switch _, stale := w.stale[name]; {
 		case !stale:
 		case c.withholdName(w, name, version, now):
 			withheld[name] = version
-		case c.entries[name].seat(w) != nil:
+		case c.entries[name].partSubscription(w) != nil:
 			// Building the client's part would take too long while the cache is locked.
-		case w.has(version, c.current(name).Assignment):
+		case w.isUpToDate(version, c.current(name).Assignment):
 			delete(w.stale, name)
-			has = append(has, ledger.Item{Name: name, Version: version})
+			upToDate = append(upToDate, ledger.Item{Name: name, Version: version})
 		}
 	}
 	w.initial, w.withheld = nil, nil
 	if len(withheld) > 0 {
 		w.withheld = withheld
-		c.await(w)
+		c.addWaiting(w)
 	}
-	if len(has) > 0 {
-		w.client.MarkCurrent(c.seq, has)
+	if len(upToDate) > 0 {
+		w.client.MarkCurrent(c.seq, upToDate)
 	}
 }
 
 // iterateBoth iterates over the entries of two maps.
-func both(a, b map[string]string) iter.Seq2[string, string] {
+func iterateBoth(a, b map[string]string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, m := range []map[string]string{a, b} {
 			for k, v := range m {
@@ -256,7 +256,7 @@ func both(a, b map[string]string) iter.Seq2[string, string] {
 // Collect returns the current content of w's stale names, or of all its names if full is true. Only the goroutine of
 // w's stream may call it.
 func (c *Cache) Collect(w *Watcher, full bool) Push {
-	p := c.take(w, full)
+	p := c.takeStale(w, full)
 	p.view = func(a *assignment.Assignment) *assignment.Assignment {
 		view, part := w.collect(a)
 		if part != nil {
@@ -267,17 +267,17 @@ func (c *Cache) Collect(w *Watcher, full bool) Push {
 		}
 		return view
 	}
-	p.choose(func(r *resource) *assignment.Assignment {
+	p.setAssignments(func(r *resource) *assignment.Assignment {
 		if len(r.leaving) == 0 {
 			return r.Assignment
 		}
-		return r.after(w.client.AckedSeq(r.Name), w.NoPanic)
+		return r.forStream(w.client.AckedSeq(r.Name), w.NoPanic)
 	})
 	return p
 }
 
 // takeStale clears w's stale marks, except for withheld names, and returns the resources to send.
-func (c *Cache) take(w *Watcher, full bool) Push {
+func (c *Cache) takeStale(w *Watcher, full bool) Push {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	names := make([]string, 0, len(w.stale))
@@ -294,33 +294,33 @@ func (c *Cache) take(w *Watcher, full bool) Push {
 		}
 		if w.all {
 			for name, e := range c.entries {
-				if _, stale := w.stale[name]; e.known && !stale && !w.Names.Has(name) && w.learns(name) {
+				if _, stale := w.stale[name]; e.known && !stale && !w.Names.Has(name) && w.isVisibleToWildcard(name) {
 					names = append(names, name)
 				}
 			}
 		}
 	}
-	if len(w.stale) > keptStale { // A Go map never shrinks, so replace it.
+	if len(w.stale) > maxRetainedStale { // A Go map never shrinks, so replace it.
 		w.stale = make(map[string]struct{})
 	}
 	clear(w.stale)
 	for name := range w.withheld {
 		w.stale[name] = struct{}{}
 	}
-	w.due, w.queued, w.hurries = false, false, false
+	w.mustRespond, w.queued, w.urgent = false, false, false
 	return c.gather(names)
 }
 
 // RemoveWatcher unsubscribes w from everything. Only the goroutine of w's stream may call it.
-func (c *Cache) Forget(w *Watcher) {
+func (c *Cache) RemoveWatcher(w *Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.notify = nil
-	if w.wakes != nil {
-		w.wakes.Stop()
+	if w.cooldownTimer != nil {
+		w.cooldownTimer.Stop()
 	}
 	for _, h := range w.Names {
-		c.drop(w, h.Value())
+		c.unsubscribe(w, h.Value())
 	}
 	delete(c.watchers, w)
 	delete(c.wildcard, w)
@@ -328,14 +328,14 @@ func (c *Cache) Forget(w *Watcher) {
 }
 
 // Size returns the number of cached names, and the number of references to watchers that the cache holds.
-func (c *Cache) Size() (names, interests int) {
+func (c *Cache) Size() (names, watcherRefs int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	interests = len(c.watchers) + len(c.wildcard)
+	watcherRefs = len(c.watchers) + len(c.wildcard)
 	for _, e := range c.entries {
-		interests += len(e.watchers)
+		watcherRefs += len(e.watchers)
 	}
-	return len(c.entries), interests
+	return len(c.entries), watcherRefs
 }
 
 // gather returns a Push with the current resources for names. Its Assignments are not set yet. The caller must hold mu.
@@ -348,13 +348,13 @@ func (c *Cache) gather(names []string) Push {
 }
 
 // withLeavingEndpoints returns the resources among items that have a leaving endpoint.
-func (c *Cache) leaving(items []ledger.Item) (some []*resource) {
+func (c *Cache) withLeavingEndpoints(items []ledger.Item) (found []*resource) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, i := range items {
 		if e := c.entries[i.Name]; e != nil && len(e.current.leaving) > 0 {
-			some = append(some, e.current)
+			found = append(found, e.current)
 		}
 	}
-	return some
+	return found
 }

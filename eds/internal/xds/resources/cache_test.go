@@ -20,11 +20,11 @@ func (blank) AckedSeq(string) uint64 { return 0 }
 func (blank) Denied(string) string { return "" }
 
 // counted is a watcher with the notifications it got.
-func counted(all bool, names ...string) (*Watcher, Interest, func(), *int) {
+func counted(all bool, names ...string) (*Watcher, WatchRequest, func(), *int) {
 	w := NewWatcher(blank{})
 	w.Names = NamesOf(names)
 	n := new(int)
-	return w, Interest{Add: names, All: all}, func() { *n++ }, n
+	return w, WatchRequest{Add: names, All: all}, func() { *n++ }, n
 }
 
 // announce makes an update and notifies all watchers.
@@ -49,7 +49,7 @@ func TestWatchIsNotifiedOnceForManyChanges(t *testing.T) {
 	if *n != 1 {
 		t.Error("notified with no watch open")
 	}
-	c.Watch(w, Interest{}, notify)
+	c.Watch(w, WatchRequest{}, notify)
 	if *n != 2 {
 		t.Error("not notified of what changed while no watch was open")
 	}
@@ -61,7 +61,7 @@ func TestDeltaChannelHasAtMostOneResponse(t *testing.T) {
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify) // queues a response
 	for range 5 {
-		c.Watch(w, Interest{Add: []string{"web"}}, notify)
+		c.Watch(w, WatchRequest{Add: []string{"web"}}, notify)
 	}
 	if *n != 1 {
 		t.Errorf("notified %d times before anything was collected, want once", *n)
@@ -73,7 +73,7 @@ func TestStateOfTheWorldChannelIsNewWithEachWatch(t *testing.T) {
 	w, ask, notify, n := counted(false, "web")
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify)
-	c.Watch(w, Interest{Fresh: true}, notify)
+	c.Watch(w, WatchRequest{Fresh: true}, notify)
 	if *n != 2 {
 		t.Errorf("notified %d times, want again: the first response went with its channel", *n)
 	}
@@ -89,9 +89,9 @@ func TestCancelClosesItsOwnWatchOnly(t *testing.T) {
 	if *n != 0 {
 		t.Error("notified after the cancel")
 	}
-	c.Watch(w, Interest{}, notify)
+	c.Watch(w, WatchRequest{}, notify)
 	c.Collect(w, false)
-	c.Watch(w, Interest{}, notify)
+	c.Watch(w, WatchRequest{}, notify)
 	first()
 	announce(c, true, []*resource{mustEncode("web", hostB)}, nil)
 	if *n != 2 {
@@ -111,9 +111,9 @@ func TestChangeMarksOnlyStreamsThatAsked(t *testing.T) {
 	for _, w := range []*Watcher{web, api, all} {
 		c.Collect(w, false)
 	}
-	c.Watch(web, Interest{}, notifyWeb)
-	c.Watch(api, Interest{}, notifyAPI)
-	c.Watch(all, Interest{All: true}, notifyAll)
+	c.Watch(web, WatchRequest{}, notifyWeb)
+	c.Watch(api, WatchRequest{}, notifyAPI)
+	c.Watch(all, WatchRequest{All: true}, notifyAll)
 	announce(c, true, []*resource{mustEncode("web", hostA)}, nil)
 	if *nWeb != 2 || *nAPI != 1 || *nAll != 1 { // at the settling, web and api had something to collect, all had not
 		t.Errorf("notified: web %d, api %d, all %d", *nWeb, *nAPI, *nAll)

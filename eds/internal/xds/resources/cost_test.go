@@ -20,7 +20,7 @@ func TestUpdateOfOneServiceLeavesTheOthersAlone(t *testing.T) {
 		}
 		return settled(all...)
 	}
-	s := start(Farewell)
+	s := start(DefaultDepartureTimeout)
 	snaps := []*registry.Snapshot{snapshot(hostA), snapshot(hostB)}
 	n := 0
 	allocs := testing.AllocsPerRun(10, func() {
@@ -35,13 +35,13 @@ func TestUpdateOfOneServiceLeavesTheOthersAlone(t *testing.T) {
 // The registry's goroutine waits for no encoding, and what was replaced before
 // any client asked is never encoded.
 func TestUpdateEncodesNothing(t *testing.T) {
-	s := start(Farewell)
+	s := start(DefaultDepartureTimeout)
 	var passed []*assignment.Assignment
 	for weight := range uint32(3) {
 		s.Update(settled(crowd(100, weight+1)))
 		passed = append(passed, s.services["crowd"].current.Assignment)
 	}
-	if _, ok := s.cache.Lookup([]string{"crowd"}, "", Form{}); !ok {
+	if _, ok := s.cache.Lookup([]string{"crowd"}, "", Variant{}); !ok {
 		t.Fatal("nothing is there")
 	}
 	for i, a := range passed {
@@ -57,7 +57,7 @@ func TestManyChangesNotifyAStreamOnce(t *testing.T) {
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify)
 	c.Collect(w, false)
-	c.Watch(w, Interest{}, notify)
+	c.Watch(w, WatchRequest{}, notify)
 	_, touched := c.update(true, []*resource{mustEncode("web", hostA), mustEncode("api", hostA)}, nil)
 	_, again := c.update(true, []*resource{mustEncode("web", hostB)}, nil)
 	if len(touched) != 1 || len(again) != 0 {

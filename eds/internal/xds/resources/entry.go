@@ -15,7 +15,7 @@ type entry struct {
 	// Sorted by ID. A map would take three times the memory, and there are many names with many watchers.
 	watchers []*Watcher
 	// The watchers, grouped by populationKey. Nil unless the service has parts.
-	crowds map[zoneaware.Client]*sizedCrowd
+	populations map[zoneaware.Client]*population
 }
 
 func (e *entry) search(w *Watcher) (int, bool) {
@@ -23,7 +23,7 @@ func (e *entry) search(w *Watcher) (int, bool) {
 }
 
 // isWatchedBy reports whether w subscribes to the entry's name. The receiver may be nil.
-func (e *entry) watched(w *Watcher) bool {
+func (e *entry) isWatchedBy(w *Watcher) bool {
 	if e == nil {
 		return false
 	}
@@ -35,23 +35,23 @@ func (c *Cache) current(name string) *resource {
 	if e := c.entries[name]; e != nil {
 		return e.current
 	}
-	return nothing(name)
+	return emptyResource(name)
 }
 
-func (c *Cache) entry(name string) *entry {
+func (c *Cache) ensureEntry(name string) *entry {
 	e := c.entries[name]
 	if e == nil {
-		e = &entry{current: nothing(name)}
+		e = &entry{current: emptyResource(name)}
 		c.entries[name] = e
 	}
 	return e
 }
 
-func (c *Cache) drop(w *Watcher, name string) {
+func (c *Cache) unsubscribe(w *Watcher, name string) {
 	if e := c.entries[name]; e != nil {
 		if i, ok := e.search(w); ok {
 			e.watchers = slices.Delete(e.watchers, i, i+1)
-			c.exit(e, w)
+			c.leavePopulation(e, w)
 		}
 		c.prune(name)
 	}

@@ -51,9 +51,9 @@ func until(d time.Duration) func() time.Time {
 
 // lines is what a client of a service is sent that has acknowledged nothing.
 func (s *server) lines(name string) string {
-	p, _ := s.cache.find([]string{name}, "")
+	p, _ := s.cache.gatherForPoll([]string{name}, "")
 	var lines []string
-	for _, h := range p.resources[0].after(0, false).Endpoints {
+	for _, h := range p.resources[0].forStream(0, false).Endpoints {
 		line := h.Addr.String()
 		if h.Leaving {
 			line += " leaves"

@@ -38,7 +38,7 @@ const mergeMost = 2 * time.Millisecond
 // Update, and the encoding.
 func BenchmarkMergeToBytes(b *testing.B) {
 	in := fleetOf(10_000)
-	r, s := registry.New(registry.Options{}), start(Farewell)
+	r, s := registry.New(registry.Options{}), start(DefaultDepartureTimeout)
 	change := func(i int) {
 		in.Members = slices.Clone(in.Members)
 		n := i * 7919 % len(in.Members)

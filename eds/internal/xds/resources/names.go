@@ -68,21 +68,21 @@ func (l Names) Minus(other Names) (names []string) {
 }
 
 // Union returns the names that are in l or in other.
-func (l Names) With(other Names) Names {
+func (l Names) Union(other Names) Names {
 	switch {
 	case len(other) == 0: // This is the common case, because an ACK adds no names.
 		return l
 	case len(l) == 0: // Most clients subscribe to all their names at once.
 		return other
 	}
-	both := make(Names, 0, len(l)+len(other))
+	merged := make(Names, 0, len(l)+len(other))
 	for _, h := range other {
 		i, known := l.search(h.Value())
-		both = append(both, l[:i]...)
+		merged = append(merged, l[:i]...)
 		if !known {
-			both = append(both, h)
+			merged = append(merged, h)
 		}
 		l = l[i:]
 	}
-	return append(both, l...)
+	return append(merged, l...)
 }

@@ -20,133 +20,133 @@ import (
 
 // population is the set of a service's streams that prefer the same endpoints, and therefore have parts of the same
 // size.
-type sizedCrowd struct {
+type population struct {
 	aperture.Population              // Guarded by Cache.mu.
-	size                atomic.Int64 // The size of the streams' parts, or 0 for all endpoints.
+	partSize            atomic.Int64 // The size of the streams' parts, or 0 for all endpoints.
 }
 
 // partSubscription is a stream's subscription to a service that has parts.
-type seat struct {
-	watcher *Watcher
-	name    string
-	crowd   *sizedCrowd
+type partSubscription struct {
+	watcher    *Watcher
+	name       string
+	population *population
 
 	// Guarded by Cache.mu.
-	queued  bool
-	hurries bool // True if the queued change must not be delayed.
+	queued bool
+	urgent bool // True if the queued change must not be delayed.
 
-	last atomic.Pointer[collected]
+	last atomic.Pointer[collectedPart]
 }
 
 // collectedPart describes the part that a stream collected last.
-type collected struct {
-	print    uint64
-	settings assignment.Settings
-	item     ledger.Item
+type collectedPart struct {
+	fingerprint uint64
+	settings    assignment.Settings
+	item        ledger.Item
 }
 
 // compareQueue holds the subscriptions whose part may have changed. All fields except worker are guarded by Cache.mu.
-type queue struct {
-	first, seats []*seat // The urgent list is processed first. A subscription may be in both lists.
-	runs         bool
-	closed       bool
-	working      sync.WaitGroup
+type compareQueue struct {
+	urgent, normal []*partSubscription // The urgent list is processed first. A subscription may be in both lists.
+	running        bool
+	closed         bool
+	worker         sync.WaitGroup
 }
 
 // populationKey returns the key of the population that w belongs to. Clients that prefer their own zone are the only
 // users of that zone's endpoints, so they form a separate population.
-func crowdOf(w *Watcher, a *assignment.Assignment) zoneaware.Client {
-	at := zoneaware.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
+func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
+	key := zoneaware.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
 	switch {
-	case !at.Prefers():
+	case !key.Prefers():
 		return zoneaware.Client{}
-	case at.Scope == zoneaware.Region:
-		at.Zone = ""
+	case key.Scope == zoneaware.Region:
+		key.Zone = ""
 	}
-	return at
+	return key
 }
 
 // partSubscription returns w's part subscription for a service, or nil.
-func (w *Watcher) seat(name string) *seat {
-	if s, seated := w.seats.Load(name); seated {
-		return s.(*seat)
+func (w *Watcher) partSubscription(name string) *partSubscription {
+	if s, ok := w.partSubscriptions.Load(name); ok {
+		return s.(*partSubscription)
 	}
 	return nil
 }
 
 // partSubscription is like Watcher.partSubscription, but fast for a service without parts. The receiver may be nil. The
 // caller must hold Cache.mu.
-func (e *entry) seat(w *Watcher) *seat {
-	if e == nil || e.crowds == nil {
+func (e *entry) partSubscription(w *Watcher) *partSubscription {
+	if e == nil || e.populations == nil {
 		return nil
 	}
-	return w.seat(e.current.Name)
+	return w.partSubscription(e.current.Name)
 }
 
 // addPartSubscription gives w a part subscription if the service has parts. It skips a client that may not read the
 // service, because that client uses none of the endpoints. It also skips a client that selects on additional tags,
 // because its part might lack the values that it needs. The caller must hold Cache.mu and call resizeParts afterwards.
-func (e *entry) sit(w *Watcher) {
+func (e *entry) addPartSubscription(w *Watcher) {
 	if w.Who == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Uses.SelectsOnly(e.current.Aperture.Tags) {
 		return
 	}
-	key := crowdOf(w, e.current.Assignment)
-	if e.crowds == nil {
-		e.crowds = make(map[zoneaware.Client]*sizedCrowd, 1)
+	key := populationKey(w, e.current.Assignment)
+	if e.populations == nil {
+		e.populations = make(map[zoneaware.Client]*population, 1)
 	}
-	if e.crowds[key] == nil {
-		e.crowds[key] = new(sizedCrowd)
+	if e.populations[key] == nil {
+		e.populations[key] = new(population)
 	}
-	e.crowds[key].Join(w.Who)
-	w.seats.Store(e.current.Name, &seat{watcher: w, name: e.current.Name, crowd: e.crowds[key]})
+	e.populations[key].Join(w.Who)
+	w.partSubscriptions.Store(e.current.Name, &partSubscription{watcher: w, name: e.current.Name, population: e.populations[key]})
 }
 
 // joinPopulation adds w to a population of the service, if the service has parts. The caller must hold mu.
-func (c *Cache) enter(e *entry, w *Watcher) {
-	e.sit(w)
-	if s := e.seat(w); s != nil {
-		c.resize(e, s.crowd)
+func (c *Cache) joinPopulation(e *entry, w *Watcher) {
+	e.addPartSubscription(w)
+	if s := e.partSubscription(w); s != nil {
+		c.resizeParts(e, s.population)
 	}
 }
 
 // leavePopulation undoes joinPopulation. The caller must hold mu.
-func (c *Cache) exit(e *entry, w *Watcher) {
-	s := e.seat(w)
+func (c *Cache) leavePopulation(e *entry, w *Watcher) {
+	s := e.partSubscription(w)
 	if s == nil {
 		return
 	}
-	w.seats.Delete(s.name)
-	if s.crowd.Leave(w.Who) {
-		delete(e.crowds, crowdOf(w, e.current.Assignment))
+	w.partSubscriptions.Delete(s.name)
+	if s.population.Leave(w.Who) {
+		delete(e.populations, populationKey(w, e.current.Assignment))
 		return
 	}
-	c.resize(e, s.crowd)
+	c.resizeParts(e, s.population)
 }
 
 // updatePopulations adjusts the populations of a service after its assignment has changed from before. The caller must
 // hold mu.
-func (c *Cache) reseat(e *entry, before *assignment.Assignment) {
-	if parted := e.current.HasParts(); parted != before.HasParts() || parted && before.Near != e.current.Near {
-		e.crowds = nil
+func (c *Cache) updatePopulations(e *entry, before *assignment.Assignment) {
+	if hasParts := e.current.HasParts(); hasParts != before.HasParts() || hasParts && before.Near != e.current.Near {
+		e.populations = nil
 		for _, w := range e.watchers {
-			w.seats.Delete(before.Name)
-			e.sit(w)
+			w.partSubscriptions.Delete(before.Name)
+			e.addPartSubscription(w)
 		}
 	}
-	for _, of := range e.crowds {
-		c.resize(e, of)
+	for _, pop := range e.populations {
+		c.resizeParts(e, pop)
 	}
 }
 
 // resizeParts recomputes a population's part size from the numbers of clients and endpoints. If the size changes, it
 // queues the population's subscriptions for comparison. The caller must hold mu.
-func (c *Cache) resize(e *entry, of *sizedCrowd) {
-	size := int64(of.PartSize(e.current.Aperture.Size, len(e.current.Endpoints)))
-	if of.size.Swap(size) == size {
+func (c *Cache) resizeParts(e *entry, pop *population) {
+	size := int64(pop.PartSize(e.current.Aperture.Size, len(e.current.Endpoints)))
+	if pop.partSize.Swap(size) == size {
 		return
 	}
 	for _, w := range e.watchers {
-		if s := e.seat(w); s != nil && s.crowd == of {
+		if s := e.partSubscription(w); s != nil && s.population == pop {
 			c.enqueue(s, true)
 		}
 	}
@@ -154,80 +154,80 @@ func (c *Cache) resize(e *entry, of *sizedCrowd) {
 
 // enqueue schedules a comparison of the subscription's current part with the part that its client has. The caller must
 // hold mu.
-func (c *Cache) enqueue(s *seat, canWait bool) {
+func (c *Cache) enqueue(s *partSubscription, canWait bool) {
 	q := &c.queue
 	switch {
 	case q.closed:
 		return
-	case !canWait && !s.hurries:
-		q.first = append(q.first, s)
+	case !canWait && !s.urgent:
+		q.urgent = append(q.urgent, s)
 	case !s.queued:
-		q.seats = append(q.seats, s)
+		q.normal = append(q.normal, s)
 	}
-	if s.queued, s.hurries = true, s.hurries || !canWait; !q.runs {
-		q.runs = true
-		q.working.Go(c.work)
+	if s.queued, s.urgent = true, s.urgent || !canWait; !q.running {
+		q.running = true
+		q.worker.Go(c.runComparisons)
 	}
 }
 
 // runComparisons processes the queue until it is empty.
-func (c *Cache) work() {
+func (c *Cache) runComparisons() {
 	for {
-		t, some := c.dequeue()
-		if !some {
+		t, ok := c.dequeue()
+		if !ok {
 			return
 		}
 		w := t.watcher
-		c.compare(t, w.item(t.current.after(w.client.AckedSeq(t.name), w.NoPanic)))
-		c.compared()
+		c.compare(t, w.desiredItem(t.current.forStream(w.client.AckedSeq(t.name), w.NoPanic)))
+		c.onCompared()
 	}
 }
 
 // comparison is a dequeued subscription, together with the state of its service at that moment.
-type turn struct {
-	*seat
+type comparison struct {
+	*partSubscription
 	current *resource
 	seq     uint64
 	canWait bool
 }
 
 // dequeue returns the next comparison, or false if the queue is empty.
-func (c *Cache) dequeue() (t turn, some bool) {
+func (c *Cache) dequeue() (t comparison, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := &c.queue
-	for _, list := range []*[]*seat{&q.first, &q.seats} {
+	for _, list := range []*[]*partSubscription{&q.urgent, &q.normal} {
 		for len(*list) > 0 && !q.closed {
 			s := (*list)[0]
 			if *list = (*list)[1:]; s.queued {
-				t = turn{s, c.current(s.name), c.seq, !s.hurries}
-				s.queued, s.hurries = false, false
+				t = comparison{s, c.current(s.name), c.seq, !s.urgent}
+				s.queued, s.urgent = false, false
 				return t, true
 			}
 		}
 	}
-	q.first, q.seats, q.runs = nil, nil, false
-	return turn{}, false
+	q.urgent, q.normal, q.running = nil, nil, false
+	return comparison{}, false
 }
 
 // compare marks the service stale for the stream, unless the client already has the desired part.
-func (c *Cache) compare(t turn, due ledger.Item) {
+func (c *Cache) compare(t comparison, desired ledger.Item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := t.watcher
-	if !c.entries[t.name].watched(w) {
+	if !c.entries[t.name].isWatchedBy(w) {
 		return
 	}
 	// If the subscription has been replaced, desired may have the wrong size.
-	if w.seat(t.name) != t.seat || !w.client.SetDesired(due, t.seq) {
-		w.mark(t.name, t.canWait, nil)
-		c.fire(w)
+	if w.partSubscription(t.name) != t.partSubscription || !w.client.SetDesired(desired, t.seq) {
+		w.markStale(t.name, t.canWait, nil)
+		c.notifyIfDue(w)
 	}
 }
 
 // stopComparisons closes the queue and waits for the worker.
-func (c *Cache) endQueue() {
-	defer c.queue.working.Wait()
+func (c *Cache) stopComparisons() {
+	defer c.queue.worker.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue.closed = true
@@ -238,11 +238,11 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	if !a.HasParts() {
 		return assignment.Part{}, false
 	}
-	s := w.seat(a.Name)
+	s := w.partSubscription(a.Name)
 	if s == nil {
 		return assignment.Part{}, false
 	}
-	size := int(s.crowd.size.Load())
+	size := int(s.population.partSize.Load())
 	if size == 0 {
 		return assignment.Part{}, false
 	}
@@ -252,16 +252,16 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 
 // desiredItem describes what w's client should have of a. The version is empty if that is a part that the stream has
 // not collected yet. The caller must not hold Cache.mu.
-func (w *Watcher) item(a *assignment.Assignment) ledger.Item {
-	p, some := w.part(a)
-	s := w.seat(a.Name)
-	if s == nil || !some || w.client.Denied(a.Name) != "" {
+func (w *Watcher) desiredItem(a *assignment.Assignment) ledger.Item {
+	p, isPart := w.part(a)
+	s := w.partSubscription(a.Name)
+	if s == nil || !isPart || w.client.Denied(a.Name) != "" {
 		return ledger.Item{Name: a.Name, Version: w.version(a)}
 	}
-	if last := s.last.Load(); last != nil && last.print == p.Fingerprint() && last.settings.Equal(a.Settings) {
+	if last := s.last.Load(); last != nil && last.fingerprint == p.Fingerprint() && last.settings.Equal(a.Settings) {
 		return last.item
 	}
-	return ledger.Item{Name: a.Name, Part: &addresses{p.Endpoints()}}
+	return ledger.Item{Name: a.Name, Part: &partEndpoints{p.Endpoints()}}
 }
 
 // collect returns a as w's client receives it. If the client has a part subscription, collect also returns the set of
@@ -270,25 +270,25 @@ func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, led
 	if !a.HasParts() {
 		return w.view(a), nil
 	}
-	p, some := w.part(a)
-	s := w.seat(a.Name)
+	p, isPart := w.part(a)
+	s := w.partSubscription(a.Name)
 	if s == nil {
 		return w.view(a), nil
 	}
-	if !some {
-		return w.view(a), &addresses{a.Endpoints}
+	if !isPart {
+		return w.view(a), &partEndpoints{a.Endpoints}
 	}
 	view := w.view(p.Assignment())
-	item := ledger.Item{Name: a.Name, Version: view.Version(), Part: &addresses{view.Endpoints}}
-	s.last.Store(&collected{p.Fingerprint(), a.Settings, item})
+	item := ledger.Item{Name: a.Name, Version: view.Version(), Part: &partEndpoints{view.Endpoints}}
+	s.last.Store(&collectedPart{p.Fingerprint(), a.Settings, item})
 	return view, item.Part
 }
 
 // partEndpoints holds the endpoints of a part, sorted by address.
-type addresses struct{ sorted []assignment.Endpoint }
+type partEndpoints struct{ sorted []assignment.Endpoint }
 
 // Has implements ledger.Part.
-func (p *addresses) Has(addr netip.AddrPort) bool {
+func (p *partEndpoints) Has(addr netip.AddrPort) bool {
 	_, has := slices.BinarySearchFunc(p.sorted, addr, func(h assignment.Endpoint, a netip.AddrPort) int { return h.Addr.Compare(a) })
 	return has
 }

@@ -38,7 +38,7 @@ type taker struct {
 }
 
 func share(t *testing.T, opts PublisherOptions, service registry.Service) *sharing {
-	opts.Logger, opts.Farewell = slog.New(slog.DiscardHandler), Farewell
+	opts.Logger, opts.Farewell = slog.New(slog.DiscardHandler), DefaultDepartureTimeout
 	opts.Cache, opts.Ledger = NewCache(until(0), opts.Logger), ledger.New(1000, 10)
 	s := &sharing{Publisher: NewPublisher(opts)}
 	t.Cleanup(s.Close)
@@ -58,7 +58,7 @@ func (s *sharing) join(n int, zone string, alter ...func(*taker)) {
 		for _, f := range alter {
 			f(c)
 		}
-		s.Cache.Watch(c.Watcher, Interest{Add: []string{"crowd"}}, c.wake)
+		s.Cache.Watch(c.Watcher, WatchRequest{Add: []string{"crowd"}}, c.wake)
 		s.clients = append(s.clients, c)
 	}
 	s.settle()
@@ -69,7 +69,7 @@ func (c *taker) wake() { c.notified.Store(true) }
 // leave disconnects the last n.
 func (s *sharing) leave(n int) {
 	for _, c := range s.clients[len(s.clients)-n:] {
-		s.Cache.Forget(c.Watcher)
+		s.Cache.RemoveWatcher(c.Watcher)
 		s.Ledger.Close(c.account, false, time.Now())
 	}
 	s.clients = s.clients[:len(s.clients)-n]
@@ -86,15 +86,15 @@ func (s *sharing) step(c *taker) bool {
 	c.account.Acks.RecordSent(p.Response("nonce"), true)
 	c.has, c.received = p.Assignments[0], c.received+1
 	acked, _ := c.account.Acks.Ack("nonce")
-	s.Cache.Watch(c.Watcher, Interest{Resend: s.Unfinished(c.Watcher, acked.Items)}, c.wake)
-	s.ReleaseSoon()
+	s.Cache.Watch(c.Watcher, WatchRequest{Resend: s.PendingRemovals(c.Watcher, acked.Items)}, c.wake)
+	s.CheckDeparturesSoon()
 	return true
 }
 
 // settle has the clients do so until there is nothing left, which takes less time than a farewell.
 func (s *sharing) settle() {
 	for busy := true; busy; {
-		time.Sleep(2 * ackedTogether)
+		time.Sleep(2 * ackDebounce)
 		synctest.Wait()
 		busy = false
 		for _, c := range s.clients {
@@ -113,7 +113,7 @@ func (s *sharing) change(service registry.Service) (concerned []*taker) {
 	return slices.DeleteFunc(slices.Clone(s.clients), func(c *taker) bool { return c.received == 0 })
 }
 
-func (c *taker) holds(addr netip.AddrPort) bool { return (&addresses{c.has.Endpoints}).Has(addr) }
+func (c *taker) holds(addr netip.AddrPort) bool { return (&partEndpoints{c.has.Endpoints}).Has(addr) }
 
 func (s *sharing) holders(addr netip.AddrPort) []*taker {
 	return slices.DeleteFunc(slices.Clone(s.clients), func(c *taker) bool { return !c.holds(addr) })
@@ -230,7 +230,7 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 		}
 		for _, c := range s.clients[1:] {
 			c.account.Acks.SetAccessCheck(nil)
-			s.Cache.Review(c.Watcher, func(string) bool { return true })
+			s.Cache.RecheckAccess(c.Watcher, func(string) bool { return true })
 		}
 		s.settle()
 		if least, most := s.sizes(); least != 25 || most != 25 {
@@ -255,7 +255,7 @@ func TestVersionOfAPartTellsTheSizeOfTheService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25}, crowd(100, 1))
 		s.join(200, "")
-		if version := s.clients[0].has.Version(); !exceeds(version, 87, nil) || exceeds(version, 100, nil) {
+		if version := s.clients[0].has.Version(); !exceedsKnown(version, 87, nil) || exceedsKnown(version, 100, nil) {
 			t.Errorf("the version is %s", version)
 		}
 	})

@@ -24,7 +24,7 @@ import (
 // drained, that left, or that is proven dead is still known, so its removal is not delayed.
 
 // reviewInterval is how often the priors of waiting clients are checked again.
-const reviewEvery = 50 * time.Millisecond
+const reviewInterval = 50 * time.Millisecond
 
 // prior records how many endpoints a client says that it has for some services.
 type prior struct {
@@ -33,15 +33,15 @@ type prior struct {
 }
 
 // endpointCounts holds the number of known endpoints for each service and in total. Its sums are guarded by Cache.mu.
-type knowledge struct {
+type endpointCounts struct {
 	services map[string]int
 	total    int
 	// Cached totals for lists of names, keyed by the address of the first element. Many clients share one list.
 	sums map[*unique.Handle[string]]int
 }
 
-func newKnowledge(services map[string]int) *knowledge {
-	k := &knowledge{services: services, sums: make(map[*unique.Handle[string]]int)}
+func newEndpointCounts(services map[string]int) *endpointCounts {
+	k := &endpointCounts{services: services, sums: make(map[*unique.Handle[string]]int)}
 	for _, n := range services {
 		k.total += n
 	}
@@ -49,7 +49,7 @@ func newKnowledge(services map[string]int) *knowledge {
 }
 
 // sumFor returns the number of known endpoints in the services that w's prior covers.
-func (k *knowledge) of(w *Watcher) (sum int) {
+func (k *endpointCounts) sumFor(w *Watcher) (sum int) {
 	if w.all {
 		return k.total
 	}
@@ -68,12 +68,12 @@ func (k *knowledge) of(w *Watcher) (sum int) {
 
 // priorTracker tracks the clients whose priors have not been met yet. All fields except the first three are guarded by
 // Cache.mu.
-type priors struct {
-	until  func() time.Time // Returns the time from which priors are ignored. Never nil.
-	over   atomic.Bool      // True once that time has passed.
-	logger *slog.Logger
+type priorTracker struct {
+	deadline func() time.Time // Returns the time from which priors are ignored. Never nil.
+	expired  atomic.Bool      // True once that time has passed.
+	logger   *slog.Logger
 
-	known   *knowledge
+	known   *endpointCounts
 	waiting map[*Watcher]struct{} // Streams from which something is being withheld.
 	polls   map[string]prior      // Polls that got no response, keyed by their joined names.
 	logged  bool                  // True once it has been logged that clients are waiting.
@@ -86,15 +86,15 @@ const maxPollPriors = 1000
 
 // countEndpoints records how many endpoints the snapshot knows for each service. It does nothing once priors have
 // expired.
-func (c *Cache) know(snap *registry.Snapshot, now time.Time) {
-	if !c.priors.open(now) {
+func (c *Cache) countEndpoints(snap *registry.Snapshot, now time.Time) {
+	if !c.priors.isActive(now) {
 		return
 	}
 	services := make(map[string]int, len(snap.Services))
 	for _, service := range snap.Services {
 		services[service.Name] = service.NumAccountedFor()
 	}
-	k := newKnowledge(services)
+	k := newEndpointCounts(services)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.priors.known = k
@@ -102,25 +102,25 @@ func (c *Cache) know(snap *registry.Snapshot, now time.Time) {
 
 // isActive reports whether priors are still honoured. Once it returns false, it always does, because the endpoint
 // counts are no longer updated.
-func (c *priors) open(now time.Time) bool {
-	if !c.over.Load() && !now.Before(c.until()) {
-		c.over.Store(true)
+func (c *priorTracker) isActive(now time.Time) bool {
+	if !c.expired.Load() && !now.Before(c.deadline()) {
+		c.expired.Store(true)
 	}
-	return !c.over.Load()
+	return !c.expired.Load()
 }
 
 // exceedsKnown reports whether version describes more endpoints than are known. A version without a count exceeds
 // unless it matches the current content.
-func exceeds(version string, known int, current func() string) bool {
+func exceedsKnown(version string, known int, current func() string) bool {
 	if version == "" {
 		return false
 	}
-	endpoints, digest, counted := assignment.ParseVersion(version)
-	if counted {
+	endpoints, digest, hasCount := assignment.ParseVersion(version)
+	if hasCount {
 		return endpoints > known
 	}
-	_, now, _ := assignment.ParseVersion(current())
-	return digest == "" || digest != now
+	_, currentDigest, _ := assignment.ParseVersion(current())
+	return digest == "" || digest != currentDigest
 }
 
 // withhold reports whether a state-of-the-world stream must wait for its response, because its client has more
@@ -133,8 +133,8 @@ func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 		}
 		return ""
 	}
-	if w.prior != "" && c.priors.open(now) && exceeds(w.prior, c.priors.known.of(w), current) {
-		c.await(w)
+	if w.prior != "" && c.priors.isActive(now) && exceedsKnown(w.prior, c.priors.known.sumFor(w), current) {
+		c.addWaiting(w)
 		return true
 	}
 	w.prior, w.priorNames = "", nil
@@ -143,13 +143,13 @@ func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 
 // withholdName is like withhold, for one name on a delta stream.
 func (c *Cache) withholdName(w *Watcher, name, version string, now time.Time) bool {
-	return w.priors && c.priors.open(now) &&
-		exceeds(version, c.priors.known.services[name], func() string { return c.current(name).Version() })
+	return w.initialIsPrior && c.priors.isActive(now) &&
+		exceedsKnown(version, c.priors.known.services[name], func() string { return c.current(name).Version() })
 }
 
 // withholdPoll is like withhold, for a REST poll.
 func (c *Cache) withholdPoll(names []string, version string, now time.Time) bool {
-	if version == "" || !c.priors.open(now) {
+	if version == "" || !c.priors.isActive(now) {
 		return false
 	}
 	known := 0
@@ -162,41 +162,41 @@ func (c *Cache) withholdPoll(names []string, version string, now time.Time) bool
 		}
 		return ""
 	}
-	if !exceeds(version, known, current) {
+	if !exceedsKnown(version, known, current) {
 		return false
 	}
 	if key := strings.Join(names, "\xff"); len(c.priors.polls) < maxPollPriors {
 		c.priors.polls[key] = priorOf(names, version)
 	}
-	c.schedule()
+	c.scheduleReview()
 	return true
 }
 
 // addWaiting adds w to the watchers that reviewPriors checks.
-func (c *Cache) await(w *Watcher) {
+func (c *Cache) addWaiting(w *Watcher) {
 	c.priors.waiting[w] = struct{}{}
-	c.schedule()
+	c.scheduleReview()
 }
 
-func (c *Cache) schedule() {
+func (c *Cache) scheduleReview() {
 	if c.priors.timer == nil && !c.priors.closed {
-		c.priors.timer = time.AfterFunc(reviewEvery, c.review)
+		c.priors.timer = time.AfterFunc(reviewInterval, c.reviewPriors)
 	}
 }
 
 // reviewPriors releases the clients whose priors are now met, and all clients once priors have expired.
-func (c *Cache) review() {
+func (c *Cache) reviewPriors() {
 	c.mu.Lock()
 	now := time.Now()
-	open := c.priors.open(now)
+	active := c.priors.isActive(now)
 	waiting := make([]*Watcher, 0, len(c.priors.waiting))
 	for w := range c.priors.waiting {
 		waiting = append(waiting, w)
 	}
 	c.mu.Unlock()
-	short := make(map[prior]shortfall)
+	shortfalls := make(map[prior]shortfall)
 	for _, w := range waiting {
-		c.reviewOne(w, short)
+		c.reviewWatcher(w, shortfalls)
 	}
 	c.mu.Lock()
 	for names, p := range c.priors.polls {
@@ -205,80 +205,80 @@ func (c *Cache) review() {
 			known += c.priors.known.services[name]
 		}
 		if p.endpoints == 0 || p.endpoints > known {
-			note(short, p, known)
+			recordShortfall(shortfalls, p, known)
 		} else {
 			delete(c.priors.polls, names)
 		}
 	}
-	news := !open || !c.priors.logged
-	c.priors.logged = c.priors.logged || len(short) > 0
-	if c.priors.timer = nil; open && len(c.priors.waiting)+len(c.priors.polls) > 0 {
-		c.schedule()
-	} else if !open {
+	shouldLog := !active || !c.priors.logged
+	c.priors.logged = c.priors.logged || len(shortfalls) > 0
+	if c.priors.timer = nil; active && len(c.priors.waiting)+len(c.priors.polls) > 0 {
+		c.scheduleReview()
+	} else if !active {
 		clear(c.priors.polls)
 	}
 	c.mu.Unlock()
-	if news {
-		c.priors.report(short, open, c.priors.until())
+	if shouldLog {
+		c.priors.logShortfalls(shortfalls, active, c.priors.deadline())
 	}
 }
 
 // reviewWatcher checks one stream. If its client has more endpoints than this server knows, that is recorded in
 // shortfalls.
-func (c *Cache) reviewOne(w *Watcher, short map[prior]shortfall) {
-	c.encode(c.initialNames(w))
+func (c *Cache) reviewWatcher(w *Watcher, shortfalls map[prior]shortfall) {
+	c.preEncode(c.initialNames(w))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.priors.waiting[w]; !ok {
 		return
 	}
 	before, names, withheld := w.prior, w.priorNames.Strings(), maps.Clone(w.withheld)
-	known := c.priors.known.of(w)
+	known := c.priors.known.sumFor(w)
 	delete(c.priors.waiting, w)
-	c.fire(w)
-	open := c.priors.open(time.Now())
-	if before != "" && (w.prior != "" || !open) {
-		note(short, priorOf(names, before), known)
+	c.notifyIfDue(w)
+	active := c.priors.isActive(time.Now())
+	if before != "" && (w.prior != "" || !active) {
+		recordShortfall(shortfalls, priorOf(names, before), known)
 	}
 	for name, version := range withheld {
-		if _, still := w.withheld[name]; still || !open {
-			note(short, priorOf([]string{name}, version), c.priors.known.services[name])
+		if _, still := w.withheld[name]; still || !active {
+			recordShortfall(shortfalls, priorOf([]string{name}, version), c.priors.known.services[name])
 		}
 	}
 }
 
 func priorOf(names []string, version string) prior {
-	held, _, _ := assignment.ParseVersion(version)
-	return prior{strings.Join(sanitize.Few(names), ", "), held}
+	endpoints, _, _ := assignment.ParseVersion(version)
+	return prior{strings.Join(sanitize.Few(names), ", "), endpoints}
 }
 
 // maxLoggedPriors is the maximum number of priors that are logged at a time.
-const maxLogged = 10
+const maxLoggedPriors = 10
 
 // shortfall describes an unmet prior: how many endpoints this server knows, and how many clients have the prior.
 type shortfall struct{ known, clients int }
 
-func note(short map[prior]shortfall, p prior, known int) {
+func recordShortfall(shortfalls map[prior]shortfall, p prior, known int) {
 	if p.endpoints > 0 && p.endpoints <= known { // The prior was met at the last moment.
 		return
 	}
-	short[p] = shortfall{known, short[p].clients + 1}
+	shortfalls[p] = shortfall{known, shortfalls[p].clients + 1}
 }
 
 // logShortfalls logs the priors that keep clients waiting or, once priors have expired, those that were never met.
-func (c *priors) report(short map[prior]shortfall, open bool, until time.Time) {
+func (c *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool, until time.Time) {
 	level, message := slog.LevelWarn, "clients held more endpoints than this server has found since it started: sending the known ones"
-	if open {
+	if active {
 		level, message = slog.LevelInfo, "clients hold more endpoints than this server knows yet: not answering until it knows as many"
 	}
 	lines := 0
-	for p, s := range short {
-		if lines++; lines > maxLogged {
-			c.logger.Log(context.Background(), level, message, "further", len(short)-maxLogged)
+	for p, s := range shortfalls {
+		if lines++; lines > maxLoggedPriors {
+			c.logger.Log(context.Background(), level, message, "further", len(shortfalls)-maxLoggedPriors)
 			return
 		}
 		attrs := []any{"services", p.services, "before", p.endpoints, "now", s.known, "clients", s.clients}
-		if open {
+		if active {
 			attrs = append(attrs, "until", until.Format(time.RFC3339))
 		}
 		c.logger.Log(context.Background(), level, message, attrs...)
@@ -286,7 +286,7 @@ func (c *priors) report(short map[prior]shortfall, open bool, until time.Time) {
 }
 
 // stopReviews stops checking priors.
-func (c *Cache) endPriors() {
+func (c *Cache) stopReviews() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.priors.closed = true

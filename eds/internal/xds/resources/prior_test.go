@@ -41,7 +41,7 @@ func remembering(t *testing.T, f func(s *server, log *bytes.Buffer)) {
 }
 
 // arrive opens a stream with a prior, and counts its answers.
-func arrive(s *server, ch Interest, names ...string) *atomic.Int32 {
+func arrive(s *server, ch WatchRequest, names ...string) *atomic.Int32 {
 	w, _, _, _ := counted(false, names...)
 	n := new(atomic.Int32)
 	ch.Add = names
@@ -50,9 +50,9 @@ func arrive(s *server, ch Interest, names ...string) *atomic.Int32 {
 }
 
 // priorsIn are the ways in which a stream says what it has of "web".
-var priorsIn = map[string]func(version string) Interest{
-	"state of the world": func(v string) Interest { return Interest{Due: true, Prior: v} },
-	"delta":              func(v string) Interest { return Interest{Priors: true, Initial: map[string]string{"web": v}} },
+var priorsIn = map[string]func(version string) WatchRequest{
+	"state of the world": func(v string) WatchRequest { return WatchRequest{Due: true, Prior: v} },
+	"delta":              func(v string) WatchRequest { return WatchRequest{Priors: true, Initial: map[string]string{"web": v}} },
 }
 
 func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
@@ -71,7 +71,7 @@ func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
 				more := five(5)
 				more.Endpoints[0].Weight = 7 // else there is nothing to send over delta
 				s.Update(settled(more))
-				time.Sleep(2 * reviewEvery)
+				time.Sleep(2 * reviewInterval)
 				if answers.Load() != 1 {
 					t.Errorf("answered %d times once all are known, want once", answers.Load())
 				}
@@ -148,11 +148,11 @@ func TestClientIsAnsweredAtOnce(t *testing.T) {
 func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 	remembering(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := counted(false, "web")
-		s.cache.Watch(w, Interest{Add: []string{"web"}, Due: true, Prior: held(5)}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Due: true, Prior: held(5)}, notify)
 		other := five(5)
 		other.Name = "other"
 		w.Names = NamesOf([]string{"other", "web"})
-		s.cache.Watch(w, Interest{Add: []string{"other"}}, notify) // before gossip has settled
+		s.cache.Watch(w, WatchRequest{Add: []string{"other"}}, notify) // before gossip has settled
 		s.Update(settled(five(1), other))
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -160,7 +160,7 @@ func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 			t.Fatal("answered with 1 of the 5 endpoints that it holds of web")
 		}
 		s.Update(settled(five(5), other))
-		time.Sleep(2 * reviewEvery)
+		time.Sleep(2 * reviewInterval)
 		synctest.Wait()
 		if *answers != 1 {
 			t.Errorf("answered %d times once all are known, want once", *answers)
@@ -172,9 +172,9 @@ func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	remembering(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := counted(false, "web")
-		s.cache.Watch(w, Interest{Add: []string{"web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
-		s.cache.Watch(w, Interest{Remove: []string{"web"}}, notify)
-		s.cache.Watch(w, Interest{Add: []string{"web"}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Remove: []string{"web"}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}}, notify)
 		s.Update(settled(five(5)))
 		synctest.Wait()
 		if *answers != 1 {
@@ -189,18 +189,18 @@ func TestDeltaClientIsAnsweredAboutItsOtherServices(t *testing.T) {
 		other.Name = "other"
 		s.Update(settled(other))
 		w, _, notify, answers := counted(false, "other", "web")
-		s.cache.Watch(w, Interest{Add: []string{"other", "web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
 		if *answers != 1 {
 			t.Fatal("not answered about a service that it holds nothing of")
 		}
 		if p := s.cache.Collect(w, false); len(p.Assignments) != 1 || p.Assignments[0].Name != "other" {
 			t.Errorf("answered with %v", p.Assignments)
 		}
-		s.cache.Watch(w, Interest{}, notify)
+		s.cache.Watch(w, WatchRequest{}, notify)
 		more := five(5)
 		more.Endpoints[0].Weight = 7
 		s.Update(settled(more, other))
-		time.Sleep(2 * reviewEvery)
+		time.Sleep(2 * reviewInterval)
 		synctest.Wait()
 		if p := s.cache.Collect(w, false); *answers != 2 || len(p.Assignments) != 1 || p.Assignments[0].Name != "web" {
 			t.Errorf("answered %d times, at last with %v", *answers, p.Assignments)

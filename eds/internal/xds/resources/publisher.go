@@ -38,15 +38,15 @@ type Publisher struct {
 
 	notifying sync.WaitGroup // Tracks the notification goroutines, which Close waits for.
 
-	departing atomic.Bool // True while any endpoint is leaving.
-	looking   atomic.Bool // True while a call to checkDepartures is pending.
+	hasDepartures  atomic.Bool // True while any endpoint is leaving.
+	checkScheduled atomic.Bool // True while a call to checkDepartures is pending.
 
 	mu       sync.Mutex // Guards the fields below. It must be locked before any other mutex.
 	settled  bool
-	ready    bool                // True if the latest snapshot may be sent to clients.
-	services map[string]*serving // Keyed by name.
-	leaving  map[string]*serving // The services that have a leaving endpoint.
-	timer    *time.Timer         // Fires when an unacknowledged departure times out. Nil until the first departure.
+	ready    bool                     // True if the latest snapshot may be sent to clients.
+	services map[string]*serviceState // Keyed by name.
+	leaving  map[string]*serviceState // The services that have a leaving endpoint.
+	timer    *time.Timer              // Fires when an unacknowledged departure times out. Nil until the first departure.
 	closed   bool
 }
 
@@ -55,10 +55,10 @@ func NewPublisher(opts PublisherOptions) *Publisher {
 		PublisherOptions: opts,
 		keys:             assignment.KeysOf(opts.Subsets),
 		tags:             slices.Compact(slices.Sorted(slices.Values(slices.Concat(opts.Subsets...)))),
-		services:         make(map[string]*serving),
-		leaving:          make(map[string]*serving),
+		services:         make(map[string]*serviceState),
+		leaving:          make(map[string]*serviceState),
 	}
-	p.Cache.compared = p.ReleaseSoon
+	p.Cache.onCompared = p.CheckDeparturesSoon
 	return p
 }
 
@@ -67,35 +67,35 @@ func (p *Publisher) Update(snap *registry.Snapshot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	p.Cache.know(snap, now)
-	touched := p.take(snap, now)
+	p.Cache.countEndpoints(snap, now)
+	touched := p.applySnapshot(snap, now)
 	p.settled, p.ready = snap.Settled, snap.Ready()
 	p.publish(touched)
-	p.release(now) // Endpoints of a service without subscribers are removed immediately.
+	p.finishDepartures(now) // Endpoints of a service without subscribers are removed immediately.
 }
 
 // applySnapshot updates the state of every service, and returns the services that changed.
-func (p *Publisher) take(snap *registry.Snapshot, now time.Time) (touched []*serving) {
-	farewell := p.Farewell
+func (p *Publisher) applySnapshot(snap *registry.Snapshot, now time.Time) (touched []*serviceState) {
+	departureTimeout := p.Farewell
 	if !p.settled { // No client has received any endpoints yet, so removals need only one step.
-		farewell = 0
+		departureTimeout = 0
 	}
-	for _, sv := range p.services {
-		sv.known = false
+	for _, svc := range p.services {
+		svc.known = false
 	}
 	for _, service := range snap.Services {
-		if sv := p.want(service, now, farewell); sv != nil {
-			touched = append(touched, sv)
+		if svc := p.applyService(service, now, departureTimeout); svc != nil {
+			touched = append(touched, svc)
 		}
 	}
-	stays := func(id uuid.UUID) bool { return finishes(snap, id) }
-	for _, sv := range p.services {
-		if !sv.known {
-			sv.settings.Dropped = 0
-			sv.want(nil, now, farewell)
-			touched = append(touched, sv)
+	shouldLinger := func(id uuid.UUID) bool { return isDrainingApplication(snap, id) }
+	for _, svc := range p.services {
+		if !svc.known {
+			svc.settings.Dropped = 0
+			svc.setEndpoints(nil, now, departureTimeout)
+			touched = append(touched, svc)
 		}
-		sv.stay(stays, now, farewell)
+		svc.updateLingering(shouldLinger, now, departureTimeout)
 	}
 	return touched
 }
@@ -103,49 +103,49 @@ func (p *Publisher) take(snap *registry.Snapshot, now time.Time) (touched []*ser
 // isDrainingApplication reports whether a member is draining the endpoint of another process, which it will stop once
 // no request is in flight. Such an endpoint has to linger in the assignment, because Envoy reports requests only for
 // endpoints that it has.
-func finishes(snap *registry.Snapshot, id uuid.UUID) bool {
+func isDrainingApplication(snap *registry.Snapshot, id uuid.UUID) bool {
 	m, known := snap.Member(id)
 	return known && m.Probe.OnBehalf && m.Liveness == fleet.Alive && m.Endpoint.Health == fleet.Draining
 }
 
 // applyService updates the state of one service, and returns nil if nothing changed. It validates the service again
 // regardless of its source, and omits and logs anything that Envoy would reject.
-func (p *Publisher) want(service registry.Service, now time.Time, farewell time.Duration) *serving {
-	sv := p.services[service.Name]
-	fresh := sv == nil
-	if fresh {
+func (p *Publisher) applyService(service registry.Service, now time.Time, departureTimeout time.Duration) *serviceState {
+	svc := p.services[service.Name]
+	isNew := svc == nil
+	if isNew {
 		if err := fleet.CheckService(service.Name); err != nil {
 			p.Logger.Error("service left out: Envoy would reject it", "err", err)
 			return nil
 		}
-		sv = &serving{name: service.Name}
-		p.services[service.Name] = sv
+		svc = &serviceState{name: service.Name}
+		p.services[service.Name] = svc
 	}
-	sv.known = true
+	svc.known = true
 	settings := p.settings(service)
-	same := !fresh && sv.settings.Equal(settings)
+	same := !isNew && svc.settings.Equal(settings)
 	if !same {
-		sv.settings = settings
+		svc.settings = settings
 	}
-	if same && (service.Same(sv.offered) || sv.bad == "" && assignment.ServesSame(service, sv.wanted)) {
+	if same && (service.Same(svc.source) || svc.invalidReason == "" && assignment.ServesSame(service, svc.endpoints)) {
 		return nil
 	}
-	sv.offered = service
-	endpoints, bad := assignment.ValidEndpoints(service, sv.wanted)
-	p.leftOut(sv, bad)
-	if same && assignment.SameEndpoints(endpoints, sv.wanted) {
+	svc.source = service
+	endpoints, invalid := assignment.ValidEndpoints(service, svc.endpoints)
+	p.logInvalidEndpoints(svc, invalid)
+	if same && assignment.SameEndpoints(endpoints, svc.endpoints) {
 		return nil
 	}
-	sv.want(endpoints, now, farewell)
+	svc.setEndpoints(endpoints, now, departureTimeout)
 	// New settings change each endpoint's share of the traffic, so callers that wait for an endpoint must wait for this
 	// push.
-	if !fresh && !same {
-		sv.hurries = true
+	if !isNew && !same {
+		svc.urgent = true
 		for _, h := range endpoints {
-			sv.moved = append(sv.moved, h.Addr)
+			svc.changedAddrs = append(svc.changedAddrs, h.Addr)
 		}
 	}
-	return sv
+	return svc
 }
 
 // settings returns the assignment settings for a service.
@@ -161,48 +161,48 @@ func (p *Publisher) settings(service registry.Service) assignment.Settings {
 }
 
 // logInvalidEndpoints logs the endpoints that were omitted from a service, unless they are the same as last time.
-func (p *Publisher) leftOut(sv *serving, bad error) {
-	was := sv.bad
-	if sv.bad = ""; bad != nil {
-		sv.bad = bad.Error()
+func (p *Publisher) logInvalidEndpoints(svc *serviceState, invalid error) {
+	was := svc.invalidReason
+	if svc.invalidReason = ""; invalid != nil {
+		svc.invalidReason = invalid.Error()
 	}
-	if bad != nil && sv.bad != was {
-		p.Logger.Error("endpoints left out of the assignment: Envoy would reject it with them", "service", sv.name, "err", bad)
+	if invalid != nil && svc.invalidReason != was {
+		p.Logger.Error("endpoints left out of the assignment: Envoy would reject it with them", "service", svc.name, "err", invalid)
 	}
 }
 
 // publish pushes the changes of the given services to the cache and the ledger. The caller must hold mu.
-func (p *Publisher) publish(touched []*serving) {
+func (p *Publisher) publish(touched []*serviceState) {
 	var changed []*resource
 	var gone []string
 	next := p.Cache.Seq() + 1
-	for _, sv := range touched {
-		sv.announced(next)
-		if r := sv.build(); r != sv.current {
-			sv.current = r
+	for _, svc := range touched {
+		svc.stampDepartures(next)
+		if r := svc.buildResource(); r != svc.current {
+			svc.current = r
 			changed = append(changed, r)
 		}
-		if len(sv.leaving) > 0 {
-			p.leaving[sv.name] = sv
+		if len(svc.leaving) > 0 {
+			p.leaving[svc.name] = svc
 			continue
 		}
-		delete(p.leaving, sv.name)
-		if !sv.known && len(sv.gone) == 0 {
-			delete(p.services, sv.name)
-			gone = append(gone, sv.name)
+		delete(p.leaving, svc.name)
+		if !svc.known && len(svc.gone) == 0 {
+			delete(p.services, svc.name)
+			gone = append(gone, svc.name)
 		}
 	}
 	// Set this first, because a client may acknowledge the push before update returns.
-	p.departing.Store(len(p.leaving) > 0)
+	p.hasDepartures.Store(len(p.leaving) > 0)
 	seq, notified := p.Cache.update(p.ready, changed, gone)
 	p.notify(notified)
 	if len(touched) == 0 {
 		return
 	}
 	published := make([]ledger.Publication, len(touched))
-	for i, sv := range touched {
-		_, kept := p.services[sv.name]
-		published[i] = ledger.Publication{Service: sv.name, Changes: sv.changes(), Gone: !kept}
+	for i, svc := range touched {
+		_, kept := p.services[svc.name]
+		published[i] = ledger.Publication{Service: svc.name, Changes: svc.takeChanges(), Gone: !kept}
 	}
 	p.Ledger.RecordPush(seq, published)
 }
@@ -223,7 +223,7 @@ func (p *Publisher) Preview(service registry.Service) (version string, clients i
 	}
 	// Invalid endpoints are logged only when the change is really applied.
 	endpoints, _ := assignment.ValidEndpoints(service, nil)
-	current := p.Cache.gathered([]string{service.Name}).resources[0].Assignment
+	current := p.Cache.lockAndGather([]string{service.Name}).resources[0].Assignment
 	next := assignment.New(service.Name, assignment.WrapEndpoints(endpoints), current)
 	next.Settings = p.settings(service)
 	if next.Equal(current) {

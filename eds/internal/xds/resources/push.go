@@ -24,18 +24,18 @@ type Push struct {
 
 // setAssignments picks an assignment from each resource, converts it to the client's variant, and seals the push. The
 // caller must not hold Cache.mu.
-func (p *Push) choose(form func(*resource) *assignment.Assignment) {
+func (p *Push) setAssignments(pick func(*resource) *assignment.Assignment) {
 	p.Assignments = make([]*assignment.Assignment, len(p.resources))
 	for i, r := range p.resources {
-		p.Assignments[i] = p.view(form(r))
+		p.Assignments[i] = p.view(pick(r))
 	}
 	p.seal()
 }
 
 // AddDeparted adds, as unhealthy, the recently removed endpoints that a REST client still has. ackedSeq returns the
 // push up to which the client has acknowledged a name.
-func (p *Push) AddDeparted(since func(name string) uint64, now time.Time) {
-	p.choose(func(r *resource) *assignment.Assignment { return r.missed(since(r.Name), now) })
+func (p *Push) AddDeparted(ackedSeq func(name string) uint64, now time.Time) {
+	p.setAssignments(func(r *resource) *assignment.Assignment { return r.forPoller(ackedSeq(r.Name), now) })
 }
 
 // seal sorts the assignments by name, encodes them if necessary, and sets the version.

@@ -15,13 +15,13 @@ type departure struct {
 	dead bool // True if the endpoint is leaving because it is unreachable or unhealthy.
 	// True if the endpoint stays, as unhealthy, until its member has left, so that clients report its requests in
 	// flight.
-	stays bool
-	seq   uint64 // The push that announces the departure. Zero until that push is prepared.
-	until time.Time
+	lingers  bool
+	seq      uint64 // The push that announces the departure. Zero until that push is prepared.
+	deadline time.Time
 }
 
 // isExpired reports whether d is too old to be sent to any client.
-func (d departure) old(now time.Time) bool { return now.Sub(d.until) > goneFor }
+func (d departure) isExpired(now time.Time) bool { return now.Sub(d.deadline) > departureRetention }
 
 // resource is what the cache serves under a name: an assignment and the endpoints that recently left it. It is
 // immutable, apart from its cache of derived assignments.
@@ -32,41 +32,41 @@ type resource struct {
 	// True if the only changes from the previous resource are new endpoints, weights or metadata.
 	canWait bool
 
-	mu    sync.Mutex
-	steps map[step]*assignment.Assignment // Caches the results of forStream.
+	mu      sync.Mutex
+	derived map[departureKey]*assignment.Assignment // Caches the results of forStream.
 }
 
 // departureKey identifies the clients that receive the same assignment while endpoints are leaving.
-type step struct {
-	shown   int // Number of departures that the clients are sent.
+type departureKey struct {
+	visible int // Number of departures that the clients are sent.
 	noPanic bool
 }
 
 // emptyResource returns the resource of a service without endpoints.
-func nothing(name string) *resource { return &resource{Assignment: assignment.Empty(name)} }
+func emptyResource(name string) *resource { return &resource{Assignment: assignment.Empty(name)} }
 
 // buildResource returns the resource for the service's current state. It returns the existing resource if nothing has
 // changed.
-func (s *serving) build() *resource {
+func (s *serviceState) buildResource() *resource {
 	var before *assignment.Assignment
 	if s.current != nil {
 		before = s.current.Assignment
 	}
-	a := assignment.New(s.name, assignment.WrapEndpoints(s.wanted), before)
+	a := assignment.New(s.name, assignment.WrapEndpoints(s.endpoints), before)
 	a.Settings = s.settings
 	if before != nil && before.Equal(a) {
 		a = before
 	}
-	r := &resource{Assignment: a, leaving: slices.Clone(s.leaving), gone: slices.Clone(s.gone), canWait: !s.hurries}
-	s.hurries = false
-	if s.current != nil && s.current.same(r) {
+	r := &resource{Assignment: a, leaving: slices.Clone(s.leaving), gone: slices.Clone(s.gone), canWait: !s.urgent}
+	s.urgent = false
+	if s.current != nil && s.current.equal(r) {
 		return s.current
 	}
 	return r
 }
 
 // equal reports whether r and o produce the same content for every stream.
-func (r *resource) same(o *resource) bool {
+func (r *resource) equal(o *resource) bool {
 	return r.Assignment.Equal(o.Assignment) && slices.EqualFunc(r.leaving, o.leaving, func(a, b departure) bool {
 		return a.seq == b.seq && a.Addr == b.Addr && a.ID == b.ID
 	})
@@ -74,10 +74,10 @@ func (r *resource) same(o *resource) bool {
 
 // forStream returns the assignment for a stream whose client has acknowledged push seq. It includes, as unhealthy, the
 // lingering endpoints and those that started to leave after seq. noPanic has the same meaning as Watcher.NoPanic.
-func (r *resource) after(seq uint64, noPanic bool) *assignment.Assignment {
+func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	n := 0
 	for i := range r.leaving {
-		if r.leaving[i].shown(seq) {
+		if r.leaving[i].isVisible(seq) {
 			n++
 		}
 	}
@@ -86,28 +86,28 @@ func (r *resource) after(seq uint64, noPanic bool) *assignment.Assignment {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := step{n, noPanic}
-	if a := r.steps[s]; a != nil {
+	key := departureKey{n, noPanic}
+	if a := r.derived[key]; a != nil {
 		return a
 	}
-	if r.steps == nil {
-		r.steps = make(map[step]*assignment.Assignment)
+	if r.derived == nil {
+		r.derived = make(map[departureKey]*assignment.Assignment)
 	}
-	r.steps[s] = r.with(slices.DeleteFunc(slices.Clone(r.leaving), func(d departure) bool { return !d.shown(seq) }), noPanic)
-	return r.steps[s]
+	r.derived[key] = r.withUnhealthy(slices.DeleteFunc(slices.Clone(r.leaving), func(d departure) bool { return !d.isVisible(seq) }), noPanic)
+	return r.derived[key]
 }
 
 // isVisible reports whether d is sent to a client that has acknowledged push seq.
-func (d *departure) shown(seq uint64) bool { return d.stays || d.seq > seq }
+func (d *departure) isVisible(seq uint64) bool { return d.lingers || d.seq > seq }
 
 // allDeparturesAcked reports whether a client that has acknowledged push seq knows of every departure.
-func (r *resource) told(seq uint64) bool {
+func (r *resource) allDeparturesAcked(seq uint64) bool {
 	return !slices.ContainsFunc(r.leaving, func(d departure) bool { return d.seq > seq })
 }
 
 // forPoller returns the assignment for a REST client that has acknowledged push seq.
-func (r *resource) missed(seq uint64, now time.Time) *assignment.Assignment {
-	return r.with(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool { return !d.shown(seq) || d.old(now) }), false)
+func (r *resource) forPoller(seq uint64, now time.Time) *assignment.Assignment {
+	return r.withUnhealthy(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool { return !d.isVisible(seq) || d.isExpired(now) }), false)
 }
 
 // withUnhealthy returns the assignment with the leaving endpoints added as unhealthy.
@@ -116,9 +116,9 @@ func (r *resource) missed(seq uint64, now time.Time) *assignment.Assignment {
 // is 50% by default). Dead endpoints are therefore omitted immediately if no more than half of the result would be
 // healthy. Lingering endpoints are omitted if less than half would be healthy, unless the client has panic mode
 // disabled.
-func (r *resource) with(leaving []departure, noPanic bool) *assignment.Assignment {
-	if half := len(r.Endpoints); half <= len(leaving) {
-		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool { return d.dead || d.stays && half < len(leaving) && !noPanic })
+func (r *resource) withUnhealthy(leaving []departure, noPanic bool) *assignment.Assignment {
+	if healthy := len(r.Endpoints); healthy <= len(leaving) {
+		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool { return d.dead || d.lingers && healthy < len(leaving) && !noPanic })
 	}
 	if len(leaving) == 0 {
 		return r.Assignment

@@ -33,6 +33,6 @@ func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 	p.Update(after)
 	w := NewWatcher(&c.Acks)
 	for b.Loop() {
-		p.Unfinished(w, items)
+		p.PendingRemovals(w, items)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // ClientState tracks what a client has been sent and has acknowledged. ledger.Acks implements it. Its methods may be
 // called while the cache is locked, so they must not call the cache.
-type Holder interface {
+type ClientState interface {
 	// MarkCurrent notes that the client came with the current content of names, and as of
 	// which push sequence number.
 	MarkCurrent(seq uint64, items []ledger.Item)
@@ -36,46 +36,46 @@ type Holder interface {
 }
 
 // Variant holds the properties of a client that determine which variant of an assignment it receives.
-type Form struct {
+type Variant struct {
 	At   zoneaware.Client
 	Uses assignment.MetadataFilter
 }
 
-func (f Form) of(a *assignment.Assignment) *assignment.Assignment {
+func (f Variant) apply(a *assignment.Assignment) *assignment.Assignment {
 	return a.ZoneView(f.At).Lean(f.Uses)
 }
 
 // Watcher holds one stream's subscriptions, and tracks which of them have changed since they were last sent.
 type Watcher struct {
-	client Holder
+	client ClientState
 
 	// These fields may be set only before the first call to Watch.
-	Form
+	Variant
 	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
 	NoPanic bool
 	// ApertureID determines the client's parts. If it is 0, the client receives all endpoints.
 	Who aperture.Client
 
-	seats sync.Map // Maps service names to *partSubscription. Writes require Cache.mu.
+	partSubscriptions sync.Map // Maps service names to *partSubscription. Writes require Cache.mu.
 
 	Names Names // Names is written only by the stream's goroutine, and only through SetNames after the first Watch.
 
 	// The remaining fields are guarded by Cache.mu.
-	id      uint64              // Assigned by the first Watch, in ascending order.
-	all     bool                // True for a wildcard subscription.
-	stale   map[string]struct{} // Names that were changed or newly subscribed since they were last sent.
-	due     bool                // True if the client needs a response even though nothing is stale.
-	initial map[string]string   // The versions that the client connected with. Nil once they have been compared.
-	queued  bool                // True if notify has been called and nothing has been collected since.
+	id          uint64              // Assigned by the first Watch, in ascending order.
+	all         bool                // True for a wildcard subscription.
+	stale       map[string]struct{} // Names that were changed or newly subscribed since they were last sent.
+	mustRespond bool                // True if the client needs a response even though nothing is stale.
+	initial     map[string]string   // The versions that the client connected with. Nil once they have been compared.
+	queued      bool                // True if notify has been called and nothing has been collected since.
 	// Called once, with the cache locked, and must not block. Nil while no watch is open.
-	notify  func()
-	opened  uint64      // Counts watches, so that a late cancel cannot close a newer watch.
-	hurries bool        // True if a stale name must not be delayed.
-	rests   time.Time   // Non-urgent changes are delayed until this time. See startCooldown.
-	wakes   *time.Timer // Fires at cooldownEnd. Nil while nothing is delayed.
+	notify        func()
+	watchCount    uint64      // Counts watches, so that a late cancel cannot close a newer watch.
+	urgent        bool        // True if a stale name must not be delayed.
+	cooldownEnd   time.Time   // Non-urgent changes are delayed until this time. See startCooldown.
+	cooldownTimer *time.Timer // Fires at cooldownEnd. Nil while nothing is delayed.
 
 	// What the client had when it connected, which may be more than this server knows. See prior.go.
-	priors bool // True if the versions in initial are treated as priors.
+	initialIsPrior bool // True if the versions in initial are treated as priors.
 	// For state of the world, the combined version of all names. Empty once it has been met.
 	prior      string
 	priorNames Names             // The names that prior covers.
@@ -83,12 +83,12 @@ type Watcher struct {
 }
 
 // NewWatcher returns a watcher without any subscriptions.
-func NewWatcher(client Holder) *Watcher {
+func NewWatcher(client ClientState) *Watcher {
 	return &Watcher{client: client, stale: make(map[string]struct{})}
 }
 
 // WatchRequest describes how a discovery request changes a watcher's subscriptions.
-type Interest struct {
+type WatchRequest struct {
 	Add, Remove []string // An added name is sent even if its content has not changed.
 	Resend      []string // Resend lists already subscribed names that must be sent again.
 	All         bool     // All is true if the subscription is a wildcard from now on.
@@ -108,7 +108,7 @@ type Interest struct {
 }
 
 // SetNames sets the names that a stream subscribes to. The caller must then call Watch with the difference.
-func (c *Cache) Rename(w *Watcher, names Names) {
+func (c *Cache) SetNames(w *Watcher, names Names) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.Names = names
@@ -116,16 +116,16 @@ func (c *Cache) Rename(w *Watcher, names Names) {
 
 // RecheckAccess resends each subscribed service for which changed returns true, meaning that the client has gained or
 // lost access to it.
-func (c *Cache) Review(w *Watcher, changed func(name string) bool) {
+func (c *Cache) RecheckAccess(w *Watcher, changed func(name string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w.hurries = true
+	w.urgent = true
 	for _, h := range w.Names {
 		if changed(h.Value()) {
 			w.stale[h.Value()] = struct{}{}
-			if e := c.entries[h.Value()]; e.watched(w) {
-				c.exit(e, w)
-				c.enter(e, w)
+			if e := c.entries[h.Value()]; e.isWatchedBy(w) {
+				c.leavePopulation(e, w)
+				c.joinPopulation(e, w)
 			}
 		}
 	}
@@ -136,20 +136,20 @@ func (c *Cache) Review(w *Watcher, changed func(name string) bool) {
 			}
 		}
 	}
-	c.fire(w)
+	c.notifyIfDue(w)
 }
 
 // Resend sends the subscribed services among names again, even if the client already has them.
 func (c *Cache) Resend(w *Watcher, names []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w.hurries = true
+	w.urgent = true
 	for _, name := range names {
-		if e := c.entries[name]; w.all || e.watched(w) {
+		if e := c.entries[name]; w.all || e.isWatchedBy(w) {
 			w.stale[name] = struct{}{}
 		}
 	}
-	c.fire(w)
+	c.notifyIfDue(w)
 }
 
 // view returns the assignment in the client's variant, or an empty assignment if the client may not read the service.
@@ -157,7 +157,7 @@ func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name)
 	}
-	return w.of(a)
+	return w.apply(a)
 }
 
 // version returns the version of view(a). It avoids encoding the lean variant, because the cache is locked.
@@ -170,72 +170,72 @@ func (w *Watcher) version(a *assignment.Assignment) string {
 
 // isUpToDate reports whether a client with the given version already has the content that it would receive, possibly
 // with more metadata.
-func (w *Watcher) has(version string, a *assignment.Assignment) bool {
+func (w *Watcher) isUpToDate(version string, a *assignment.Assignment) bool {
 	current := w.version(a)
 	return version == current || w.Uses.Version(version) == current
 }
 
 // isVisibleToWildcard reports whether a service is sent to w on account of a wildcard subscription. A service that the
 // client may not read is sent only if the client had it before, so that its endpoints are removed.
-func (w *Watcher) learns(name string) bool {
+func (w *Watcher) isVisibleToWildcard(name string) bool {
 	return w.client.Denied(name) == "" || w.client.AckedSeq(name) > 0
 }
 
 // maxRetainedStale is the largest map of stale names that is reused rather than released.
-const keptStale = 32
+const maxRetainedStale = 32
 
-func (c *Cache) subscribe(w *Watcher, ch Interest) {
+func (c *Cache) subscribe(w *Watcher, change WatchRequest) {
 	if w.id == 0 {
 		c.lastID++
 		w.id = c.lastID
 		c.watchers[w] = struct{}{}
 	}
-	w.due = w.due || ch.Due
-	w.queued = w.queued && !ch.Fresh
-	w.hurries = w.hurries || len(ch.Add)+len(ch.Resend) > 0 || ch.All && !w.all
-	w.rest(ch.Rest)
-	if ch.Initial != nil {
-		w.initial, w.priors = maps.Clone(ch.Initial), ch.Priors
+	w.mustRespond = w.mustRespond || change.Due
+	w.queued = w.queued && !change.Fresh
+	w.urgent = w.urgent || len(change.Add)+len(change.Resend) > 0 || change.All && !w.all
+	w.startCooldown(change.Rest)
+	if change.Initial != nil {
+		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.Priors
 	}
 	// Names that are subscribed later are not covered by that version.
-	if w.prior = cmp.Or(ch.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 {
+	if w.prior = cmp.Or(change.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 {
 		w.priorNames = w.Names
 	}
-	if len(w.stale) == 0 && len(ch.Add) > keptStale { // Allocate the map at its final size.
-		w.stale = make(map[string]struct{}, len(ch.Add))
+	if len(w.stale) == 0 && len(change.Add) > maxRetainedStale { // Allocate the map at its final size.
+		w.stale = make(map[string]struct{}, len(change.Add))
 	}
-	for _, name := range ch.Add {
-		e := c.entry(name)
+	for _, name := range change.Add {
+		e := c.ensureEntry(name)
 		if i, ok := e.search(w); !ok {
 			e.watchers = slices.Insert(e.watchers, i, w)
-			c.enter(e, w)
+			c.joinPopulation(e, w)
 		}
 		w.stale[name] = struct{}{}
 	}
-	for _, name := range ch.Remove {
+	for _, name := range change.Remove {
 		delete(w.stale, name)
 		delete(w.initial, name)
 		delete(w.withheld, name)
-		c.drop(w, name)
+		c.unsubscribe(w, name)
 	}
-	for _, name := range ch.Resend {
+	for _, name := range change.Resend {
 		w.stale[name] = struct{}{}
 	}
-	if ch.All && !w.all {
+	if change.All && !w.all {
 		c.wildcard[w] = struct{}{}
-		c.markKnown(w)
-	} else if !ch.All && w.all {
+		c.markAllStale(w)
+	} else if !change.All && w.all {
 		delete(c.wildcard, w)
 		maps.DeleteFunc(w.stale, func(name string, _ struct{}) bool { return !w.Names.Has(name) })
 	}
-	w.all = ch.All
+	w.all = change.All
 }
 
 // markAllStale marks what a new wildcard watcher must be sent: every known service, and every service that the client
 // connected with, since it may no longer exist.
-func (c *Cache) markKnown(w *Watcher) {
+func (c *Cache) markAllStale(w *Watcher) {
 	for name, e := range c.entries {
-		if e.known && w.learns(name) {
+		if e.known && w.isVisibleToWildcard(name) {
 			w.stale[name] = struct{}{}
 		}
 	}
@@ -246,11 +246,11 @@ func (c *Cache) markKnown(w *Watcher) {
 
 // markStale marks name stale, and appends w to touched if it needs a notification. It needs none if a name that is at
 // least as urgent and not withheld was already stale, because w is then about to be notified or has no open watch.
-func (w *Watcher) mark(name string, canWait bool, touched []*Watcher) []*Watcher {
-	if len(w.stale) == len(w.withheld) || !canWait && !w.hurries {
+func (w *Watcher) markStale(name string, canWait bool, touched []*Watcher) []*Watcher {
+	if len(w.stale) == len(w.withheld) || !canWait && !w.urgent {
 		touched = append(touched, w)
 	}
 	w.stale[name] = struct{}{}
-	w.hurries = w.hurries || !canWait
+	w.urgent = w.urgent || !canWait
 	return touched
 }

@@ -59,12 +59,12 @@ func TestLastEndpointStaysForClientsThatUseNoUnhealthyOne(t *testing.T) {
 	s.Update(settled(one))
 	s.Update(drained)
 	for _, noPanic := range []bool{true, false, true} {
-		if got := s.Stays("web", addr, noPanic); got != noPanic {
+		if got := s.IsLingering("web", addr, noPanic); got != noPanic {
 			t.Errorf("with a panic threshold of 0 %v it stays: %v", noPanic, got)
 		}
 	}
-	s.LetGo("web", addr)
-	if s.Stays("web", addr, true) {
+	s.StopLingering("web", addr)
+	if s.IsLingering("web", addr, true) {
 		t.Error("it stays after it was let go")
 	}
 }
@@ -81,10 +81,10 @@ func TestEndpointOfAProgramLeavesOnceItIsLetGo(t *testing.T) {
 	s, addr := start(time.Hour), netip.MustParseAddrPort(hostB)
 	s.Update(settled(all))
 	s.Update(drained)
-	if !s.Stays("web", addr, false) {
+	if !s.IsLingering("web", addr, false) {
 		t.Error("clients do not have it while it drains")
 	}
-	s.LetGo("web", addr)
+	s.StopLingering("web", addr)
 	s.Update(drained)
 	if got := s.lines("web"); got != hostA {
 		t.Errorf("clients have %q, want %q", got, hostA)

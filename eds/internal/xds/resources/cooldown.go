@@ -8,25 +8,25 @@ import "time"
 // the first endpoint of a service are never delayed.
 
 // startCooldown delays non-urgent changes for d. It is called when w's client has acknowledged a response.
-func (w *Watcher) rest(d time.Duration) {
+func (w *Watcher) startCooldown(d time.Duration) {
 	if d > 0 {
-		w.rests = time.Now().Add(d)
+		w.cooldownEnd = time.Now().Add(d)
 	}
 }
 
 // deferForCooldown reports whether everything that w has to collect should wait for its cooldown to end. If so, it
 // schedules another check for that time. The caller must hold mu.
-func (c *Cache) later(w *Watcher, now time.Time) bool {
-	if w.hurries || w.due || !now.Before(w.rests) {
+func (c *Cache) deferForCooldown(w *Watcher, now time.Time) bool {
+	if w.urgent || w.mustRespond || !now.Before(w.cooldownEnd) {
 		return false
 	}
-	if w.wakes == nil {
-		w.wakes = time.AfterFunc(w.rests.Sub(now), func() {
+	if w.cooldownTimer == nil {
+		w.cooldownTimer = time.AfterFunc(w.cooldownEnd.Sub(now), func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			w.wakes = nil
+			w.cooldownTimer = nil
 			if _, open := c.watchers[w]; open {
-				c.fire(w)
+				c.notifyIfDue(w)
 			}
 		})
 	}

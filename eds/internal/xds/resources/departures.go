@@ -11,41 +11,41 @@ import (
 
 // finishDepartures removes the leaving endpoints whose departure has been acknowledged or has timed out, and sets the
 // timer for the rest. The push that announces their departure must already have been made. The caller must hold mu.
-func (p *Publisher) release(now time.Time) {
+func (p *Publisher) finishDepartures(now time.Time) {
 	if len(p.leaving) == 0 {
 		return
 	}
-	var touched []*serving
+	var touched []*serviceState
 	acked := p.Ledger.AckedByAll(slices.Collect(maps.Keys(p.leaving)))
-	for name, sv := range p.leaving {
-		known := func(_ netip.AddrPort, seq uint64) bool { return seq <= acked[name] }
-		if sv.current.HasParts() {
-			known = p.Ledger.Streams(name).AllAcked
+	for name, svc := range p.leaving {
+		isAcked := func(_ netip.AddrPort, seq uint64) bool { return seq <= acked[name] }
+		if svc.current.HasParts() {
+			isAcked = p.Ledger.Streams(name).AllAcked
 		}
-		if sv.release(now, known) {
-			touched = append(touched, sv)
+		if svc.finishDepartures(now, isAcked) {
+			touched = append(touched, svc)
 		}
 	}
 	if len(touched) > 0 {
 		p.publish(touched)
 	}
-	p.wake(now)
+	p.scheduleNextDeadline(now)
 }
 
 // scheduleNextDeadline sets the timer to the earliest deadline of any leaving endpoint.
-func (p *Publisher) wake(now time.Time) {
+func (p *Publisher) scheduleNextDeadline(now time.Time) {
 	var next time.Time
-	for _, sv := range p.leaving {
-		for _, d := range sv.leaving {
-			if next.IsZero() || d.until.Before(next) {
-				next = d.until
+	for _, svc := range p.leaving {
+		for _, d := range svc.leaving {
+			if next.IsZero() || d.deadline.Before(next) {
+				next = d.deadline
 			}
 		}
 	}
 	switch {
 	case next.IsZero() || p.closed:
 	case p.timer == nil:
-		p.timer = time.AfterFunc(next.Sub(now), p.look)
+		p.timer = time.AfterFunc(next.Sub(now), p.checkDepartures)
 	default:
 		p.timer.Reset(next.Sub(now))
 	}
@@ -53,34 +53,34 @@ func (p *Publisher) wake(now time.Time) {
 
 // CheckDeparturesSoon schedules a debounced check of the leaving endpoints. Call it after any event that a departure
 // may have been waiting for: a client acknowledged, unsubscribed or disconnected.
-func (p *Publisher) ReleaseSoon() {
+func (p *Publisher) CheckDeparturesSoon() {
 	p.Ledger.Signal()
-	if p.departing.Load() && p.looking.CompareAndSwap(false, true) {
-		time.AfterFunc(ackedTogether, p.look)
+	if p.hasDepartures.Load() && p.checkScheduled.CompareAndSwap(false, true) {
+		time.AfterFunc(ackDebounce, p.checkDepartures)
 	}
 }
 
 // checkDepartures is the timer callback that runs finishDepartures.
-func (p *Publisher) look() {
+func (p *Publisher) checkDepartures() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.looking.Store(false)
+	p.checkScheduled.Store(false)
 	if !p.closed {
-		p.release(time.Now())
+		p.finishDepartures(time.Now())
 	}
 }
 
 // PendingRemovals returns the services that must be sent to w's client again after it has acknowledged the given items.
 // In those services, the client has acknowledged that endpoints are leaving, but still has the endpoints.
-func (p *Publisher) Unfinished(w *Watcher, accepted []ledger.Item) (names []string) {
-	if !p.departing.Load() {
+func (p *Publisher) PendingRemovals(w *Watcher, accepted []ledger.Item) (names []string) {
+	if !p.hasDepartures.Load() {
 		return nil
 	}
-	for _, r := range p.Cache.leaving(accepted) { // The results have the same order as accepted.
+	for _, r := range p.Cache.withLeavingEndpoints(accepted) { // The results have the same order as accepted.
 		for accepted[0].Name != r.Name {
 			accepted = accepted[1:]
 		}
-		if since := w.client.AckedSeq(r.Name); r.told(since) && w.item(r.after(since, w.NoPanic)).Version != accepted[0].Version {
+		if since := w.client.AckedSeq(r.Name); r.allDeparturesAcked(since) && w.desiredItem(r.forStream(since, w.NoPanic)).Version != accepted[0].Version {
 			names = append(names, r.Name)
 		}
 	}
@@ -89,8 +89,8 @@ func (p *Publisher) Unfinished(w *Watcher, accepted []ledger.Item) (names []stri
 
 // Close stops the timers and notifications. Clients that still poll continue to see leaving endpoints as leaving.
 func (p *Publisher) Close() {
-	defer p.Cache.endPriors()
-	defer p.Cache.endQueue()
+	defer p.Cache.stopReviews()
+	defer p.Cache.stopComparisons()
 	defer p.notifying.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()

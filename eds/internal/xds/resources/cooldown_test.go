@@ -9,13 +9,13 @@ import (
 
 func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(Farewell)
+		s := start(DefaultDepartureTimeout)
 		w, ask, _, _ := counted(false, "web")
 		var n atomic.Int32
 		notify := func() { n.Add(1) }
 		acked := func(rest time.Duration) {
 			s.cache.Collect(w, false)
-			s.cache.Watch(w, Interest{Rest: rest}, notify)
+			s.cache.Watch(w, WatchRequest{Rest: rest}, notify)
 		}
 		notified := func(when string, want int32) {
 			t.Helper()
@@ -41,13 +41,13 @@ func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 			t.Errorf("it receives %d endpoints, want all", len(got))
 		}
 
-		s.cache.Watch(w, Interest{Rest: time.Second}, notify)
+		s.cache.Watch(w, WatchRequest{Rest: time.Second}, notify)
 		heavier := service("web", hostA, hostB, hostC)
 		heavier.Endpoints[0].Weight++
 		s.Update(settled(heavier))
 		notified("of another weight", 3)
 		s.Update(settled(service("web", hostB, hostC)))
 		notified("of an endpoint that leaves", 4)
-		s.cache.Forget(w)
+		s.cache.RemoveWatcher(w)
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 // silent is a server with one client that asked for web and acknowledges nothing.
 func silent() *server {
-	s := start(Farewell)
+	s := start(DefaultDepartureTimeout)
 	c, _ := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 	c.Acks.Subscribe([]string{"web"})
 	return s
@@ -30,30 +30,30 @@ func TestUnacknowledgedDepartureTakesOneSecond(t *testing.T) {
 		s := silent()
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
-		time.Sleep(Farewell / 2)
+		time.Sleep(DefaultDepartureTimeout / 2)
 		s.Update(settled(service("web"))) // the second one has a second of its own
-		time.Sleep(Farewell/2 - time.Millisecond)
+		time.Sleep(DefaultDepartureTimeout/2 - time.Millisecond)
 		s.assigns(t, "before a second is over", hostA+" leaves, "+hostB+" leaves")
 		time.Sleep(time.Millisecond)
 		s.assigns(t, "after a second", hostB+" leaves")
-		time.Sleep(Farewell / 2)
+		time.Sleep(DefaultDepartureTimeout / 2)
 		s.assigns(t, "after both", "")
 	})
 }
 
 func TestLaterDepartureDoesNotDelayAnEarlierOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(Farewell)
+		s := start(DefaultDepartureTimeout)
 		c, _ := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 		c.Acks.Subscribe([]string{"web"})
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
-		told, _ := s.cache.Lookup([]string{"web"}, "", Form{})
+		told, _ := s.cache.Lookup([]string{"web"}, "", Variant{})
 		s.Update(settled(service("web")))
 		c.Acks.RecordSent(told.Response("1"), true)
 		c.Acks.Ack("1")
-		s.ReleaseSoon()
-		time.Sleep(ackedTogether)
+		s.CheckDeparturesSoon()
+		time.Sleep(ackDebounce)
 		s.assigns(t, "with the first acknowledged", hostB+" leaves")
 	})
 }
@@ -65,9 +65,9 @@ func TestRemovedServiceIsForgottenAfterItsDepartures(t *testing.T) {
 		s.Update(settled())
 		s.Update(settled())
 		s.assigns(t, "at once", hostA+" leaves")
-		time.Sleep(Farewell)
+		time.Sleep(DefaultDepartureTimeout)
 		s.assigns(t, "after a second", "")
-		time.Sleep(goneFor + time.Nanosecond)
+		time.Sleep(departureRetention + time.Nanosecond)
 		s.Update(settled())
 		if len(s.services) != 0 || len(s.leaving) != 0 {
 			t.Errorf("%d services are kept, %d with endpoints that leave", len(s.services), len(s.leaving))
@@ -84,13 +84,13 @@ func TestServiceThatReturnsHasOnlyItsNewEndpoints(t *testing.T) {
 		s.assigns(t, "at once", hostA+" leaves, "+hostB)
 		s.Update(settled(service("web", hostB, hostC)))
 		s.assigns(t, "after another change", hostA+" leaves, "+hostB+", "+hostC)
-		time.Sleep(Farewell)
+		time.Sleep(DefaultDepartureTimeout)
 		s.assigns(t, "after a second", hostB+", "+hostC)
 	})
 }
 
 func TestDepartureWithoutClientsIsImmediate(t *testing.T) {
-	s := start(Farewell)
+	s := start(DefaultDepartureTimeout)
 	s.Update(settled(service("web", hostA, hostB)))
 	s.Update(settled(service("web", hostB)))
 	if got := s.lines("web"); got != hostB {
@@ -112,10 +112,10 @@ func TestEndpointThatIsLeavingWhenTheServerEndsStaysSo(t *testing.T) {
 		s := silent()
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
-		s.ReleaseSoon()
+		s.CheckDeparturesSoon()
 		s.Close()
 		s.Update(settled(service("web")))
-		time.Sleep(2 * Farewell)
+		time.Sleep(2 * DefaultDepartureTimeout)
 		s.assigns(t, "after the end", hostA+" leaves, "+hostB+" leaves")
 	})
 }
