@@ -12,19 +12,19 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// DefaultConnectTimeout is for a connection to an endpoint.
+// DefaultConnectTimeout is the default timeout for connecting to an endpoint.
 const DefaultConnectTimeout = 500 * time.Millisecond
 
-// maxRetries bounds the retries under way at one time for a service. Envoy's
-// default of 3 fails requests when a busy endpoint dies.
+// maxRetries limits the concurrent retries for a service. With Envoy's default of 3, requests fail when a busy endpoint
+// dies.
 const maxRetries = 1024
 
-// unlimited is in place of Envoy's limits of 1,024, which fail or delay requests and streams
-// past them.
+// unlimited replaces Envoy's default circuit breaker thresholds of 1,024, beyond which requests and streams fail or are
+// delayed.
 const unlimited = 1_000_000
 
-// Cluster gets its endpoints from EDS. An endpoint that EDS removes gets no further request,
-// regardless of health checks and of how few are left.
+// Cluster returns a cluster that gets its endpoints from EDS. An endpoint that EDS removes gets no further requests,
+// regardless of health checks and of how few endpoints remain.
 func Cluster(name, service string, eds *corev3.ConfigSource, connectTimeout time.Duration) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
 		Name:                 name,
@@ -42,14 +42,14 @@ func Cluster(name, service string, eds *corev3.ConfigSource, connectTimeout time
 	}
 }
 
-// WeighLocalities makes Envoy follow the weights of localities, and not those of endpoints alone.
+// EnableLocalityWeights makes Envoy honour the weights of localities in addition to those of endpoints.
 func WeighLocalities(c *clusterv3.Cluster) {
 	c.CommonLbConfig.LocalityConfigSpecifier = &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig_{
 		LocalityWeightedLbConfig: &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig{},
 	}
 }
 
-// Unlimit lifts a cluster's limits of connections and requests.
+// RemoveLimits lifts a cluster's circuit breaker limits on connections and requests.
 func Unlimit(c *clusterv3.Cluster) {
 	if c.CircuitBreakers == nil {
 		c.CircuitBreakers = &clusterv3.CircuitBreakers{Thresholds: []*clusterv3.CircuitBreakers_Thresholds{{}}}
@@ -60,7 +60,7 @@ func Unlimit(c *clusterv3.Cluster) {
 	limits.MaxRequests = wrapperspb.UInt32(unlimited)
 }
 
-// SpeakHTTP2 makes Envoy use HTTP/2 on the connections of a cluster, also without TLS.
+// UseHTTP2 makes Envoy use HTTP/2 for a cluster's connections, with or without TLS.
 func (p *Packer) SpeakHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
 	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{
 		"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": p.Any(&httpv3.HttpProtocolOptions{
@@ -71,8 +71,8 @@ func (p *Packer) SpeakHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions
 	}
 }
 
-// ADS is a source that uses the stream by which the resource itself came, or that of the
-// bootstrap. Envoy waits for it for so long when it starts, and after a change of the cluster.
+// ADS returns a config source that uses the aggregated (ADS) stream of the bootstrap. Envoy waits up to
+// initialFetchTimeout for the resource at startup and after the cluster changes.
 func ADS(initialFetchTimeout time.Duration) *corev3.ConfigSource {
 	return &corev3.ConfigSource{
 		ResourceApiVersion:    corev3.ApiVersion_V3,

@@ -1,9 +1,9 @@
-// Package envoyconfig makes the parts of an Envoy's configuration that are the same in a
-// bootstrap and in what an EDS server sends: the cluster of a service, the routes to it, and
-// the connection manager of a listener. Their settings lose no request when endpoints leave.
+// Package envoyconfig builds the Envoy configuration that bootstraps (package envoy) and EDS servers (package routing)
+// have in common: a service's cluster, the routes to it, and a listener's connection manager. The settings are chosen
+// so that no request is lost when endpoints leave.
 //
-// Tests hold the messages against Envoy's rules. Programs do not: the code of these rules is a
-// tenth of rollcall-eds, and none of it can be left out once one message is validated.
+// Only tests validate the messages against Envoy's rules. The generated validation code would make up a tenth of the
+// rollcall-eds binary, and validating a single message links in all of it.
 package envoyconfig
 
 import (
@@ -14,17 +14,17 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Packer packs messages into others, and joins the errors of that in Err.
+// Packer packs protobuf messages into Any fields, and accumulates any errors in Err.
 type Packer struct{ Err error }
 
-// Any packs m.
+// Any packs m into an Any. It records a failure in p.Err.
 func (p *Packer) Any(m proto.Message) *anypb.Any {
 	packed, err := anypb.New(m)
 	p.Err = errors.Join(p.Err, err)
 	return packed
 }
 
-// Socket is the address of a TCP port. The host may be a DNS name where Envoy resolves it.
+// Socket returns a TCP socket address. The host may be a DNS name in contexts where Envoy resolves names.
 func Socket(host string, port uint16) *corev3.Address {
 	return &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
 		Address:       host,

@@ -11,22 +11,23 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// headersTimeout bounds how long a client may take to send its headers. Envoy's defaults bound the
-// rest: 15 s for a response, 5 min without a byte, an hour without a request.
+// headersTimeout limits how long a caller may take to send its request headers. Envoy's defaults cover the rest: 15 s
+// for a response, 5 minutes for an idle stream, and an hour for an idle connection.
 const headersTimeout = 10 * time.Second
 
-// RoutesName is the name of the only RouteConfiguration that EDS servers have. Listeners of users may ask for it.
+// RoutesName is the name of the only RouteConfiguration that EDS servers provide. Users' own listeners may subscribe to
+// it.
 const RoutesName = "rollcall"
 
-// routesTimeout is for how long a listener waits for its routes before it opens.
+// routesTimeout is how long a listener waits for its routes before it opens without them.
 const routesTimeout = 15 * time.Second
 
-// FollowRoutes has a connection manager take its routes from the EDS servers.
+// UseRDS makes a connection manager fetch its routes from the EDS servers.
 func FollowRoutes(m *hcmv3.HttpConnectionManager) {
 	m.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)}}
 }
 
-// Listener takes HTTP at an address, with one connection manager.
+// Listener returns an HTTP listener with a single connection manager.
 func (p *Packer) Listener(name string, at *corev3.Address, manager *hcmv3.HttpConnectionManager) *listenerv3.Listener {
 	return &listenerv3.Listener{
 		Name:         name,
@@ -35,7 +36,7 @@ func (p *Packer) Listener(name string, at *corev3.Address, manager *hcmv3.HttpCo
 	}
 }
 
-// Filters are those of a chain that has requests managed.
+// Filters returns the network filters for a chain that passes connections to manager.
 func (p *Packer) Filters(manager *hcmv3.HttpConnectionManager) []*listenerv3.Filter {
 	return []*listenerv3.Filter{{
 		Name:       "envoy.filters.network.http_connection_manager",
@@ -43,7 +44,7 @@ func (p *Packer) Filters(manager *hcmv3.HttpConnectionManager) []*listenerv3.Fil
 	}}
 }
 
-// ConnectionManager is one that lacks its routes.
+// ConnectionManager returns an HTTP connection manager without routes. The caller must add them.
 func (p *Packer) ConnectionManager() *hcmv3.HttpConnectionManager {
 	return &hcmv3.HttpConnectionManager{
 		StatPrefix: "http",
@@ -51,7 +52,7 @@ func (p *Packer) ConnectionManager() *hcmv3.HttpConnectionManager {
 			Name:       "envoy.filters.http.router",
 			ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: p.Any(&routerv3.Router{})},
 		}},
-		// Without it Envoy would trust the client address in X-Forwarded-For.
+		// Without this setting, Envoy would trust the client address in X-Forwarded-For.
 		UseRemoteAddress:      wrapperspb.Bool(true),
 		RequestHeadersTimeout: durationpb.New(headersTimeout),
 	}

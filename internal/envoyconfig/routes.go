@@ -10,21 +10,20 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// The retry policy: requests that an endpoint cannot have processed are retried, each time at
-// another endpoint. Requests with a safe method are also retried when the endpoint dies while it
-// processes them.
+// The retry policy. A request that an endpoint cannot have processed is retried, each time on a different endpoint. A
+// request with a safe method is also retried if the endpoint dies while processing it.
 const (
 	retryOn           = "connect-failure,refused-stream,reset-before-request"
 	retrySafeOn       = retryOn + ",reset"
-	safeMethods       = "GET|HEAD|OPTIONS" // RFC 9110, section 9.2.1
+	safeMethods       = "GET|HEAD|OPTIONS" // See RFC 9110, section 9.2.1.
 	retries           = 3
 	hostAttempts      = 5
 	retryBaseInterval = 5 * time.Millisecond
 	retryMaxInterval  = 50 * time.Millisecond
 )
 
-// Routes returns the routes of one virtual host to a cluster: one for safe methods and one for
-// the others, since their retries differ.
+// Routes returns the two routes from a virtual host to a cluster. Safe methods have their own route, because their
+// retry policy differs from that of the other methods.
 func (p *Packer) Routes(cluster string) []*routev3.Route {
 	safe, all := Route(cluster), Route(cluster)
 	safe.Match.Headers = []*routev3.HeaderMatcher{{
@@ -38,7 +37,7 @@ func (p *Packer) Routes(cluster string) []*routev3.Route {
 	return []*routev3.Route{safe, all}
 }
 
-// Route is one for all requests, without retries.
+// Route returns a route that sends all requests to cluster, without retries.
 func Route(cluster string) *routev3.Route {
 	return &routev3.Route{
 		Match:  &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: "/"}},

@@ -9,11 +9,11 @@ import (
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 )
 
-// tagHeader begins the headers by which a request chooses endpoints; the name of a tag follows.
+// tagHeaderPrefix, followed by the name of a tag, forms the header with which a request selects endpoints.
 const tagHeader = "x-rollcall-tag-"
 
-// HeaderKey is the key of an endpoint's metadata that the header of a tag is compared with. That of canary has one of
-// its own: "canary" is a boolean there, for the routes of users, and a header is text.
+// HeaderKey returns the endpoint metadata key that a tag's header is compared with. The canary tag needs a separate
+// key, because a header is a string, whereas the "canary" key holds a boolean for users' own routes.
 func HeaderKey(tag string) string {
 	if tag == "canary" {
 		return tagHeader + tag
@@ -21,8 +21,9 @@ func HeaderKey(tag string) string {
 	return tag
 }
 
-// Subsets lets requests choose endpoints by these sets of tags. One that matches none goes to
-// any. Without sets it does nothing. Call it last: whether Envoy weighs localities depends on the cluster.
+// EnableSubsets turns on subset load balancing, so that requests can select endpoints on the given sets of tags. A
+// request that matches no endpoint may go to any endpoint. EnableSubsets does nothing if sets is empty. Call it after
+// EnableLocalityWeights, because it depends on that setting.
 func Subsets(c *clusterv3.Cluster, sets [][]string) {
 	if len(sets) == 0 {
 		return
@@ -31,22 +32,24 @@ func Subsets(c *clusterv3.Cluster, sets [][]string) {
 	for _, keys := range selectors(sets) {
 		c.LbSubsetConfig.SubsetSelectors = append(c.LbSubsetConfig.SubsetSelectors, &clusterv3.Cluster_LbSubsetConfig_LbSubsetSelector{Keys: keys})
 	}
-	if c.GetCommonLbConfig().GetLocalityWeightedLbConfig() != nil { // Envoy rejects it elsewhere
+	// Envoy rejects these settings without locality weighting.
+	if c.GetCommonLbConfig().GetLocalityWeightedLbConfig() != nil {
 		c.LbSubsetConfig.LocalityWeightAware = true
-		c.LbSubsetConfig.ScaleLocalityWeight = true // by how many endpoints of a locality are in the subset
+		// Scales each locality's weight by its share of endpoints in the subset.
+		c.LbSubsetConfig.ScaleLocalityWeight = true
 	}
 }
 
-// How many sets are combined. Envoy sorts endpoints by each combination, and takes some 40 KB for each group that
-// it finds (1.40.0): one tag that is unique to each of 1,000 endpoints is in 1,000 groups for each combination with it.
+// Limits on combining sets of tags. Envoy 1.40.0 partitions the endpoints by every combination, and uses about 40 KB
+// for each resulting subset. A tag that is unique to each of 1,000 endpoints creates 1,000 subsets for every
+// combination that includes it.
 const (
-	freely  = 3 // in any number, 7 combinations at most
-	inPairs = 5 // two at a time, 15 combinations at most
+	freely  = 3 // Up to this many sets can be combined in any way, which gives at most 7 combinations.
+	inPairs = 5 // Up to this many sets can be combined in pairs, which gives at most 15 combinations.
 )
 
-// selectors returns the keys by which Envoy sorts endpoints. It takes a request for what has exactly
-// the keys of one selector, so several headers need one for all of them together. The sets themselves are for
-// routes of users.
+// selectors returns the keys of each subset selector. Envoy uses a selector only if a request has exactly its keys, so
+// every combination of headers needs its own selector. The original sets are included for users' own routes.
 func selectors(sets [][]string) [][]string {
 	headers := make([][]string, len(sets))
 	for i, set := range sets {
@@ -69,7 +72,7 @@ func selectors(sets [][]string) [][]string {
 	return slices.CompactFunc(all, slices.Equal)
 }
 
-// unions returns all unions of up to so many sets.
+// unions returns every union of at most maxSets of the sets.
 func unions(sets [][]string, most int) (all [][]string) {
 	if most == 0 {
 		return nil
@@ -83,8 +86,8 @@ func unions(sets [][]string, most int) (all [][]string) {
 	return all
 }
 
-// ChooseByHeader has requests choose by the headers that tagHeader begins. Tags that cannot be in the
-// name of a header have none.
+// SelectByHeader adds a filter that lets requests select endpoints with the headers that start with tagHeaderPrefix.
+// Tags that are not valid in a header name are skipped.
 func (p *Packer) ChooseByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
 	config := &metadatav3.Config{}
 	tags := slices.Sorted(slices.Values(slices.Concat(sets...)))
@@ -105,7 +108,7 @@ func (p *Packer) ChooseByHeader(m *hcmv3.HttpConnectionManager, sets [][]string)
 	})
 }
 
-// notInHeader reports what cannot be in a header's name (RFC 9110, section 5.6.2).
+// isInvalidInHeaderName reports whether r is not allowed in a header name (RFC 9110, section 5.6.2).
 func notInHeader(r rune) bool {
 	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r))
 }
