@@ -37,9 +37,9 @@ const (
 func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
 	cluster := envoyconfig.Cluster(name, service, b.edsConfig(), b.ConnectTimeout)
 	if b.located() {
-		envoyconfig.WeighLocalities(cluster)
+		envoyconfig.EnableLocalityWeights(cluster)
 	}
-	envoyconfig.Subsets(cluster, b.Subsets)
+	envoyconfig.EnableSubsets(cluster, b.Subsets)
 	return cluster
 }
 
@@ -104,7 +104,7 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 	}
 	// Without ADS each cluster has a stream, or polls on a connection, of its own. At Envoy's
 	// default limit further ones would wait for ever.
-	envoyconfig.Unlimit(cluster)
+	envoyconfig.RemoveLimits(cluster)
 	var endpoints []*endpointv3.LbEndpoint
 	for _, s := range b.EDS {
 		host, port, _ := splitServer(s) // check has validated it
@@ -124,7 +124,7 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 		if b.Followed.Servers != "" {
 			followServers(cluster, b.Followed.Servers)
 		}
-		b.SpeakHTTP2(cluster, &corev3.Http2ProtocolOptions{ConnectionKeepalive: &corev3.KeepaliveSettings{
+		b.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{ConnectionKeepalive: &corev3.KeepaliveSettings{
 			Interval: durationpb.New(pingInterval),
 			Timeout:  durationpb.New(pingTimeout),
 		}})

@@ -88,9 +88,9 @@ func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 func (b *builder) managed(names []string) []*listenerv3.Filter {
 	manager := b.edge()
 	b.switched(manager)
-	b.ChooseByHeader(manager, b.Subsets)
+	b.SelectByHeader(manager, b.Subsets)
 	if b.Dynamic {
-		envoyconfig.FollowRoutes(manager)
+		envoyconfig.UseRDS(manager)
 		b.onlyFor(manager, names)
 	} else {
 		manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}

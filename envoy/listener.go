@@ -12,7 +12,7 @@ import (
 
 func (b *builder) listener() *listenerv3.Listener {
 	manager := b.ConnectionManager()
-	b.ChooseByHeader(manager, b.Subsets)
+	b.SelectByHeader(manager, b.Subsets)
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}
 	manager.AccessLog = b.accessLog()
 	return b.Packer.Listener("http", socket(b.Options.Listener), manager)

@@ -43,14 +43,14 @@ func Cluster(name, service string, eds *corev3.ConfigSource, connectTimeout time
 }
 
 // EnableLocalityWeights makes Envoy honour the weights of localities in addition to those of endpoints.
-func WeighLocalities(c *clusterv3.Cluster) {
+func EnableLocalityWeights(c *clusterv3.Cluster) {
 	c.CommonLbConfig.LocalityConfigSpecifier = &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig_{
 		LocalityWeightedLbConfig: &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig{},
 	}
 }
 
 // RemoveLimits lifts a cluster's circuit breaker limits on connections and requests.
-func Unlimit(c *clusterv3.Cluster) {
+func RemoveLimits(c *clusterv3.Cluster) {
 	if c.CircuitBreakers == nil {
 		c.CircuitBreakers = &clusterv3.CircuitBreakers{Thresholds: []*clusterv3.CircuitBreakers_Thresholds{{}}}
 	}
@@ -61,7 +61,7 @@ func Unlimit(c *clusterv3.Cluster) {
 }
 
 // UseHTTP2 makes Envoy use HTTP/2 for a cluster's connections, with or without TLS.
-func (p *Packer) SpeakHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
+func (p *Packer) UseHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
 	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{
 		"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": p.Any(&httpv3.HttpProtocolOptions{
 			UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig{

@@ -13,13 +13,13 @@ import (
 // The retry policy. A request that an endpoint cannot have processed is retried, each time on a different endpoint. A
 // request with a safe method is also retried if the endpoint dies while processing it.
 const (
-	retryOn           = "connect-failure,refused-stream,reset-before-request"
-	retrySafeOn       = retryOn + ",reset"
-	safeMethods       = "GET|HEAD|OPTIONS" // See RFC 9110, section 9.2.1.
-	retries           = 3
-	hostAttempts      = 5
-	retryBaseInterval = 5 * time.Millisecond
-	retryMaxInterval  = 50 * time.Millisecond
+	retryOn                  = "connect-failure,refused-stream,reset-before-request"
+	retrySafeOn              = retryOn + ",reset"
+	safeMethods              = "GET|HEAD|OPTIONS" // See RFC 9110, section 9.2.1.
+	retriesPerRequest        = 3
+	maxHostSelectionAttempts = 5
+	retryBaseInterval        = 5 * time.Millisecond
+	retryMaxInterval         = 50 * time.Millisecond
 )
 
 // Routes returns the two routes from a virtual host to a cluster. Safe methods have their own route, because their
@@ -45,17 +45,17 @@ func Route(cluster string) *routev3.Route {
 	}
 }
 
-func (p *Packer) retryPolicy(on string) *routev3.RetryPolicy {
+func (p *Packer) retryPolicy(conditions string) *routev3.RetryPolicy {
 	return &routev3.RetryPolicy{
-		RetryOn:    on,
-		NumRetries: wrapperspb.UInt32(retries),
+		RetryOn:    conditions,
+		NumRetries: wrapperspb.UInt32(retriesPerRequest),
 		RetryHostPredicate: []*routev3.RetryPolicy_RetryHostPredicate{{
 			Name: "envoy.retry_host_predicates.previous_hosts",
 			ConfigType: &routev3.RetryPolicy_RetryHostPredicate_TypedConfig{
 				TypedConfig: p.Any(&previoushostsv3.PreviousHostsPredicate{}),
 			},
 		}},
-		HostSelectionRetryMaxAttempts: hostAttempts,
+		HostSelectionRetryMaxAttempts: maxHostSelectionAttempts,
 		RetryBackOff: &routev3.RetryPolicy_RetryBackOff{
 			BaseInterval: durationpb.New(retryBaseInterval),
 			MaxInterval:  durationpb.New(retryMaxInterval),

@@ -10,13 +10,13 @@ import (
 )
 
 // tagHeaderPrefix, followed by the name of a tag, forms the header with which a request selects endpoints.
-const tagHeader = "x-rollcall-tag-"
+const tagHeaderPrefix = "x-rollcall-tag-"
 
 // HeaderKey returns the endpoint metadata key that a tag's header is compared with. The canary tag needs a separate
 // key, because a header is a string, whereas the "canary" key holds a boolean for users' own routes.
 func HeaderKey(tag string) string {
 	if tag == "canary" {
-		return tagHeader + tag
+		return tagHeaderPrefix + tag
 	}
 	return tag
 }
@@ -24,7 +24,7 @@ func HeaderKey(tag string) string {
 // EnableSubsets turns on subset load balancing, so that requests can select endpoints on the given sets of tags. A
 // request that matches no endpoint may go to any endpoint. EnableSubsets does nothing if sets is empty. Call it after
 // EnableLocalityWeights, because it depends on that setting.
-func Subsets(c *clusterv3.Cluster, sets [][]string) {
+func EnableSubsets(c *clusterv3.Cluster, sets [][]string) {
 	if len(sets) == 0 {
 		return
 	}
@@ -44,8 +44,8 @@ func Subsets(c *clusterv3.Cluster, sets [][]string) {
 // for each resulting subset. A tag that is unique to each of 1,000 endpoints creates 1,000 subsets for every
 // combination that includes it.
 const (
-	freely  = 3 // Up to this many sets can be combined in any way, which gives at most 7 combinations.
-	inPairs = 5 // Up to this many sets can be combined in pairs, which gives at most 15 combinations.
+	maxSetsFullyCombined = 3 // Up to this many sets can be combined in any way, which gives at most 7 combinations.
+	maxSetsPaired        = 5 // Up to this many sets can be combined in pairs, which gives at most 15 combinations.
 )
 
 // selectors returns the keys of each subset selector. Envoy uses a selector only if a request has exactly its keys, so
@@ -57,14 +57,14 @@ func selectors(sets [][]string) [][]string {
 			headers[i] = append(headers[i], HeaderKey(tag))
 		}
 	}
-	together := 1
+	maxCombined := 1
 	switch n := len(sets); {
-	case n <= freely:
-		together = n
-	case n <= inPairs:
-		together = 2
+	case n <= maxSetsFullyCombined:
+		maxCombined = n
+	case n <= maxSetsPaired:
+		maxCombined = 2
 	}
-	all := append(unions(headers, together), sets...)
+	all := append(unions(headers, maxCombined), sets...)
 	for i, keys := range all {
 		all[i] = slices.Compact(slices.Sorted(slices.Values(keys)))
 	}
@@ -73,13 +73,13 @@ func selectors(sets [][]string) [][]string {
 }
 
 // unions returns every union of at most maxSets of the sets.
-func unions(sets [][]string, most int) (all [][]string) {
-	if most == 0 {
+func unions(sets [][]string, maxSets int) (all [][]string) {
+	if maxSets == 0 {
 		return nil
 	}
 	for i, set := range sets {
 		all = append(all, set)
-		for _, others := range unions(sets[i+1:], most-1) {
+		for _, others := range unions(sets[i+1:], maxSets-1) {
 			all = append(all, slices.Concat(set, others))
 		}
 	}
@@ -88,15 +88,15 @@ func unions(sets [][]string, most int) (all [][]string) {
 
 // SelectByHeader adds a filter that lets requests select endpoints with the headers that start with tagHeaderPrefix.
 // Tags that are not valid in a header name are skipped.
-func (p *Packer) ChooseByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
+func (p *Packer) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
 	config := &metadatav3.Config{}
 	tags := slices.Sorted(slices.Values(slices.Concat(sets...)))
 	for _, tag := range slices.Compact(tags) {
-		if strings.ContainsFunc(tag, notInHeader) {
+		if strings.ContainsFunc(tag, isInvalidInHeaderName) {
 			continue
 		}
 		config.RequestRules = append(config.RequestRules, &metadatav3.Config_Rule{
-			Header:          tagHeader + strings.ToLower(tag),
+			Header:          tagHeaderPrefix + strings.ToLower(tag),
 			OnHeaderPresent: &metadatav3.Config_KeyValuePair{MetadataNamespace: "envoy.lb", Key: HeaderKey(tag)},
 		})
 	}
@@ -109,6 +109,6 @@ func (p *Packer) ChooseByHeader(m *hcmv3.HttpConnectionManager, sets [][]string)
 }
 
 // isInvalidInHeaderName reports whether r is not allowed in a header name (RFC 9110, section 5.6.2).
-func notInHeader(r rune) bool {
+func isInvalidInHeaderName(r rune) bool {
 	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r))
 }

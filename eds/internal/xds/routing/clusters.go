@@ -86,20 +86,20 @@ func (m *builder) buildService(s settings) *service {
 		return built
 	}
 	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.fetchTimeout), envoyconfig.DefaultConnectTimeout)
-	envoyconfig.Unlimit(cluster)
+	envoyconfig.RemoveLimits(cluster)
 	// This makes gRPC clients send load reports. Envoy sends them only if its bootstrap says so.
 	cluster.LrsServer = &corev3.ConfigSource{ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}}}
 	if s.protocol == "h2" {
-		m.SpeakHTTP2(cluster, &corev3.Http2ProtocolOptions{})
+		m.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{})
 	}
 	var known bool
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
 		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown: its cluster has round_robin", s.policy, s.name))
 	}
 	if cmp.Or(s.near, m.options.Near).Ranks() {
-		envoyconfig.WeighLocalities(cluster)
+		envoyconfig.EnableLocalityWeights(cluster)
 	}
-	envoyconfig.Subsets(cluster, m.options.Subsets)
+	envoyconfig.EnableSubsets(cluster, m.options.Subsets)
 	if b := m.encode(cluster); b != nil {
 		built.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
 	}

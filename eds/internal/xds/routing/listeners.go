@@ -22,8 +22,8 @@ func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
 	for _, addr := range addrs {
 		ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
 		manager := m.ConnectionManager()
-		m.ChooseByHeader(manager, subsets)
-		envoyconfig.FollowRoutes(manager)
+		m.SelectByHeader(manager, subsets)
+		envoyconfig.UseRDS(manager)
 		name := addr.String()
 		listener := m.Listener(name, envoyconfig.Socket(ip.String(), addr.Port()), manager)
 		list = append(list, m.listenerResource(name, listener))
