@@ -1,8 +1,9 @@
-// Package reserved has the names that no service may have, since Envoys have static clusters with these names. Envoy
-// ignores the cluster that it is sent for such a service, and requests for the service would reach the static one.
+// Package reserved checks service names against the names of static clusters in the operator's Envoys. Envoy ignores a
+// dynamic cluster that has the name of a static cluster, so requests for such a service would go to the static cluster
+// instead.
 //
-// A member with such a service is refused, a list, an override or a route for one is answered with 400, and what was stored
-// before has no cluster and no route.
+// EDS servers reject a member that registers a reserved name, and respond with 400 to an endpoint list, override or
+// route that uses it. Anything that was stored before the name was reserved gets no cluster and no route.
 package reserved
 
 import (
@@ -11,13 +12,13 @@ import (
 	"slices"
 )
 
-// Names are those that an operator reserves. fleet.CheckService knows the one that is always reserved.
+// Names lists the names that an operator has reserved. fleet.CheckService rejects the one name that is always reserved.
 type Names []string
 
-// Err is in the errors of Check.
+// Err is wrapped by every error that Check returns.
 var Err = errors.New("reserved by --reserved-names of the EDS servers, since Envoys have a cluster of their own with this name")
 
-// Check reports why a service cannot have a name.
+// Check returns an error if the service name is reserved.
 func (n Names) Check(service string) error {
 	if slices.Contains(n, service) {
 		return fmt.Errorf("service name %q is %w", service, Err)
