@@ -1,22 +1,23 @@
-// Package decide has the goroutine that owns the registry's state, the Loop. It waits for changes
-// of the pool, the overrides and the evidence, decides, and publishes Snapshots; around it are the
-// rules of when gossip has settled, which endpoints to probe, and what to log.
+// Package decide runs the Loop, the goroutine that owns the registry's state. The Loop waits for changes to the gossip
+// pool, registrations, overrides and probe results, debounces them, has the registry compute a Snapshot, and publishes
+// it. The package also decides when gossip has settled, which endpoints to probe, and what to log. Package eds creates
+// and runs the Loop.
 //
 // # No client receives an incomplete list
 //
-// A server that has just started answers no client until gossip has settled (settle.go): a seed or
-// a remembered member was joined, and no other member has joined for 2 s. That takes 10 s at most,
-// unless the server remembers a fleet and hears none of it. Until then gRPC is silent and REST
-// answers 503, and an Envoy keeps what it has.
+// A server that has just started answers no client until gossip has settled (see settle.go). That means that it has
+// joined a seed or a remembered member, and that no further member has joined for 2 s. It takes at most 10 s, unless
+// the server remembers a fleet and cannot reach any of it. Until then, gRPC streams get no response and REST requests
+// get a 503, so Envoy keeps its current configuration.
 //
-// A server whose process was paused answers no client either until it has heard what it missed
-// (resume.go, Snapshot.Paused). All else continues. A request that waited in a socket during the
-// pause may be read before the Loop has made that Snapshot, so the streams ask Slept, too.
+// A server whose process was paused also answers no client until it has caught up on what it missed (see resume.go and
+// Snapshot.Paused). Everything else keeps running. A request that waited in a socket during the pause may be read
+// before the Loop has published the paused Snapshot, so the xDS streams also check Loop.PausedSinceSnapshot.
 //
-// # A preview is the registry's own decision
+// # A preview uses the real decision logic
 //
-// The Loop copies what the registry remembers, which takes microseconds, and the goroutine of the
-// request decides on the copy, with the overrides that would be in force (preview.go). A write that
-// must leave some endpoints in service (the parameter keep) does so in the transaction that stores
-// it, so that several writers at one server cannot take out the last endpoints together.
+// For a preview, the Loop copies the registry's state, which takes microseconds. The request's goroutine then runs the
+// decision on the copy with the proposed overrides (see preview.go). A write that must leave some endpoints in service
+// (the API's "keep" parameter) runs its preview inside the transaction that stores it, so that concurrent writers on
+// one server cannot take out the last endpoints between them.
 package decide

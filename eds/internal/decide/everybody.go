@@ -7,8 +7,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// everybody are the members of the pool, and those that are registered, sorted by id. The list is made again only after one
-// of the two has changed.
+// memberMerger merges the members of the gossip pool with the registered endpoints into one list. It caches the result
+// until either input changes.
 type everybody struct{ pool, registered, all []*fleet.Member }
 
 func (e *everybody) with(pool, registered []*fleet.Member) []*fleet.Member {
@@ -21,7 +21,7 @@ func (e *everybody) with(pool, registered []*fleet.Member) []*fleet.Member {
 	return e.all
 }
 
-// nobody is registered.
+// noRegistrations is a Registrations that is always empty.
 type nobody struct{}
 
 func (nobody) Members() []*fleet.Member { return nil }

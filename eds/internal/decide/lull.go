@@ -2,27 +2,28 @@ package decide
 
 import "time"
 
-// A Snapshot costs the loop and its readers a look at each member. Where more than crowded are registered, the next ones and the
-// outcomes of probes wait restEach for each of them, so that a server that is filled has time to hear them. What speaks against an
-// endpoint that serves is urgent, and does not wait.
+// Each Snapshot makes the Loop and its readers visit every member. With more than throttleThreshold registered
+// endpoints, new registrations and probe results therefore wait after each Snapshot, for throttlePerEndpoint times the
+// number of endpoints. This leaves a server that is being filled enough CPU time to accept the registrations. Evidence
+// against a served endpoint is urgent and does not wait.
 const (
 	crowded  = 10_000
 	restEach = 4 * time.Microsecond
 )
 
-// lull is the rest after a Snapshot.
+// snapshotThrottle delays non-urgent changes for a short time after each Snapshot of a large fleet.
 type lull struct {
-	over <-chan time.Time // nil: there is none
+	over <-chan time.Time // Fires when the delay is over. Nil while there is no delay.
 }
 
-// rest begins one, unless one is under way.
+// start begins a delay if the fleet is large enough and none is running.
 func (l *lull) rest(registered int) {
 	if registered > crowded && l.over == nil {
 		l.over = time.After(time.Duration(registered) * restEach)
 	}
 }
 
-// unless returns both signals, or none during a rest.
+// mute returns nil channels during a delay, and its arguments otherwise.
 func (l *lull) unless(registered, probed <-chan struct{}) (_, _ <-chan struct{}) {
 	if l.over != nil {
 		return nil, nil
@@ -30,7 +31,8 @@ func (l *lull) unless(registered, probed <-chan struct{}) (_, _ <-chan struct{})
 	return registered, probed
 }
 
-// only returns a signal during a rest alone: at other times another one says the same.
+// whileActive returns urgent during a delay, and nil otherwise. Outside a delay, the ordinary change signal covers
+// urgent changes too.
 func (l *lull) only(urgent <-chan struct{}) <-chan struct{} {
 	if l.over == nil {
 		return nil

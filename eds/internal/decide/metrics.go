@@ -19,7 +19,7 @@ var (
 	descConflicts = prometheus.NewDesc("rollcall_route_conflicts", "Claims of services for routes that they do not get.", nil, nil)
 )
 
-// Metrics are computed from the latest Snapshot when they are scraped, so that they match what is served.
+// Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.
 func (f *Feed) Metrics() prometheus.Collector {
 	return metric.Set{
 		Of:   []*prometheus.Desc{descSettled, descMembers, descBad, descEndpoints, descHeld, descAlive, descIsolated, descOverrides, descConflicts},

@@ -15,25 +15,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// narrator logs what changes from one Snapshot to the next: which endpoints are added and
-// removed, and why, and when guard or isolation keep endpoints in service. The loop owns it.
+// changeLogger logs the differences between consecutive Snapshots: which endpoints were added or removed and why, and
+// when the guard keeps unresponsive endpoints in service. The Loop's goroutine owns it.
 type narrator struct {
 	logger *slog.Logger
-	round  time.Duration // in which every endpoint is probed
+	round  time.Duration // The time within which every endpoint is probed.
 
-	// guards has when to log a guard that has just become active. The endpoints of a service
-	// are probed in turns: how many are silent is known at the end of the round.
+	// pendingGuards holds, by service, when to log a guard that has just become active. Probes are staggered, so the
+	// number of silent endpoints is only known after a full round.
 	guards map[string]time.Time
 
-	conflicts map[route.Conflict]time.Time // when each was logged; that of a member that comes and goes is logged once an hour
+	// When each route conflict was logged, so that a flapping member is logged once an hour.
+	conflicts map[route.Conflict]time.Time
 }
 
 const (
 	conflictsEvery = time.Hour
-	conflictsMost  = 20 // logged at once
+	conflictsMost  = 20 // Limit per Snapshot.
 )
 
-// narrate returns when there is more to log even if nothing changes; zero for never.
+// logChanges logs how next differs from prev. It returns when there will be more to log even if nothing changes, or
+// zero if there is no such time.
 func (n *narrator) narrate(at time.Time, before, now *registry.Snapshot) (due time.Time) {
 	switch {
 	case now.Settled && !before.Settled:
@@ -69,7 +71,7 @@ func (n *narrator) narrate(at time.Time, before, now *registry.Snapshot) (due ti
 	return due
 }
 
-// routes logs the claims that are not followed, each once.
+// logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval.
 func (n *narrator) routes(at time.Time, t *route.Table) {
 	maps.DeleteFunc(n.conflicts, func(_ route.Conflict, logged time.Time) bool { return at.Sub(logged) > conflictsEvery })
 	logged := 0
@@ -114,7 +116,7 @@ func (n *narrator) guard(at time.Time, was, now registry.Service) {
 		"service", now.Name, "kept", now.Guard.Held-now.Guard.Contradicted, "of", len(now.Endpoints), "release", "rollcall guards release "+now.Name)
 }
 
-// split logs when a group no longer gets its share, or gets it again.
+// logSplit logs when a group of a traffic split stops getting its share, and when it gets it again.
 func (n *narrator) split(was string, now registry.Service) {
 	switch said := now.Split.Problem(); {
 	case said == was:
@@ -125,7 +127,7 @@ func (n *narrator) split(was string, now registry.Service) {
 	}
 }
 
-// doubts logs when clients begin to speak against endpoints of a service, and when they no longer do.
+// logOutliers logs when a service gets its first outlier, and when it has none any more.
 func (n *narrator) doubts(was, now registry.Service) {
 	switch {
 	case len(was.Doubts) == 0 && len(now.Doubts) > 0:
@@ -147,7 +149,7 @@ func contradicted(g *registry.Guard) int {
 	return g.Contradicted
 }
 
-// endpoints compares what is served of a service, now in snap, with what was; both are by address.
+// logEndpoints logs the served endpoints that were added or removed between prev and next. next belongs to snap.
 func (n *narrator) endpoints(snap *registry.Snapshot, was, now registry.Service) {
 	if was.Same(now) {
 		return
@@ -173,10 +175,10 @@ func (n *narrator) endpoints(snap *registry.Snapshot, was, now registry.Service)
 	}
 }
 
-// idOf is the log attribute of the endpoint's member. A manual endpoint has none.
+// idAttr returns the log attribute for the endpoint's member ID. A manual endpoint has none.
 func idOf(e *registry.Endpoint) slog.Attr {
 	if e.ID == uuid.Nil {
-		return slog.Attr{} // slog handlers skip an empty attribute
+		return slog.Attr{} // Handlers skip an empty attribute.
 	}
 	return slog.Any("id", e.ID)
 }

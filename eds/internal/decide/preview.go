@@ -12,10 +12,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// fork is what another goroutine needs to decide as the loop would.
+// fork is a copy of the Loop's state, with which another goroutine can make the same decision as the Loop.
 type fork struct {
 	registry *registry.Registry
-	input    registry.Input // of the Snapshot before
+	input    registry.Input // The input of the latest Snapshot.
 	proposed []*fleet.Member
 	seen     admit.Seen
 	before   *registry.Snapshot
@@ -25,9 +25,9 @@ func (l *Loop) fork() fork {
 	return fork{registry: l.registry.Fork(), input: l.input, proposed: l.proposed, seen: l.seen, before: l.Snapshot()}
 }
 
-// Preview returns the latest Snapshot, and the one that would follow it if these overrides
-// were in force, sorted as those of a Store. It decides in the caller's goroutine, on a copy
-// that the loop makes. Any goroutine may call it.
+// Preview returns the latest Snapshot, and the one that would follow it if the given overrides were active. They must
+// be sorted as a Store sorts them. The decision runs on the caller's goroutine, on a copy of the Loop's state. Preview
+// is safe for concurrent use.
 func (l *Loop) Preview(ctx context.Context, overrides []override.Override) (before, after *registry.Snapshot, err error) {
 	made := make(chan fork, 1)
 	select {
@@ -35,13 +35,13 @@ func (l *Loop) Preview(ctx context.Context, overrides []override.Override) (befo
 	case <-ctx.Done():
 		return nil, nil, fmt.Errorf("preview overrides: %w", ctx.Err())
 	}
-	f := <-made // the loop answers at once
+	f := <-made // The Loop replies at once.
 	before, after = f.decide(time.Now(), overrides)
 	return before, after, nil
 }
 
-// Answers returns nil once the loop has answered: it neither hangs nor waits. Any goroutine may
-// call it.
+// Ping returns nil as soon as the Loop accepts a request, which shows that it is not stuck. It is safe for concurrent
+// use.
 func (l *Loop) Answers(ctx context.Context) error {
 	select {
 	case l.forks <- make(chan fork, 1):
@@ -51,7 +51,7 @@ func (l *Loop) Answers(ctx context.Context) error {
 	}
 }
 
-// decide returns the last Snapshot, and the one that the loop would make next with these overrides.
+// decide returns the latest Snapshot, and the one that the Loop would compute next with the given overrides.
 func (f fork) decide(now time.Time, overrides []override.Override) (before, after *registry.Snapshot) {
 	f.input.Now, f.input.Overrides, f.seen.Snapshot = now, overrides, f.before
 	f.input.Members = admit.Agree(f.proposed, overrides, f.seen)

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Recall hands over since when endpoints are in their states, as another EDS server has it that did not restart. Any
-// goroutine may call it.
+// AdoptPriorStates gives the registry the start times of endpoints' states, as reported by another EDS server that did
+// not restart. It is safe for concurrent use.
 func (l *Loop) Recall(ctx context.Context, states registry.PriorStates) {
 	select {
 	case l.states <- states:
@@ -20,9 +20,9 @@ func (l *Loop) Recall(ctx context.Context, states registry.PriorStates) {
 	}
 }
 
-// recalled are the members of the pool, and those from before a restart that are not back
-// yet: as lost ones, which are served again after one good answer. Those that had left or
-// died by then are not probed, but their services stay known.
+// poolWithRemembered returns the members of the gossip pool, plus the members from before a restart that have not
+// returned yet. Those are marked as dead, and are served again after one successful probe. Members that had already
+// left or died before the restart are not probed, but keep their services known.
 func (l *Loop) recalled(now time.Time) []*fleet.Member {
 	members := l.Pool.Members()
 	if l.settling.settled && now.Sub(l.started) >= l.Forget {
@@ -41,8 +41,8 @@ func (l *Loop) recalled(now time.Time) []*fleet.Member {
 	return slices.Concat(members, l.remembered, l.departed)
 }
 
-// forgets returns when the next of the members from before a restart is forgotten; zero if there
-// is none. Gossip reports those of its own.
+// nextForgetTime returns when the next member from before a restart expires, or zero if there is none. The gossip pool
+// signals the expiry of its own members.
 func (l *Loop) forgets() (next time.Time) {
 	if l.settling.settled && len(l.remembered) > 0 {
 		next = l.started.Add(l.Forget)
@@ -53,7 +53,7 @@ func (l *Loop) forgets() (next time.Time) {
 	return next
 }
 
-// lost are members that gossip has not heard of since then.
+// markDead returns copies of the members that are marked as dead since the given time.
 func lost(members []*fleet.Member, since time.Time) []*fleet.Member {
 	dead := make([]*fleet.Member, len(members))
 	for i, m := range members {

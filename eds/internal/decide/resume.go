@@ -3,20 +3,21 @@ package decide
 import "time"
 
 const (
-	// resumeLeast is how long the connections of endpoints that ended during a pause take to be noticed.
+	// minResumeWait is how long it takes to notice the connections that broke during a pause.
 	resumeLeast = 200 * time.Millisecond
-	// resumeMost is how long clients wait at most: they may know no other server.
+	// maxResumeWait limits how long clients wait, because they may not know any other server.
 	resumeMost = 3 * time.Second
 )
 
-// resuming knows whether this process still lacks what it missed while it was paused.
+// resumeTracker tracks whether this process has caught up after it was paused, for example by SIGSTOP or a suspended
+// virtual machine.
 type resuming struct {
-	woke  time.Time // the end of the last pause
-	since time.Time // when the loop noticed; zero: nothing is missing
-	first time.Time // when it noticed the first of several pauses, between which something was always missing
+	woke  time.Time // When the last pause ended.
+	since time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
+	first time.Time // When the Loop noticed the first of several pauses between which it never caught up.
 }
 
-// noticed reports whether woke is the end of a pause that is new.
+// observePause reports whether resumedAt is the end of a pause that r has not seen before.
 func (r *resuming) noticed(woke, now time.Time) bool {
 	if !woke.After(r.woke) {
 		return false
@@ -28,8 +29,9 @@ func (r *resuming) noticed(woke, now time.Time) bool {
 	return true
 }
 
-// at reports whether something is missing, and when to ask again. refreshed is when the pool was last
-// asked for all that it knows; unknown says whether something of that is yet to be found out.
+// isCatchingUp reports whether the server is still catching up, and when to check again. refreshed is when the last
+// full exchange with the gossip pool began. hasUnknowns reports whether challenges, first probes or overrides are still
+// outstanding.
 func (r *resuming) at(now, refreshed time.Time, unknown func() bool) (bool, time.Time) {
 	least, most := r.since.Add(resumeLeast), r.first.Add(resumeMost)
 	switch {

@@ -13,30 +13,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// How long a new server waits for gossip, and then for its probes, before it
-// speaks to an Envoy. One that remembers a fleet and hears no member of it may itself
-// be partitioned: what its Envoys have is better than what it knows.
+// These durations determine how long a new server waits for gossip, and then for its first probes, before it answers
+// clients. A server that remembers a fleet but reaches none of its members keeps waiting. It may be on the wrong side
+// of a partition, so its Envoys' current configuration is better than its own.
 const (
-	settleQuiet = 2 * time.Second  // without another member that joins, once joined
-	settleMost  = 10 * time.Second // in any case
-	settleShare = 3 * time.Second  // for what another EDS server knows of operators' overrides
-	settleProbe = time.Second      // for an endpoint's first probe to have an outcome, once it is its turn
-	settleTurn  = 4 * time.Second  // after a silence, for every endpoint to be heard again
+	settleQuiet = 2 * time.Second  // After joining, no further member may join for this long.
+	settleMost  = 10 * time.Second // The longest wait for gossip.
+	settleShare = 3 * time.Second  // The wait for overrides from other EDS servers.
+	settleProbe = time.Second      // The wait for the result of an endpoint's first probe, once it is due.
+	settleTurn  = 4 * time.Second  // After an isolation, the time in which every endpoint can be reached again.
 )
 
-// settling reports when gossip knows enough to be believed: a seed or a remembered
-// member was joined and no other one then joined for a while, or the most it may take is over.
-// That members leave or change delays nothing: those that drain wait for this server.
-// A server that expects no member is settled at once. It is a pure function of the
-// times given to it; once settled it stays so.
+// settleTracker decides when gossip knows enough to be trusted after startup. That is the case once the server has
+// joined a seed or a remembered member and no further member has joined for a while, or after maxSettleTime. Members
+// that leave or change do not delay it, because draining members are waiting for this server. A server that expects no
+// members is settled at once.
+//
+// The tracker reads no clock. Once it has settled, it stays settled.
 type settling struct {
-	recalls bool // there are members remembered from before
+	recalls bool // The server remembers members from before a restart.
 	start   time.Time
 	joined  bool
-	quiet   time.Time // since when no member has joined
+	quiet   time.Time // When a member last joined.
 	live    map[uuid.UUID]bool
-	muteEnd time.Time // when a remembered member was first heard, or last silent
-	heard   time.Time // when gossip was done
+	muteEnd time.Time // The last time at which no remembered member could be reached.
+	heard   time.Time // When the wait for gossip ended.
 	settled bool
 }
 
@@ -44,10 +45,10 @@ func newSettling(now time.Time, seeds, recalls bool) *settling {
 	return &settling{recalls: recalls, start: now, quiet: now, live: make(map[uuid.UUID]bool), settled: !seeds && !recalls}
 }
 
-// hasJoined notes that one of the expected members was reached.
+// markJoined records that a seed or a remembered member was reached.
 func (s *settling) hasJoined(now time.Time) { s.joined, s.quiet = true, now }
 
-// sees notes who is in the pool.
+// observeMembers restarts the quiet period if a member has joined.
 func (s *settling) sees(now time.Time, members []*fleet.Member) {
 	for _, m := range members {
 		alive := m.Liveness == fleet.Alive
@@ -58,10 +59,9 @@ func (s *settling) sees(now time.Time, members []*fleet.Member) {
 	}
 }
 
-// at reports whether the server is settled, and if not, when to ask again. untried
-// says how long first probes may still take once gossip is done; 0 if each endpoint
-// had one. silent says that no endpoint answers at all: a server that remembers a fleet then
-// waits without limit.
+// isSettled reports whether the server has settled, and if not, when to check again. extraWait is how much longer to
+// wait after gossip is done, and is zero if nothing is outstanding. isolated says that no endpoint answers, in which
+// case a server that remembers a fleet waits indefinitely.
 func (s *settling) at(now time.Time, untried time.Duration, silent bool) (bool, time.Time) {
 	if s.settled {
 		return true, time.Time{}
@@ -70,10 +70,10 @@ func (s *settling) at(now time.Time, untried time.Duration, silent bool) (bool, 
 	if s.recalls {
 		if silent && !s.joined {
 			s.muteEnd = now
-			return false, now.Add(settleQuiet) // without limit: what is heard changes it
+			return false, now.Add(settleQuiet) // There is no limit. Only an answer ends this wait.
 		}
 		start = cmpx.Later(start, s.muteEnd)
-		if !s.muteEnd.IsZero() { // every member has a turn after the silence
+		if !s.muteEnd.IsZero() { // Give every member time to be reached after the isolation.
 			s.quiet = cmpx.Later(s.quiet, s.muteEnd.Add(settleTurn-settleQuiet))
 		}
 	}
@@ -92,7 +92,7 @@ func (s *settling) at(now time.Time, untried time.Duration, silent bool) (bool, 
 	return s.settled, due
 }
 
-// silent reports whether there are endpoints and none is heard.
+// isIsolated reports whether there are endpoints to probe and none of them answers.
 func (l *Loop) silent(evidence map[probe.Key]probe.Evidence) bool {
 	expected := false
 	for _, t := range l.targets.list {
@@ -105,16 +105,16 @@ func (l *Loop) silent(evidence map[probe.Key]probe.Evidence) bool {
 	return expected
 }
 
-// unknown says how long it may still take until what gossip cannot tell is known:
-// that members are where they say, how each endpoint answers, and what other EDS
-// servers received from operators.
+// pendingWait returns how long it may take to learn what gossip cannot tell: whether members are at the addresses that
+// they claim, whether each endpoint is healthy, and which overrides the other EDS servers have. It returns 0 if nothing
+// is outstanding.
 func (l *Loop) unknown(admitted admit.Result, evidence map[probe.Key]probe.Evidence) time.Duration {
 	switch untried := l.untried(evidence); {
 	case admitted.Pending > 0:
 		return max(untried, settleProbe+challenger.Rounds(admitted.Pending))
 	case untried > 0:
 		return untried
-	case admitted.Fresh: // and not a target yet
+	case admitted.Fresh: // The newly admitted member is not a probe target yet.
 		return settleProbe
 	case l.Behind():
 		return settleShare
@@ -123,7 +123,7 @@ func (l *Loop) unknown(admitted admit.Result, evidence map[probe.Key]probe.Evide
 	}
 }
 
-// untried says how long first probes may still take, if some endpoint had none.
+// firstProbeWait returns how long the first probes may still take, or 0 if every endpoint has had one.
 func (l *Loop) untried(evidence map[probe.Key]probe.Evidence) time.Duration {
 	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Tried && !e.Unable }) {
 		return 0

@@ -15,28 +15,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
-// provenFor is how long an endpoint whose ports refuse is asked again, once gossip
-// has given it up too: its process cannot come back under the same id.
+// deadProbeTime is how long an endpoint whose ports refuse connections is still probed after gossip has also declared
+// it dead. Its process cannot come back under the same ID.
 const provenFor = time.Minute
 
-// targets are those whom to probe: the live members that allow it, the lost ones
-// that may come back, and the manual endpoints for which an operator asked. A member that
-// stays as it was costs nothing. The loop's goroutine owns them.
+// targetSet maintains the list of endpoints to probe: live members that allow it, lost members that may come back, and
+// manual endpoints for which an operator has requested probes. An unchanged member costs almost nothing to update. The
+// Loop's goroutine owns it.
 type targets struct {
 	self   uuid.UUID
 	turn   healthcheck.Turn
-	aims   []aim // of the members, by id
+	aims   []aim // One entry for each member, sorted by ID.
 	manual []*probe.Target
-	list   []*probe.Target // of both, by key; replaced and never written
+	// The targets from plans and manual, sorted by key. The slice is replaced, never modified.
+	list []*probe.Target
 
-	departed map[*fleet.Member]bool // that had left or died before a restart; not probed
+	departed map[*fleet.Member]bool // Members that had left or died before a restart. They are not probed.
 
-	// ended is what was proven of lost members that are no longer probed; replaced and
-	// never written.
+	// finalEvidence holds the last verdicts on lost members that are no longer probed. The map is replaced, never
+	// modified.
 	ended map[probe.Key]probe.Evidence
 }
 
-// turnOf is the place of self among the live EDS servers, by id.
+// turnOf returns the position of self among the live EDS servers, ordered by ID. The servers use it to take turns at
+// checking an application.
 func turnOf(self uuid.UUID, members []*fleet.Member) (t healthcheck.Turn) {
 	for _, m := range members {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
@@ -47,21 +49,20 @@ func turnOf(self uuid.UUID, members []*fleet.Member) (t healthcheck.Turn) {
 			t.Share++
 		}
 	}
-	t.Shares++ // this one
+	t.Shares++ // Count this server too.
 	return t
 }
 
-// aim is how a member is probed.
+// probePlan says whether and how one member is probed.
 type aim struct {
 	member  *fleet.Member
 	turn    healthcheck.Turn
-	target  *probe.Target // nil: not at all
-	lost    bool          // whether it is given up depends on the time and the evidence
-	givenUp bool          // stays set while it is lost
+	target  *probe.Target // Nil if the member cannot be probed.
+	lost    bool          // Gossip considers the member dead, so probing may be abandoned.
+	givenUp bool          // Probing has stopped. This stays set for as long as the member is lost.
 }
 
-// update brings the list to what its arguments say, and reports whether it is another
-// one. Equal input gives an equal list, in order.
+// update recomputes the list of targets, and reports whether it has changed. The result is deterministic.
 func (t *targets) update(now time.Time, members []*fleet.Member, overrides []override.Override, evidence map[probe.Key]probe.Evidence) bool {
 	aims, moved, old := make([]aim, len(members)), false, t.aims
 	t.turn = turnOf(t.self, members)
@@ -102,7 +103,7 @@ func (t *targets) update(now time.Time, members []*fleet.Member, overrides []ove
 	return true
 }
 
-// newTargets starts with the members that had left or died before a restart.
+// newTargetSet returns a targetSet that knows which members had left or died before a restart.
 func newTargets(self uuid.UUID, departed []*fleet.Member, past registry.PriorStates) targets {
 	t := targets{self: self, departed: make(map[*fleet.Member]bool), ended: make(map[probe.Key]probe.Evidence)}
 	for _, m := range departed {
@@ -114,18 +115,19 @@ func newTargets(self uuid.UUID, departed []*fleet.Member, past registry.PriorSta
 	return t
 }
 
-// end keeps what was proven of a process that is given up: its evidence ends with the
-// target, and it stays dead.
+// keepFinalEvidence copies a conclusive verdict on an abandoned target into final. The prober drops a target's evidence
+// together with the target, but the endpoint must stay dead.
 func (t *targets) end(key probe.Key, evidence, ended map[probe.Key]probe.Evidence) {
 	if e := evidence[key]; e.Verdict == probe.Dead || e.Verdict == probe.Replaced {
-		ended[key] = probe.Evidence{Verdict: e.Verdict, Since: e.Since} // not Tried: nothing hears it now
+		// Leave the other fields unset, because the endpoint must not count as answering.
+		ended[key] = probe.Evidence{Verdict: e.Verdict, Since: e.Since}
 	} else if e, proven := t.ended[key]; proven {
 		ended[key] = e
 	}
 }
 
-// follow is the aim of m, which may be new, where a was the one before. Its target is
-// the same one if it says the same.
+// next returns the plan for m, given its previous plan a, which is zero for a new member. An unchanged target keeps its
+// pointer.
 func (a aim) follow(now time.Time, m *fleet.Member, mine healthcheck.Turn, evidence map[probe.Key]probe.Evidence) aim {
 	if was := a; a.member != m || a.turn != mine {
 		a = aim{member: m, turn: mine, target: targetOf(m, mine), lost: m.Liveness == fleet.Dead}
@@ -140,7 +142,7 @@ func (a aim) follow(now time.Time, m *fleet.Member, mine healthcheck.Turn, evide
 	return a
 }
 
-// asked is the target, if it is in the list.
+// activeTarget returns the target, or nil if the member is not probed.
 func (a aim) asked() *probe.Target {
 	if a.givenUp {
 		return nil
@@ -148,9 +150,9 @@ func (a aim) asked() *probe.Target {
 	return a.target
 }
 
-// targetOf says how to probe m; nil: not at all. A program that another process registered
-// is checked by that one and the EDS servers in turns, unless it reports what it finds. One
-// that registered itself by a request is checked by the EDS servers alone.
+// targetOf returns how to probe m, or nil if it is not probed. If a registrar has registered the application, the
+// registrar and the EDS servers take turns checking it, unless the registrar reports its own results. An application
+// that registered itself over HTTP is only checked by the EDS servers.
 func targetOf(m *fleet.Member, mine healthcheck.Turn) *probe.Target {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Liveness == fleet.Left || m.Registered.Refused {
 		return nil
@@ -161,20 +163,23 @@ func targetOf(m *fleet.Member, mine healthcheck.Turn) *probe.Target {
 		return nil
 	case m.Probe.Kind != fleet.ProbeNone && m.Probe.OnBehalf:
 		t.Foreign, t.Registered = true, m.Registered != (fleet.Registered{})
-		if m.Registered.Vanished && m.Endpoint.Health == fleet.Healthy { // one that its agent found ill may be so behind an open port
+		// If its agent found it unhealthy, an open port proves nothing.
+		if m.Registered.Vanished && m.Endpoint.Health == fleet.Healthy {
 			t.Vanished = m.Since
 		}
 		if m.Gossip.Addr() != m.Endpoint.Addr.Addr() {
-			t.Gossip = netip.AddrPort{} // on another host it says nothing of the way to the program
+			// A registrar on another host says nothing about the path to the application.
+			t.Gossip = netip.AddrPort{}
 		}
 		if t.Turn = mine; !t.Registered {
-			t.Turn.Shares++ // the registrar has the last one
+			t.Turn.Shares++ // The registrar takes the last turn.
 		}
 	}
 	return t
 }
 
-// manualTargets are by address. One that is listed for several services is probed once.
+// manualTargets returns the targets for manual endpoints, sorted by address. An address that is listed for several
+// services is probed once.
 func manualTargets(overrides []override.Override, mine healthcheck.Turn) (targets []*probe.Target) {
 	for i := range overrides {
 		for _, h := range overrides[i].Endpoints {
@@ -187,8 +192,7 @@ func manualTargets(overrides []override.Override, mine healthcheck.Turn) (target
 	return slices.CompactFunc(targets, func(a, b *probe.Target) bool { return a.Key == b.Key })
 }
 
-// givenUp reports whether a lost member is no longer to be asked: its evidence
-// ends with the target.
+// shouldAbandon reports whether to stop probing a lost member.
 func givenUp(now time.Time, m *fleet.Member, e probe.Evidence) bool {
 	switch {
 	case m.Endpoint.Health == fleet.Draining, e.Verdict == probe.Replaced:

@@ -8,13 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// noticedWithin is how long gossip may take to notice that a process has died.
+// maxGossipDetectionTime is how long gossip may take to notice that a process has died.
 const noticedWithin = time.Minute
 
-// yield gives up the programs of lost registrars where another service has registered the address since:
-// their checks pass, but by another program, as a port can be taken between two of them. One that was
-// registered for both services all along stays. The same service knows which claim to an address is the
-// latest.
+// abandonDisplaced stops probing the applications of lost registrars whose address has since been registered for
+// another service, and returns their plans. Their checks still pass, but a different application answers them, because
+// a port can be reused between two checks. An application that was registered for both services all along is kept.
+// Within one service, the registry resolves competing claims to an address.
 func yield(aims []aim) (yielded []*aim) {
 	var lost map[netip.AddrPort][]*aim
 	for i := range aims {
@@ -44,8 +44,8 @@ func yield(aims []aim) (yielded []*aim) {
 	return yielded
 }
 
-// returns reports whether a registrar has taken the place of another one of the same service at the same address,
-// as after a restart: that program had the address before.
+// isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address. In
+// that case, its application already had the address.
 func returns(m *fleet.Member, aims []aim) bool {
 	return slices.ContainsFunc(aims, func(a aim) bool {
 		before := a.member
