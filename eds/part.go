@@ -24,7 +24,7 @@ type part struct {
 func connect(parts []part, feed *decide.Feed, ports []port) {
 	for _, p := range parts {
 		if p.follow != nil {
-			feed.Follow(p.follow)
+			feed.Subscribe(p.follow)
 		}
 		for _, port := range ports {
 			if p.close != nil {

@@ -8,40 +8,40 @@ import (
 )
 
 var (
-	descSettled   = prometheus.NewDesc("rollcall_settled", "1 once gossip has settled and endpoints are served.", nil, nil)
-	descMembers   = prometheus.NewDesc("rollcall_members", "Members of the pool.", []string{"role", "liveness"}, nil)
-	descBad       = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was refused.", nil, nil)
-	descEndpoints = prometheus.NewDesc("rollcall_endpoints", "Endpoints known of a service.", []string{"service", "served"}, nil)
-	descHeld      = prometheus.NewDesc("rollcall_guard_held", "Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
-	descAlive     = prometheus.NewDesc("rollcall_guard_contradicted", "Endpoints of a service that are held since their processes answer although connections to them fail.", []string{"service"}, nil)
-	descIsolated  = prometheus.NewDesc("rollcall_isolated", "1 while no endpoint is heard at all.", nil, nil)
-	descOverrides = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
-	descConflicts = prometheus.NewDesc("rollcall_route_conflicts", "Claims of services for routes that they do not get.", nil, nil)
+	descSettled      = prometheus.NewDesc("rollcall_settled", "1 once gossip has settled and endpoints are served.", nil, nil)
+	descMembers      = prometheus.NewDesc("rollcall_members", "Members of the pool.", []string{"role", "liveness"}, nil)
+	descQuarantined  = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was refused.", nil, nil)
+	descEndpoints    = prometheus.NewDesc("rollcall_endpoints", "Endpoints known of a service.", []string{"service", "served"}, nil)
+	descHeld         = prometheus.NewDesc("rollcall_guard_held", "Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
+	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted", "Endpoints of a service that are held since their processes answer although connections to them fail.", []string{"service"}, nil)
+	descIsolated     = prometheus.NewDesc("rollcall_isolated", "1 while no endpoint is heard at all.", nil, nil)
+	descOverrides    = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
+	descConflicts    = prometheus.NewDesc("rollcall_route_conflicts", "Claims of services for routes that they do not get.", nil, nil)
 )
 
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.
 func (f *Feed) Metrics() prometheus.Collector {
 	return metric.Set{
-		Of:   []*prometheus.Desc{descSettled, descMembers, descBad, descEndpoints, descHeld, descAlive, descIsolated, descOverrides, descConflicts},
-		Read: func(w metric.Writer) { measure(w, f.Snapshot()) },
+		Of:   []*prometheus.Desc{descSettled, descMembers, descQuarantined, descEndpoints, descHeld, descContradicted, descIsolated, descOverrides, descConflicts},
+		Read: func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
 	}
 }
 
-func measure(w metric.Writer, snap *registry.Snapshot) {
-	w.Gauge(descSettled, number(snap.Settled))
-	w.Gauge(descIsolated, number(snap.Isolated))
+func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
+	w.Gauge(descSettled, boolToFloat(snap.Settled))
+	w.Gauge(descIsolated, boolToFloat(snap.Isolated))
 	w.Gauge(descConflicts, float64(len(snap.Routes.Conflicts)))
-	members, bad := map[[2]string]int{}, 0
+	members, quarantined := map[[2]string]int{}, 0
 	for _, m := range snap.Members {
 		members[[2]string{string(m.Role), string(m.Liveness)}]++
 		if m.Quarantine != "" {
-			bad++
+			quarantined++
 		}
 	}
-	for of, n := range members {
-		w.Gauge(descMembers, float64(n), of[0], of[1])
+	for labels, n := range members {
+		w.Gauge(descMembers, float64(n), labels[0], labels[1])
 	}
-	w.Gauge(descBad, float64(bad))
+	w.Gauge(descQuarantined, float64(quarantined))
 	modes := map[string]int{"merge": 0, "pin": 0}
 	for _, s := range snap.Services {
 		served, guard := len(s.Served()), registry.Guard{}
@@ -51,7 +51,7 @@ func measure(w metric.Writer, snap *registry.Snapshot) {
 		w.Gauge(descEndpoints, float64(served), s.Name, "true")
 		w.Gauge(descEndpoints, float64(len(s.Endpoints)-served), s.Name, "false")
 		w.Gauge(descHeld, float64(guard.Held), s.Name)
-		w.Gauge(descAlive, float64(guard.Contradicted), s.Name)
+		w.Gauge(descContradicted, float64(guard.Contradicted), s.Name)
 		if s.Mode != "auto" {
 			modes[string(s.Mode)]++
 		}
@@ -61,7 +61,7 @@ func measure(w metric.Writer, snap *registry.Snapshot) {
 	}
 }
 
-func number(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -17,34 +17,34 @@ type fork struct {
 	registry *registry.Registry
 	input    registry.Input // The input of the latest Snapshot.
 	proposed []*fleet.Member
-	seen     admit.Seen
+	observed admit.Seen
 	before   *registry.Snapshot
 }
 
 func (l *Loop) fork() fork {
-	return fork{registry: l.registry.Fork(), input: l.input, proposed: l.proposed, seen: l.seen, before: l.Snapshot()}
+	return fork{registry: l.registry.Fork(), input: l.input, proposed: l.proposed, observed: l.observed, before: l.Snapshot()}
 }
 
 // Preview returns the latest Snapshot, and the one that would follow it if the given overrides were active. They must
 // be sorted as a Store sorts them. The decision runs on the caller's goroutine, on a copy of the Loop's state. Preview
 // is safe for concurrent use.
 func (l *Loop) Preview(ctx context.Context, overrides []override.Override) (before, after *registry.Snapshot, err error) {
-	made := make(chan fork, 1)
+	reply := make(chan fork, 1)
 	select {
-	case l.forks <- made:
+	case l.forkRequests <- reply:
 	case <-ctx.Done():
 		return nil, nil, fmt.Errorf("preview overrides: %w", ctx.Err())
 	}
-	f := <-made // The Loop replies at once.
+	f := <-reply // The Loop replies at once.
 	before, after = f.decide(time.Now(), overrides)
 	return before, after, nil
 }
 
 // Ping returns nil as soon as the Loop accepts a request, which shows that it is not stuck. It is safe for concurrent
 // use.
-func (l *Loop) Answers(ctx context.Context) error {
+func (l *Loop) Ping(ctx context.Context) error {
 	select {
-	case l.forks <- make(chan fork, 1):
+	case l.forkRequests <- make(chan fork, 1):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -53,12 +53,12 @@ func (l *Loop) Answers(ctx context.Context) error {
 
 // decide returns the latest Snapshot, and the one that the Loop would compute next with the given overrides.
 func (f fork) decide(now time.Time, overrides []override.Override) (before, after *registry.Snapshot) {
-	f.input.Now, f.input.Overrides, f.seen.Snapshot = now, overrides, f.before
-	f.input.Members = admit.Agree(f.proposed, overrides, f.seen)
+	f.input.Now, f.input.Overrides, f.observed.Snapshot = now, overrides, f.before
+	f.input.Members = admit.Agree(f.proposed, overrides, f.observed)
 	after, _ = f.registry.Decide(f.input)
 	if !slices.Equal(f.input.Members, f.proposed) {
-		f.seen.Snapshot = after
-		f.input.Members = admit.Agree(f.proposed, overrides, f.seen)
+		f.observed.Snapshot = after
+		f.input.Members = admit.Agree(f.proposed, overrides, f.observed)
 		after, _ = f.registry.Decide(f.input)
 	}
 	return f.before, after

@@ -4,45 +4,45 @@ import "time"
 
 const (
 	// minResumeWait is how long it takes to notice the connections that broke during a pause.
-	resumeLeast = 200 * time.Millisecond
+	minResumeWait = 200 * time.Millisecond
 	// maxResumeWait limits how long clients wait, because they may not know any other server.
-	resumeMost = 3 * time.Second
+	maxResumeWait = 3 * time.Second
 )
 
 // resumeTracker tracks whether this process has caught up after it was paused, for example by SIGSTOP or a suspended
 // virtual machine.
-type resuming struct {
-	woke  time.Time // When the last pause ended.
-	since time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
-	first time.Time // When the Loop noticed the first of several pauses between which it never caught up.
+type resumeTracker struct {
+	resumedAt      time.Time // When the last pause ended.
+	noticedAt      time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
+	firstNoticedAt time.Time // When the Loop noticed the first of several pauses between which it never caught up.
 }
 
 // observePause reports whether resumedAt is the end of a pause that r has not seen before.
-func (r *resuming) noticed(woke, now time.Time) bool {
-	if !woke.After(r.woke) {
+func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
+	if !resumedAt.After(r.resumedAt) {
 		return false
 	}
-	if r.since.IsZero() {
-		r.first = now
+	if r.noticedAt.IsZero() {
+		r.firstNoticedAt = now
 	}
-	r.woke, r.since = woke, now
+	r.resumedAt, r.noticedAt = resumedAt, now
 	return true
 }
 
 // isCatchingUp reports whether the server is still catching up, and when to check again. refreshed is when the last
 // full exchange with the gossip pool began. hasUnknowns reports whether challenges, first probes or overrides are still
 // outstanding.
-func (r *resuming) at(now, refreshed time.Time, unknown func() bool) (bool, time.Time) {
-	least, most := r.since.Add(resumeLeast), r.first.Add(resumeMost)
+func (r *resumeTracker) isCatchingUp(now, refreshed time.Time, hasUnknowns func() bool) (bool, time.Time) {
+	earliest, latest := r.noticedAt.Add(minResumeWait), r.firstNoticedAt.Add(maxResumeWait)
 	switch {
-	case r.since.IsZero():
+	case r.noticedAt.IsZero():
 		return false, time.Time{}
-	case now.Before(least) && now.Before(most):
-		return true, least
-	case now.Before(most) && (refreshed.Before(r.since) || unknown()):
-		return true, most
+	case now.Before(earliest) && now.Before(latest):
+		return true, earliest
+	case now.Before(latest) && (refreshed.Before(r.noticedAt) || hasUnknowns()):
+		return true, latest
 	default:
-		r.since = time.Time{}
+		r.noticedAt = time.Time{}
 		return false, time.Time{}
 	}
 }

@@ -19,11 +19,11 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 		"no member answers":     {known: 0, until: 3000},
 		"an endpoint is silent": {refreshed: 1, known: 10_000, until: 3000},
 	} {
-		var r resuming
-		if missing, _ := r.at(start, time.Time{}, func() bool { return true }); missing {
+		var r resumeTracker
+		if missing, _ := r.isCatchingUp(start, time.Time{}, func() bool { return true }); missing {
 			t.Errorf("%s: something is missing before a pause", name)
 		}
-		if !r.noticed(at(0), at(0)) || r.noticed(at(0), at(1)) {
+		if !r.observePause(at(0), at(0)) || r.observePause(at(0), at(1)) {
 			t.Errorf("%s: each pause counts once", name)
 		}
 		for now := 0; ; {
@@ -31,7 +31,7 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 			if tt.refreshed > 0 && now >= tt.refreshed {
 				refreshed = at(tt.refreshed)
 			}
-			missing, due := r.at(at(now), refreshed, func() bool { return now < tt.known })
+			missing, due := r.isCatchingUp(at(now), refreshed, func() bool { return now < tt.known })
 			if !missing {
 				if now != tt.until {
 					t.Errorf("%s: known after %d ms, want %d", name, now, tt.until)

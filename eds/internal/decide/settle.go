@@ -17,11 +17,11 @@ import (
 // clients. A server that remembers a fleet but reaches none of its members keeps waiting. It may be on the wrong side
 // of a partition, so its Envoys' current configuration is better than its own.
 const (
-	settleQuiet = 2 * time.Second  // After joining, no further member may join for this long.
-	settleMost  = 10 * time.Second // The longest wait for gossip.
-	settleShare = 3 * time.Second  // The wait for overrides from other EDS servers.
-	settleProbe = time.Second      // The wait for the result of an endpoint's first probe, once it is due.
-	settleTurn  = 4 * time.Second  // After an isolation, the time in which every endpoint can be reached again.
+	settleQuietPeriod    = 2 * time.Second  // After joining, no further member may join for this long.
+	maxSettleTime        = 10 * time.Second // The longest wait for gossip.
+	overrideSyncTimeout  = 3 * time.Second  // The wait for overrides from other EDS servers.
+	firstProbeTimeout    = time.Second      // The wait for the result of an endpoint's first probe, once it is due.
+	reconnectGracePeriod = 4 * time.Second  // After an isolation, the time in which every endpoint can be reached again.
 )
 
 // settleTracker decides when gossip knows enough to be trusted after startup. That is the case once the server has
@@ -30,30 +30,30 @@ const (
 // members is settled at once.
 //
 // The tracker reads no clock. Once it has settled, it stays settled.
-type settling struct {
-	recalls bool // The server remembers members from before a restart.
-	start   time.Time
-	joined  bool
-	quiet   time.Time // When a member last joined.
-	live    map[uuid.UUID]bool
-	muteEnd time.Time // The last time at which no remembered member could be reached.
-	heard   time.Time // When the wait for gossip ended.
-	settled bool
+type settleTracker struct {
+	hasRemembered  bool // The server remembers members from before a restart.
+	start          time.Time
+	joined         bool
+	quietSince     time.Time // When a member last joined.
+	live           map[uuid.UUID]bool
+	lastIsolatedAt time.Time // The last time at which no remembered member could be reached.
+	gossipDoneAt   time.Time // When the wait for gossip ended.
+	settled        bool
 }
 
-func newSettling(now time.Time, seeds, recalls bool) *settling {
-	return &settling{recalls: recalls, start: now, quiet: now, live: make(map[uuid.UUID]bool), settled: !seeds && !recalls}
+func newSettleTracker(now time.Time, hasSeeds, hasRemembered bool) *settleTracker {
+	return &settleTracker{hasRemembered: hasRemembered, start: now, quietSince: now, live: make(map[uuid.UUID]bool), settled: !hasSeeds && !hasRemembered}
 }
 
 // markJoined records that a seed or a remembered member was reached.
-func (s *settling) hasJoined(now time.Time) { s.joined, s.quiet = true, now }
+func (s *settleTracker) markJoined(now time.Time) { s.joined, s.quietSince = true, now }
 
 // observeMembers restarts the quiet period if a member has joined.
-func (s *settling) sees(now time.Time, members []*fleet.Member) {
+func (s *settleTracker) observeMembers(now time.Time, members []*fleet.Member) {
 	for _, m := range members {
 		alive := m.Liveness == fleet.Alive
 		if alive && !s.live[m.ID] {
-			s.quiet = now
+			s.quietSince = now
 		}
 		s.live[m.ID] = alive
 	}
@@ -62,38 +62,38 @@ func (s *settling) sees(now time.Time, members []*fleet.Member) {
 // isSettled reports whether the server has settled, and if not, when to check again. extraWait is how much longer to
 // wait after gossip is done, and is zero if nothing is outstanding. isolated says that no endpoint answers, in which
 // case a server that remembers a fleet waits indefinitely.
-func (s *settling) at(now time.Time, untried time.Duration, silent bool) (bool, time.Time) {
+func (s *settleTracker) isSettled(now time.Time, extraWait time.Duration, isolated bool) (bool, time.Time) {
 	if s.settled {
 		return true, time.Time{}
 	}
 	start := s.start
-	if s.recalls {
-		if silent && !s.joined {
-			s.muteEnd = now
-			return false, now.Add(settleQuiet) // There is no limit. Only an answer ends this wait.
+	if s.hasRemembered {
+		if isolated && !s.joined {
+			s.lastIsolatedAt = now
+			return false, now.Add(settleQuietPeriod) // There is no limit. Only an answer ends this wait.
 		}
-		start = cmpx.Later(start, s.muteEnd)
-		if !s.muteEnd.IsZero() { // Give every member time to be reached after the isolation.
-			s.quiet = cmpx.Later(s.quiet, s.muteEnd.Add(settleTurn-settleQuiet))
+		start = cmpx.Later(start, s.lastIsolatedAt)
+		if !s.lastIsolatedAt.IsZero() { // Give every member time to be reached after the isolation.
+			s.quietSince = cmpx.Later(s.quietSince, s.lastIsolatedAt.Add(reconnectGracePeriod-settleQuietPeriod))
 		}
 	}
-	due := start.Add(settleMost)
-	if quiet := s.quiet.Add(settleQuiet); s.joined && quiet.Before(due) {
+	due := start.Add(maxSettleTime)
+	if quiet := s.quietSince.Add(settleQuietPeriod); s.joined && quiet.Before(due) {
 		due = quiet
 	}
 	if now.Before(due) {
 		return false, due
 	}
-	if s.heard.IsZero() {
-		s.heard = now
+	if s.gossipDoneAt.IsZero() {
+		s.gossipDoneAt = now
 	}
-	due = s.heard.Add(untried)
-	s.settled = untried == 0 || !now.Before(due)
+	due = s.gossipDoneAt.Add(extraWait)
+	s.settled = extraWait == 0 || !now.Before(due)
 	return s.settled, due
 }
 
 // isIsolated reports whether there are endpoints to probe and none of them answers.
-func (l *Loop) silent(evidence map[probe.Key]probe.Evidence) bool {
+func (l *Loop) isIsolated(evidence map[probe.Key]probe.Evidence) bool {
 	expected := false
 	for _, t := range l.targets.list {
 		e := evidence[t.Key]
@@ -108,25 +108,25 @@ func (l *Loop) silent(evidence map[probe.Key]probe.Evidence) bool {
 // pendingWait returns how long it may take to learn what gossip cannot tell: whether members are at the addresses that
 // they claim, whether each endpoint is healthy, and which overrides the other EDS servers have. It returns 0 if nothing
 // is outstanding.
-func (l *Loop) unknown(admitted admit.Result, evidence map[probe.Key]probe.Evidence) time.Duration {
-	switch untried := l.untried(evidence); {
+func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.Evidence) time.Duration {
+	switch probeWait := l.firstProbeWait(evidence); {
 	case admitted.Pending > 0:
-		return max(untried, settleProbe+challenger.Rounds(admitted.Pending))
-	case untried > 0:
-		return untried
+		return max(probeWait, firstProbeTimeout+challenger.Rounds(admitted.Pending))
+	case probeWait > 0:
+		return probeWait
 	case admitted.Fresh: // The newly admitted member is not a probe target yet.
-		return settleProbe
+		return firstProbeTimeout
 	case l.Behind():
-		return settleShare
+		return overrideSyncTimeout
 	default:
 		return 0
 	}
 }
 
 // firstProbeWait returns how long the first probes may still take, or 0 if every endpoint has had one.
-func (l *Loop) untried(evidence map[probe.Key]probe.Evidence) time.Duration {
+func (l *Loop) firstProbeWait(evidence map[probe.Key]probe.Evidence) time.Duration {
 	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Tried && !e.Unable }) {
 		return 0
 	}
-	return settleProbe + probe.FirstRound(len(l.targets.list), l.Probes)
+	return firstProbeTimeout + probe.FirstRound(len(l.targets.list), l.Probes)
 }

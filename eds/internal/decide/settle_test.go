@@ -43,13 +43,13 @@ func TestSettlingWaitsForAQuietPool(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			silent := tt.silent
-			s := newSettling(start, tt.expects, tt.recalls)
+			s := newSettleTracker(start, tt.expects, tt.recalls)
 			pool := []*fleet.Member{{ID: uuid.New(), Liveness: fleet.Alive}}
-			s.sees(start, pool)
+			s.observeMembers(start, pool)
 			for _, e := range tt.events {
 				switch now := sec(e.at); e.what {
 				case "joined":
-					s.hasJoined(now)
+					s.markJoined(now)
 				case "another joins":
 					pool = append(pool, &fleet.Member{ID: uuid.New(), Liveness: fleet.Alive})
 				case "one drains":
@@ -59,12 +59,12 @@ func TestSettlingWaitsForAQuietPool(t *testing.T) {
 				case "heard":
 					silent = false
 				}
-				s.sees(sec(e.at), pool)
+				s.observeMembers(sec(e.at), pool)
 				untried := time.Duration(0)
 				if e.untried {
-					untried = settleProbe
+					untried = firstProbeTimeout
 				}
-				settled, due := s.at(sec(e.at), untried, silent)
+				settled, due := s.isSettled(sec(e.at), untried, silent)
 				if settled != e.settle {
 					t.Fatalf("at %v s: settled %v, want %v", e.at, settled, e.settle)
 				}

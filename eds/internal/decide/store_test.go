@@ -16,11 +16,11 @@ func TestSlowDiskIsWaitedForFiftyMillisecondsAndOnlyOnce(t *testing.T) {
 		l := &Loop{Options: Options{Store: func(*registry.Snapshot) <-chan struct{} { return next }}}
 		took := func() time.Duration {
 			start := time.Now()
-			l.remember(nil)
+			l.persist(nil)
 			return time.Since(start)
 		}
-		if d := took(); d != storeMost {
-			t.Errorf("waited for %s, want %s", d, storeMost)
+		if d := took(); d != storeTimeout {
+			t.Errorf("waited for %s, want %s", d, storeTimeout)
 		}
 		if d := took(); d != 0 {
 			t.Errorf("waited for %s more although the disk is slow", d)
@@ -29,8 +29,8 @@ func TestSlowDiskIsWaitedForFiftyMillisecondsAndOnlyOnce(t *testing.T) {
 		next = quick
 		took()
 		next = make(chan struct{})
-		if d := took(); d != storeMost {
-			t.Errorf("waited for %s once the disk has caught up, want %s", d, storeMost)
+		if d := took(); d != storeTimeout {
+			t.Errorf("waited for %s once the disk has caught up, want %s", d, storeTimeout)
 		}
 	})
 }

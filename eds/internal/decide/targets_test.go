@@ -22,7 +22,7 @@ import (
 func TestTargetsFollowTheMembers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1, 0)
-		var kept targets
+		var kept targetSet
 		pool, evidence := map[byte]*fleet.Member{}, map[probe.Key]probe.Evidence{}
 		given := map[probe.Key]bool{}
 		for range rapid.IntRange(1, 80).Draw(t, "turns") {
@@ -52,7 +52,7 @@ func targetsAnew(now time.Time, members []*fleet.Member, overrides []override.Ov
 		if target == nil {
 			continue
 		}
-		if m.Liveness == fleet.Dead && (before[target.Key] || givenUp(now, m, evidence[target.Key])) {
+		if m.Liveness == fleet.Dead && (before[target.Key] || shouldAbandon(now, m, evidence[target.Key])) {
 			given[target.Key] = true
 			continue
 		}
@@ -158,15 +158,15 @@ func TestProcessThatWasProvenDeadStaysDeadOnceItIsNoLongerProbed(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{1}, Role: fleet.RoleUpstream, Liveness: fleet.Dead, Since: time.Unix(1, 0), Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 	other := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Liveness: fleet.Alive, Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: m.Gossip}
 	dead := probe.Evidence{Verdict: probe.Dead, Tried: true, Since: time.Unix(1, 0)}
-	var kept targets
+	var kept targetSet
 	kept.update(time.Unix(2, 0), []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
-	if len(kept.list) != 1 || len(kept.ended) != 0 {
-		t.Fatalf("right after its death %d targets and %v ended, want it to be probed", len(kept.list), kept.ended)
+	if len(kept.list) != 1 || len(kept.finalEvidence) != 0 {
+		t.Fatalf("right after its death %d targets and %v ended, want it to be probed", len(kept.list), kept.finalEvidence)
 	}
-	later := m.Since.Add(2 * provenFor)
+	later := m.Since.Add(2 * deadProbeTime)
 	kept.update(later, []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
 	for range 2 { // also after its evidence has ended, when another target appears
-		if e := kept.ended[probe.KeyOf(m)]; e.Verdict != probe.Dead || e.Tried || !e.Since.Equal(dead.Since) {
+		if e := kept.finalEvidence[probe.KeyOf(m)]; e.Verdict != probe.Dead || e.Tried || !e.Since.Equal(dead.Since) {
 			t.Fatalf("%+v is kept, want that it is dead", e)
 		}
 		kept.update(later, []*fleet.Member{m, other}, nil, nil)

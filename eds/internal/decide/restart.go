@@ -13,9 +13,9 @@ import (
 
 // AdoptPriorStates gives the registry the start times of endpoints' states, as reported by another EDS server that did
 // not restart. It is safe for concurrent use.
-func (l *Loop) Recall(ctx context.Context, states registry.PriorStates) {
+func (l *Loop) AdoptPriorStates(ctx context.Context, states registry.PriorStates) {
 	select {
-	case l.states <- states:
+	case l.priorStates <- states:
 	case <-ctx.Done():
 	}
 }
@@ -23,9 +23,9 @@ func (l *Loop) Recall(ctx context.Context, states registry.PriorStates) {
 // poolWithRemembered returns the members of the gossip pool, plus the members from before a restart that have not
 // returned yet. Those are marked as dead, and are served again after one successful probe. Members that had already
 // left or died before the restart are not probed, but keep their services known.
-func (l *Loop) recalled(now time.Time) []*fleet.Member {
+func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
 	members := l.Pool.Members()
-	if l.settling.settled && now.Sub(l.started) >= l.Forget {
+	if l.settle.settled && now.Sub(l.started) >= l.Forget {
 		l.remembered = nil
 	}
 	l.departed = slices.DeleteFunc(l.departed, func(m *fleet.Member) bool { return now.Sub(m.Since) >= l.Forget })
@@ -43,8 +43,8 @@ func (l *Loop) recalled(now time.Time) []*fleet.Member {
 
 // nextForgetTime returns when the next member from before a restart expires, or zero if there is none. The gossip pool
 // signals the expiry of its own members.
-func (l *Loop) forgets() (next time.Time) {
-	if l.settling.settled && len(l.remembered) > 0 {
+func (l *Loop) nextForgetTime() (next time.Time) {
+	if l.settle.settled && len(l.remembered) > 0 {
 		next = l.started.Add(l.Forget)
 	}
 	for _, m := range l.departed {
@@ -54,7 +54,7 @@ func (l *Loop) forgets() (next time.Time) {
 }
 
 // markDead returns copies of the members that are marked as dead since the given time.
-func lost(members []*fleet.Member, since time.Time) []*fleet.Member {
+func markDead(members []*fleet.Member, since time.Time) []*fleet.Member {
 	dead := make([]*fleet.Member, len(members))
 	for i, m := range members {
 		m := *m

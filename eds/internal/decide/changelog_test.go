@@ -17,14 +17,14 @@ import (
 
 // told are the lines that a narrator writes, without time.
 type told struct {
-	narrator
+	changeLogger
 	log    bytes.Buffer
 	before *registry.Snapshot
 }
 
 func newTold() *told {
 	n := &told{before: &registry.Snapshot{Settled: true}}
-	n.narrator = narrator{round: 3 * time.Second, guards: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
+	n.changeLogger = changeLogger{probeRound: 3 * time.Second, pendingGuards: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
 				return slog.Attr{}
@@ -40,7 +40,7 @@ func (n *told) of(at time.Time, s registry.Service) (log string, due time.Time) 
 	n.log.Reset()
 	s.Name = "web"
 	now := &registry.Snapshot{Settled: true, Services: []registry.Service{s}}
-	due = n.narrate(at, n.before, now)
+	due = n.logChanges(at, n.before, now)
 	n.before = now
 	return n.log.String(), due
 }
@@ -97,7 +97,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 	decided := func(conflicts ...route.Conflict) string {
 		n.log.Reset()
 		now := &registry.Snapshot{Settled: true, Routes: &route.Table{Conflicts: conflicts}}
-		n.narrate(at, n.before, now)
+		n.logChanges(at, n.before, now)
 		n.before = now
 		return n.log.String()
 	}

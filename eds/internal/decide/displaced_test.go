@@ -43,11 +43,11 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 			old, other := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Alive, lost.Add(time.Second))
 			tt.change(old, other)
 			good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Tried: true, Since: start}, probe.KeyOf(other): {Verdict: probe.Good, Tried: true, Since: lost}}
-			var kept targets
+			var kept targetSet
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
 			for range 2 { // also after the other one has left
-				if got := kept.ended[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.yields || got && !moved {
+				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.yields || got && !moved {
 					t.Errorf("it yields: %t, want %t", got, tt.yields)
 				}
 				left := *other
@@ -69,10 +69,10 @@ func TestLostRegistrarStaysWhereTheOtherOneOfItsProgramIsRestarted(t *testing.T)
 	}
 	old, before, after := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Left, start), member(3, "other", fleet.Alive, lost.Add(time.Hour))
 	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Tried: true, Since: start}, probe.KeyOf(after): {Verdict: probe.Good, Tried: true, Since: lost}}
-	var kept targets
+	var kept targetSet
 	kept.update(lost, []*fleet.Member{old, before}, nil, good)
 	kept.update(lost.Add(time.Hour), []*fleet.Member{old, before, after}, nil, good)
-	if kept.ended[probe.KeyOf(old)].Verdict == probe.Replaced {
+	if kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced {
 		t.Error("a live endpoint is given up")
 	}
 }

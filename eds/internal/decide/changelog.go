@@ -1,0 +1,184 @@
+package decide
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
+)
+
+// changeLogger logs the differences between consecutive Snapshots: which endpoints were added or removed and why, and
+// when the guard keeps unresponsive endpoints in service. The Loop's goroutine owns it.
+type changeLogger struct {
+	logger     *slog.Logger
+	probeRound time.Duration // The time within which every endpoint is probed.
+
+	// pendingGuards holds, by service, when to log a guard that has just become active. Probes are staggered, so the
+	// number of silent endpoints is only known after a full round.
+	pendingGuards map[string]time.Time
+
+	// When each route conflict was logged, so that a flapping member is logged once an hour.
+	conflicts map[route.Conflict]time.Time
+}
+
+const (
+	conflictLogInterval = time.Hour
+	maxLoggedConflicts  = 20 // Limit per Snapshot.
+)
+
+// logChanges logs how next differs from prev. It returns when there will be more to log even if nothing changes, or
+// zero if there is no such time.
+func (n *changeLogger) logChanges(at time.Time, prev, next *registry.Snapshot) (due time.Time) {
+	switch {
+	case next.Settled && !prev.Settled:
+		n.logger.Info("gossip has settled", "members", len(next.Members), "services", len(next.Services))
+	case !next.Settled:
+		return time.Time{}
+	}
+	switch {
+	case next.Isolated && !prev.Isolated:
+		n.logger.Error("no endpoint answers: this server may be partitioned; keeping all endpoints in service")
+	case prev.Isolated && !next.Isolated:
+		n.logger.Info("endpoints answer again")
+	}
+	if next.Routes != prev.Routes || !prev.Settled {
+		n.logRouteConflicts(at, next.Routes)
+	}
+	for _, s := range next.Services {
+		old, _ := prev.Find(s.Name)
+		n.logGuard(at, old, s)
+		n.logEndpoints(next, old, s)
+		n.logSplit(old.Split.Problem(), s)
+		n.logOutliers(old, s)
+	}
+	for _, s := range prev.Services {
+		if _, ok := next.Find(s.Name); !ok {
+			n.logGuard(at, s, registry.Service{Name: s.Name})
+			n.logEndpoints(next, s, registry.Service{Name: s.Name})
+		}
+	}
+	for _, then := range n.pendingGuards {
+		due = sooner(due, then)
+	}
+	return due
+}
+
+// logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval.
+func (n *changeLogger) logRouteConflicts(at time.Time, t *route.Table) {
+	maps.DeleteFunc(n.conflicts, func(_ route.Conflict, logged time.Time) bool { return at.Sub(logged) > conflictLogInterval })
+	logged := 0
+	for _, c := range t.Conflicts {
+		if _, known := n.conflicts[c]; known {
+			continue
+		}
+		if n.conflicts[c] = at; logged < maxLoggedConflicts {
+			n.logger.Warn("route not given to a service that claims it", "route", c.Route.String(), "service", c.Service, "reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
+		}
+		logged++
+	}
+	if logged > maxLoggedConflicts {
+		n.logger.Warn("more routes not given to services that claim them: see rollcall routes", "routes", logged-maxLoggedConflicts)
+	}
+}
+
+func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
+	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
+	switch {
+	case alive > 0 && before == 0:
+		n.logger.Error("endpoints refuse or answer nothing, but their processes are alive: check for a firewall, a broken link, or a program that hangs; keeping them in service", "service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
+	case alive == 0 && before > 0:
+		n.logger.Info("connections to endpoints and answers of their processes agree again", "service", next.Name)
+	}
+	switch {
+	case !prev.Guard.HoldsSilent() && next.Guard.HoldsSilent():
+		n.pendingGuards[next.Name] = at.Add(n.probeRound)
+	case prev.Guard.HoldsSilent() && !next.Guard.HoldsSilent():
+		delete(n.pendingGuards, next.Name)
+		n.logger.Info("guard released", "service", next.Name, "kept", prev.Guard.Held-prev.Guard.Contradicted)
+	}
+	if then, pending := n.pendingGuards[next.Name]; !pending || at.Before(then) {
+		return
+	}
+	delete(n.pendingGuards, next.Name)
+	logger := n.logger
+	if !next.Guard.Until.IsZero() {
+		logger = logger.With("until", next.Guard.Until)
+	}
+	logger.Error("guard active: most endpoints of the service stopped answering at once; keeping them in service",
+		"service", next.Name, "kept", next.Guard.Held-next.Guard.Contradicted, "of", len(next.Endpoints), "release", "rollcall guards release "+next.Name)
+}
+
+// logSplit logs when a group of a traffic split stops getting its share, and when it gets it again.
+func (n *changeLogger) logSplit(prevProblem string, next registry.Service) {
+	switch problem := next.Split.Problem(); {
+	case problem == prevProblem:
+	case problem == "":
+		n.logger.Info("requests are shared as the operator wants again", "service", next.Name)
+	default:
+		n.logger.Warn("requests are not shared as the operator wants", "service", next.Name, "reason", problem)
+	}
+}
+
+// logOutliers logs when a service gets its first outlier, and when it has none any more.
+func (n *changeLogger) logOutliers(prev, next registry.Service) {
+	switch {
+	case len(prev.Doubts) == 0 && len(next.Doubts) > 0:
+		first := next.Doubts[0]
+		where := slog.Attr{}
+		if first.Zone != (fleet.Locality{}) {
+			where = slog.String("from_zone", zoneaware.NameOf(first.Zone))
+		}
+		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status", "service", next.Name, "address", first.Addr, where)
+	case len(prev.Doubts) > 0 && len(next.Doubts) == 0:
+		n.logger.Info("requests to healthy endpoints no longer fail", "service", next.Name)
+	}
+}
+
+func numContradicted(g *registry.Guard) int {
+	if g == nil {
+		return 0
+	}
+	return g.Contradicted
+}
+
+// logEndpoints logs the served endpoints that were added or removed between prev and next. next belongs to snap.
+func (n *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry.Service) {
+	if prev.Same(next) {
+		return
+	}
+	old, served := prev.Served(), next.Served()
+	empty := len(old) > 0 && len(served) == 0
+	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+		switch {
+		case a == nil:
+			n.logger.Info("endpoint added", "service", next.Name, "address", b.Addr, idAttr(b), "source", b.Source, "cause", next.Cause(b))
+		case b == nil:
+			state, cause := snap.CurrentState(next.Name, a)
+			n.logger.Info("endpoint removed", "service", next.Name, "address", a.Addr, idAttr(a), "state", state, "cause", cause)
+		}
+	})
+	if empty {
+		last := old[len(old)-1]
+		if next.Last != nil {
+			last = next.Last
+		}
+		_, cause := snap.CurrentState(next.Name, last)
+		n.logger.Warn("service has no endpoint left", "service", next.Name, "last", last.Addr, "cause", cause)
+	}
+}
+
+// idAttr returns the log attribute for the endpoint's member ID. A manual endpoint has none.
+func idAttr(e *registry.Endpoint) slog.Attr {
+	if e.ID == uuid.Nil {
+		return slog.Attr{} // Handlers skip an empty attribute.
+	}
+	return slog.Any("id", e.ID)
+}
