@@ -20,44 +20,46 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// refusalsLogged is how many refusals are warnings in a minute: a stranger may send thousands.
+// maxWarningsPerMinute limits how many rejections are logged as warnings, because an attacker could cause thousands.
 const refusalsLogged = 20
 
 // AdmissionOptions configure an Admission.
 type AdmissionOptions struct {
-	Options                                               // Owners and Proofs are the Admission's own
-	ServiceKeys string                                    // file of the keys of services; "": none has one
-	RoutePolicy string                                    // file of the hosts that services may claim; "": none
-	Files       *reload.Follower                          // of these two
-	Known       []*fleet.Member                           // proven before a restart
-	Ask         func(context.Context, *fleet.Member) bool // challenges a member
-	KeyRemoved  <-chan struct{}                           // receives after a gossip key was removed
+	Options // NewAdmission sets Owners and Proofs itself.
+	// Path of the file of service keys. If it is empty, no service has a key.
+	ServiceKeys string
+	// Path of the file that lists the host names that services may claim. May be empty.
+	RoutePolicy string
+	Files       *reload.Follower                          // Reloads ServiceKeys and RoutePolicy when they change.
+	Known       []*fleet.Member                           // Members whose addresses were proven before a restart.
+	Ask         func(context.Context, *fleet.Member) bool // Challenges a member, and reports whether it answered.
+	KeyRemoved  <-chan struct{}                           // Signalled after a gossip key has been removed.
 	Logger      *slog.Logger
 }
 
-// Admission brings together who may have an endpoint: the gate, what is known of the
-// members' addresses, and the keys of services.
+// Admission decides which members may have an endpoint. It combines the gate, which makes the decision, with its
+// inputs: the address challenges, the service keys and the route policy.
 type Admission struct {
 	voucher *challenger.Voucher
 	removed <-chan struct{}
 	keys    *reload.Value[*keyfile.Services]
 	hosts   *reload.Value[*route.HostPolicy]
-	changed latest.Signal // receives after one of the two changed
+	changed latest.Signal // Signalled after keys or hosts has changed.
 	logger  *slog.Logger
-	total   metric.Counts // by cause
+	total   metric.Counts // Counts rejections by cause.
 
-	// Owned by the caller of Admit.
+	// The following fields are owned by the goroutine that calls Admit.
 	gate   *gate
 	rights *route.Rights
-	by     *keyfile.Services // that rights were made of
+	by     *keyfile.Services // The service keys from which rights was built.
 	agreed agreement
-	minute time.Time // of the warnings counted in logged
+	minute time.Time // Start of the minute for which logged counts warnings.
 	logged int
 
-	refused atomic.Pointer[map[Cause]int] // how many are now
+	refused atomic.Pointer[map[Cause]int] // Number of currently rejected members, by cause.
 }
 
-// NewAdmission reads the files. The error is that of one of them.
+// NewAdmission returns an Admission. It fails if the service keys or the route policy cannot be read.
 func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	changed := latest.NewSignal()
 	keys, err := follow(o.Files, o.ServiceKeys, reload.Source[*keyfile.Services]{
@@ -79,7 +81,7 @@ func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	return a, nil
 }
 
-// newTotal counts members as they are refused.
+// newRefusalCounter returns the metric that counts rejected members.
 func newTotal() metric.Counts {
 	causes := make([]string, len(Causes))
 	for i, c := range Causes {
@@ -88,7 +90,7 @@ func newTotal() metric.Counts {
 	return metric.NewCounts("rollcall_members_refused_total", "Members that were refused an endpoint, by cause.", "cause", causes...)
 }
 
-// Run challenges members until ctx ends.
+// Run challenges members until ctx is done.
 func (a *Admission) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { a.voucher.Run(ctx) })
@@ -96,8 +98,8 @@ func (a *Admission) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// renew has proofs renewed after a gossip key was removed: a member that is locked out must
-// not stay in service, however well its endpoint answers.
+// renewOnKeyRemoval challenges all members again whenever a gossip key is removed. A member that is now locked out must
+// not stay in service, even if its endpoint is healthy.
 func (a *Admission) renew(ctx context.Context) {
 	for {
 		select {
@@ -109,10 +111,10 @@ func (a *Admission) renew(ctx context.Context) {
 	}
 }
 
-// Admit quarantines those of members that may have no endpoint. One goroutine calls it.
+// Admit quarantines the members that may not have an endpoint. It must only be called from one goroutine.
 func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []override.Override, seen Seen) Result {
 	r := a.gate.Admit(members)
-	if r.Moved { // those in service are challenged first
+	if r.Moved { // Members that are in service keep their proofs.
 		a.voucher.Watch(r.Prove, func() map[uuid.UUID]bool { return seen.Snapshot.InService() })
 	}
 	a.agreed.reach(&r, overrides, seen)
@@ -126,10 +128,10 @@ func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []ov
 	return r
 }
 
-// Refuses returns why nobody may register endpoints of a service in this name, whatever others there are; "" if that is allowed. Any
-// goroutine may call it.
+// RefusalReason explains why by may not register any endpoint of the service, or returns "" if it may. It does not
+// consider the limits on services and endpoints. It is safe for concurrent use.
 func (a *Admission) Refuses(service string, by fleet.Registered) string {
-	opts := a.gate.opts // never written
+	opts := a.gate.opts // The options never change, so reading them is safe.
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
@@ -139,17 +141,17 @@ func (a *Admission) Refuses(service string, by fleet.Registered) string {
 	return ""
 }
 
-// Proven receives after challenges had another outcome than before.
+// ProofsChanged is signalled after a challenge has changed a member's state.
 func (a *Admission) Proven() <-chan struct{} { return a.voucher.Changed() }
 
-// KeysChanged receives after the keys of services, or the hosts that they may claim, changed.
+// KeysChanged is signalled after the service keys or the route policy have changed.
 func (a *Admission) KeysChanged() <-chan struct{} { return a.changed }
 
-// Refused returns how many members are refused now, by cause. Any goroutine may call it;
-// none may write to the map.
+// Refused returns the number of currently rejected members, by cause. It is safe for concurrent use. The caller must
+// not modify the map.
 func (a *Admission) Refused() map[Cause]int { return *a.refused.Load() }
 
-// Metrics say how many members were refused, and how many are.
+// Metrics returns collectors for the total and the current number of rejected members.
 func (a *Admission) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{a.total, metric.Set{Of: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
 		now := a.Refused()

@@ -1,12 +1,12 @@
-// Package admit decides which members of the pool may have an endpoint at all: those that serve
-// where they were proven to be, whose service is theirs, and for which there is room. It stands
-// before the registry, which sees the others as quarantined members. The decision reads no clock
-// and does no I/O; Admission has members challenged and follows the files.
+// Package admit is the admission control for members of the gossip pool. A member may only have an endpoint if it has
+// proven that it is at the endpoint's address, if it is entitled to the service's name, and if the limits on services
+// and endpoints leave room. Package decide calls it before the registry, which sees rejected members as quarantined.
+// The decision itself reads no clock and does no I/O. Admission adds the challenges and reloads the files.
 //
-// The proof is of an IP address, not of a port, and all loopback addresses count as one machine: a member on another machine
-// that says it gossips at loopback has no endpoint. Where a service has a key, an Ed25519 signature covers all of the metadata,
-// the fleet's name and the member's id, so that no other member can change it or show it as its own. A member that is refused
-// receives the reason; the log has a warning at most 20 times a minute.
+// A proof covers an IP address, not a port, and all loopback addresses count as one machine. A member on another
+// machine that claims to gossip on loopback gets no endpoint. If a service has a key, an Ed25519 signature covers all
+// of the member's metadata, the fleet's name and the member's ID, so no other member can alter or reuse it. A rejected
+// member is told the reason. At most 20 rejections per minute are logged as warnings.
 package admit
 
 import (
@@ -23,79 +23,80 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// The defaults of Options.
+// Defaults for Options.
 const (
 	DefaultMaxServices  = 5_000
 	DefaultMaxEndpoints = 10_000
 )
 
-// Cause is why a member is refused: a label value of a metric.
+// Cause is the reason why a member is rejected. It is used as a metric label.
 type Cause string
 
-// The causes.
+// The causes of a rejection.
 const (
-	Address   Cause = "address"   // its endpoint is not where it gossips
-	Unproven  Cause = "unproven"  // it did not answer where it says that it gossips
-	Signature Cause = "signature" // its service belongs to others
-	Services  Cause = "services"  // there is no room for another service
-	Endpoints Cause = "endpoints" // there is no room for another endpoint of its service
-	Protocol  Cause = "protocol"  // its service speaks another one
-	Reserved  Cause = "reserved"  // Envoys have a cluster of their own with the name of its service
+	Address   Cause = "address"   // The endpoint's IP address differs from the member's gossip address.
+	Unproven  Cause = "unproven"  // The member has not answered a challenge at its gossip address.
+	Signature Cause = "signature" // The member lacks a valid signature for its service.
+	Services  Cause = "services"  // The limit on services is reached.
+	Endpoints Cause = "endpoints" // The limit on the service's endpoints is reached.
+	Protocol  Cause = "protocol"  // The member's protocol differs from its service's.
+	Reserved  Cause = "reserved"  // The service's name collides with one of Envoy's own clusters.
 )
 
-// Causes are all of them.
+// Causes lists every Cause.
 var Causes = []Cause{Address, Unproven, Signature, Services, Endpoints, Protocol, Reserved}
 
-// Owners knows to whom services belong.
+// Owners knows which keys may sign for which service.
 type Owners interface {
-	// Owned returns the keys of a service, and whether it must be signed with one.
+	// Owned returns the keys of a service, and whether its members must be signed with one of them.
 	Owned(service string) ([]ed25519.PublicKey, bool)
 }
 
-// Options says whom to admit.
+// Options configures which members are admitted.
 type Options struct {
-	Fleet        string         // as members sign it
-	Allow        []netip.Prefix // where endpoints may be whose member gossips elsewhere
-	Reserved     reserved.Names // that no service may have
-	Sealed       bool           // EDS servers sign what they send each other
-	Local        bool           // this server gossips at a loopback address, and so may others
-	Owners       func() Owners  // as they are now: another one when something changed; called once for each Admit
+	Fleet    string         // The fleet's name, which is part of what members sign.
+	Allow    []netip.Prefix // Networks in which an endpoint may differ from its member's gossip address.
+	Reserved reserved.Names // Names that no service may use.
+	Sealed   bool           // EDS servers sign the messages that they send each other.
+	Local    bool           // This server gossips on a loopback address, so other members may too.
+	// Returns the current owners, as a new value after each change. Called once per Admit.
+	Owners       func() Owners
 	Proofs       Proofs
-	MaxServices  int // 0 stands for the default
-	MaxEndpoints int // of one service; 0 stands for the default
+	MaxServices  int // Zero means DefaultMaxServices.
+	MaxEndpoints int // The limit per service. Zero means DefaultMaxEndpoints.
 }
 
-// Proofs knows which members have shown that they are where they gossip.
+// Proofs knows which members have proven that they are at their gossip address.
 type Proofs interface {
 	State(*fleet.Member) challenger.State
-	// Revision changes before State answers differently.
+	// Revision changes whenever State may return a different result.
 	Revision() uint64
 }
 
-// Refusal is a member that was not refused before, or not for that cause.
+// Refusal describes a member that is newly rejected, or rejected for a new cause.
 type Refusal struct {
-	Member *fleet.Member // with the reason as its Quarantine
+	Member *fleet.Member // Its Quarantine field holds the reason.
 	Cause  Cause
 }
 
-// gate decides which members may serve. One goroutine owns it. It looks at a member
-// again when the member, the owners or the proofs have changed.
+// gate decides which members may have an endpoint. It caches its verdict on each member until the member, the service
+// keys or the address proofs change. It is not safe for concurrent use.
 type gate struct {
 	opts Options
 
-	// Of the last Admit.
+	// The inputs and the result of the last Admit.
 	members []*fleet.Member
-	entries []*entry // of members
+	entries []*entry // One entry for each element of members.
 	byID    map[uuid.UUID]*entry
 	owners  Owners
 	proofs  uint64
 	result  Result
 
-	taken map[string]int // places, by service
-	h2    int            // members that speak HTTP/2
+	taken map[string]int // Number of endpoint slots in use, by service.
+	h2    int            // Number of members that use HTTP/2.
 }
 
-// newGate returns a gate that has admitted no member.
+// newGate returns a gate with no members.
 func newGate(opts Options) *gate {
 	if opts.MaxServices == 0 {
 		opts.MaxServices = DefaultMaxServices
@@ -106,25 +107,25 @@ func newGate(opts Options) *gate {
 	return &gate{opts: opts, byID: map[uuid.UUID]*entry{}, taken: map[string]int{}}
 }
 
-// Result is what Admit found. Callers must not modify it.
+// Result is the outcome of Admit. Callers must not modify it.
 type Result struct {
-	Members []*fleet.Member // all of them, the refused ones quarantined
-	Prove   []*fleet.Member // those of whom Proofs count
-	Moved   bool            // Prove is not what it was
-	Pending int             // how many of those are alive and not proven yet
-	Fresh   bool            // a member may serve that could not before
+	Members []*fleet.Member // All members, with the rejected ones quarantined.
+	Prove   []*fleet.Member // The members that need an address proof.
+	Moved   bool            // ToProve differs from the previous result.
+	Pending int             // Number of live members that are still waiting for a proof.
+	Fresh   bool            // At least one member was newly admitted.
 	News    []Refusal
-	Refused map[Cause]int // how many are refused now
+	Refused map[Cause]int // Number of currently rejected members, by cause.
 
-	h2 int // members that speak HTTP/2
+	h2 int // Number of members that use HTTP/2.
 
-	// Set by an Admission.
-	Rights   *route.Rights   // of services to claim routes
-	Proposed []*fleet.Member // Members before Agree
+	// The remaining fields are set by Admission, not by the gate.
+	Rights   *route.Rights   // Which routes each service may claim.
+	Proposed []*fleet.Member // Members before protocol conflicts were resolved.
 }
 
-// Admit refuses who may have no endpoint: it writes why into the Quarantine of
-// copies. It keeps members, which must not be modified from then on.
+// Admit replaces each member that may not have an endpoint with a copy whose Quarantine field gives the reason. It
+// retains members, so the caller must not modify them afterwards.
 func (g *gate) Admit(members []*fleet.Member) Result {
 	owners, proofs := g.opts.Owners(), g.opts.Proofs.Revision()
 	afresh := g.result.Refused == nil || owners != g.owners || proofs != g.proofs
@@ -134,7 +135,7 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 	}
 	g.owners, g.proofs = owners, proofs
 	entries, moved := make([]*entry, len(members)), false
-	next := 0 // of the last members: the one after that which was found last
+	next := 0 // The position in the previous list at which the next member is expected.
 	for i, m := range members {
 		e := g.entry(next, m)
 		if e.m != nil {
@@ -160,7 +161,8 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 	return g.result
 }
 
-// entry finds what is known of a member, which most often was the i-th before.
+// findEntry returns the entry for m, creating it if necessary. It first tries position i of the previous list, which is
+// usually right.
 func (g *gate) entry(i int, m *fleet.Member) *entry {
 	if i < len(g.entries) && fleet.CompareIDs(g.members[i], m) == 0 {
 		return g.entries[i]
@@ -173,7 +175,7 @@ func (g *gate) entry(i int, m *fleet.Member) *entry {
 	return e
 }
 
-// conclude brings together what was found. moved says that others are to be proven.
+// buildResult assembles g.result from the entries. proveChanged says that the set of members to challenge has changed.
 func (g *gate) conclude(moved bool) {
 	r := Result{Members: g.members, Prove: g.result.Prove, Moved: moved, Refused: make(map[Cause]int), h2: g.h2}
 	if moved {

@@ -11,36 +11,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// entry is what the gate found of a member.
+// entry is the gate's cached state for one member.
 type entry struct {
-	m     *fleet.Member // as it was last
-	index int32         // in the list that it was in
-	seen  bool          // by the Admit under way
+	m     *fleet.Member // The member as of the last Admit.
+	index int32         // The member's position in the last list.
+	seen  bool          // The running Admit has found the member in its list.
 
-	h2      bool // it speaks HTTP/2
-	proves  bool // it is to be proven
-	unasked bool // not challenged yet
+	h2      bool // The member uses HTTP/2.
+	proves  bool // The member needs an address proof.
+	unasked bool // No challenge of the member has completed yet.
 
-	own    verdict // of itself, whatever the others are
-	place  string  // the service in which it takes up one
-	cause  Cause   // "": it is admitted, or none that could be
+	own    verdict // The verdict on the member itself, before the limits are applied.
+	place  string  // The service in which the member occupies a slot, or "".
+	cause  Cause   // Empty if the member is admitted or provides no endpoint.
 	reason string
-	told   Cause // which was news last
-	placed bool  // it had a place after the last Admit
+	told   Cause // The cause that was last reported as a Refusal.
+	placed bool  // The member had a slot after the last Admit.
 
-	// A signature, which takes long to verify.
-	signed bool // m, by one of keys
+	// The result of the signature check is cached, because the check is slow.
+	signed bool // m is signed by one of keys.
 	keys   []ed25519.PublicKey
 }
 
-// verdict is why a member may have no endpoint; zero: it may.
+// verdict says why a member may not have an endpoint. The zero value admits it.
 type verdict struct {
 	cause  Cause
 	reason string
 }
 
-// judge decides whether m may serve. It reports whether the set of members to challenge
-// changed.
+// evaluate recomputes the verdict on m. It reports whether the set of members to challenge has changed.
 func (g *gate) judge(e *entry, m *fleet.Member) bool {
 	g.speaks(e, m.Protocol == fleet.ProtocolH2)
 	proved := e.proves
@@ -59,13 +58,14 @@ func (g *gate) judge(e *entry, m *fleet.Member) bool {
 	return proved != e.proves || e.proves && moved
 }
 
-// verdict returns what m itself is refused for.
+// checkMember applies the checks that do not depend on other members: reserved names, the signature, the address and
+// its proof.
 func (g *gate) verdict(e *entry, m *fleet.Member) verdict {
 	if err := g.opts.Reserved.Check(m.Service); err != nil {
 		return verdict{Reserved, err.Error()}
 	}
 	keys, owned := g.owners.Owned(m.Service)
-	if m.Registered != (fleet.Registered{}) { // whose address was looked at when it was registered
+	if m.Registered != (fleet.Registered{}) { // Its address was checked when it was registered.
 		if owned && !(m.Registered.Named && g.opts.Sealed) && !g.signed(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.Sealed)}
 		}
@@ -95,7 +95,7 @@ func (g *gate) verdict(e *entry, m *fleet.Member) verdict {
 	return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 }
 
-// sameHost reports whether two addresses are of one machine: all loopback addresses are.
+// sameHost reports whether two addresses belong to one machine. All loopback addresses do.
 func sameHost(a, b netip.Addr) bool { return a == b || a.IsLoopback() && b.IsLoopback() }
 
 func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
@@ -109,7 +109,7 @@ func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 	}
 }
 
-// registeredReason says what a registration lacks for a service that belongs to the holders of its key.
+// registeredReason explains what a registration lacks for a service that is protected by a key.
 func registeredReason(m *fleet.Member, sealed bool) string {
 	if m.Registered.Watched {
 		return fmt.Sprintf("service %q belongs to the holders of its key: pass --service-key to the agent of the machine %s", m.Service, m.Registered.By)
@@ -120,7 +120,7 @@ func registeredReason(m *fleet.Member, sealed bool) string {
 	return fmt.Sprintf("service %q has a key, and %s may register any service, but is not named for this one: name the service in the line of its token", m.Service, m.Registered.By)
 }
 
-// signed reports whether m is signed by one of keys.
+// isSigned reports whether m is signed by one of keys. It caches the result in e.
 func (g *gate) signed(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
 	if e.keys == nil || !slices.EqualFunc(e.keys, keys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
 		e.keys, e.signed = keys, false
@@ -133,7 +133,7 @@ func (g *gate) signed(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool 
 	return e.signed
 }
 
-// speaks counts whether e speaks HTTP/2.
+// setH2 records whether e uses HTTP/2, and updates the count.
 func (g *gate) speaks(e *entry, h2 bool) {
 	switch {
 	case h2 && !e.h2:
@@ -144,7 +144,7 @@ func (g *gate) speaks(e *entry, h2 bool) {
 	e.h2 = h2
 }
 
-// saysTheSame reports whether two members of one id announce the same.
+// sameMetadata reports whether two versions of a member announce the same metadata.
 func saysTheSame(a, b *fleet.Member) bool {
 	x, y := &a.Endpoint, &b.Endpoint
 	return a.Signature == b.Signature && a.Revision == b.Revision && a.Started.Equal(b.Started) && a.Role == b.Role &&
@@ -153,9 +153,9 @@ func saysTheSame(a, b *fleet.Member) bool {
 		a.Protocol == b.Protocol && slices.Equal(a.Routes, b.Routes)
 }
 
-// assign gives places to those that are not refused: those that have one keep it,
-// the others come in the order of their ids, since what they say of their start
-// proves nothing. Departed members take up none.
+// assignSlots applies the limits on services and endpoints to the members that passed all other checks. A member keeps
+// a slot that it already has. The others are served in order of ID, because the start time that a member reports cannot
+// be trusted. Departed members occupy no slot.
 func (g *gate) assign() {
 	for _, e := range g.entries {
 		m := e.m
@@ -173,7 +173,7 @@ func (g *gate) assign() {
 	}
 }
 
-// enter gives e a place, or says why there is none.
+// takeSlot gives e a slot in its service, or returns why there is none.
 func (g *gate) enter(e *entry) (Cause, string) {
 	service := e.m.Service
 	switch n := g.taken[service]; {
@@ -187,7 +187,7 @@ func (g *gate) enter(e *entry) (Cause, string) {
 	return "", ""
 }
 
-// leave takes the place of e, if it has one.
+// releaseSlot frees the slot of e, if it has one.
 func (g *gate) leave(e *entry) {
 	if e.place == "" {
 		return

@@ -9,10 +9,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// maxPolicy is the size of a policy in bytes.
+// maxPolicySize is the size limit of a route policy file, in bytes.
 const maxPolicy = 1 << 20
 
-// follow returns what is in the file at path; nil: there is no file.
+// watchFile loads the file at path and reloads it when it changes. It returns nil if path is empty.
 func follow[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reload.Value[*T], error) {
 	if path == "" {
 		return nil, nil
@@ -21,7 +21,7 @@ func follow[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reloa
 	return reload.Follow(f, s)
 }
 
-// entriesOf are the keys with their services, and the lock of all others.
+// serviceKeyEntries lists each pair of service and key, plus "*" if services without a key are locked.
 func entriesOf(s *keyfile.Services) (all []string) {
 	if s.All {
 		all = append(all, "*")
@@ -34,7 +34,7 @@ func entriesOf(s *keyfile.Services) (all []string) {
 	return all
 }
 
-// CheckFiles returns an error unless these files can be read; "" for none.
+// CheckFiles returns an error if either file cannot be read or parsed. An empty path is skipped.
 func CheckFiles(serviceKeys, routePolicy string) error {
 	var keys, hosts error
 	if serviceKeys != "" {
@@ -61,7 +61,7 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 	return p, err
 }
 
-// rightsNow returns which routes services may claim: another value after one of the files changed.
+// currentRights returns which routes services may claim. It returns a new pointer after either file has changed.
 func (a *Admission) rightsNow() *route.Rights {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
 	if a.rights == nil || a.by != keys || a.rights.Hosts != hosts {

@@ -15,33 +15,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// Seen is what is known of the endpoints of members.
+// Observations is what this server knows about the health of members' endpoints.
 type Seen struct {
-	Snapshot *registry.Snapshot   // the last one
-	Past     registry.PriorStates // from before a restart of this server
+	Snapshot *registry.Snapshot   // The latest Snapshot.
+	Past     registry.PriorStates // The endpoints' states before this server restarted.
 	Evidence map[probe.Key]probe.Evidence
 }
 
-// Agree quarantines copies of the members that speak another protocol than their service, since Envoy
-// speaks one to all endpoints of a cluster. A service speaks what an operator has set, and then no
-// member is refused. Else it keeps the protocol that it has until none of its endpoints answers any more,
-// and one that speaks the other protocol does: no newcomer takes out of service what works. Where this
-// server knows of none that was first, most members decide, then the one that started first.
+// ResolveProtocols quarantines copies of the members whose protocol differs from their service's, because Envoy uses
+// one protocol for all endpoints of a cluster.
+//
+// If an operator has set the service's protocol, no member is rejected. Otherwise the service keeps its protocol until
+// none of its endpoints answers and an endpoint with the other protocol does, so a newcomer never displaces endpoints
+// that work. If this server does not know which protocol came first, the majority wins, and then the member that
+// started first.
 func Agree(members []*fleet.Member, overrides []override.Override, seen Seen) []*fleet.Member {
 	return agree(members, mixed(members), overrides, seen)
 }
 
-// agreement is what Agree found last.
+// protocolResolver runs ResolveProtocols for successive results, and caches what it can between them.
 type agreement struct {
-	of    []*fleet.Member    // looked at last
-	mixed map[string]bool    // of them
-	told  map[uuid.UUID]bool // who was refused
+	of    []*fleet.Member    // The list from which mixed was computed.
+	mixed map[string]bool    // The services whose members use both protocols.
+	told  map[uuid.UUID]bool // The members that have already been reported as rejected.
 }
 
-// reach has the members of r agree.
+// apply resolves the protocol conflicts in r, and adds the rejections to r.
 func (a *agreement) reach(r *Result, overrides []override.Override, seen Seen) {
 	switch r.Proposed = r.Members; {
-	case r.h2 == 0: // there is no need to look at thousands
+	case r.h2 == 0: // Without HTTP/2 members there is no conflict, so skip the scan.
 		a.of, a.mixed = nil, nil
 	case !slicediff.Same(r.Proposed, a.of):
 		a.of, a.mixed = r.Proposed, mixed(r.Proposed)
@@ -52,7 +54,7 @@ func (a *agreement) reach(r *Result, overrides []override.Override, seen Seen) {
 		return
 	}
 	a.told = make(map[uuid.UUID]bool)
-	r.News, r.Refused = slices.Clone(r.News), maps.Clone(r.Refused) // they are the gate's
+	r.News, r.Refused = slices.Clone(r.News), maps.Clone(r.Refused) // The gate still owns the originals.
 	for i, m := range r.Members {
 		if m == r.Proposed[i] || m.Liveness != fleet.Alive {
 			continue
@@ -64,8 +66,8 @@ func (a *agreement) reach(r *Result, overrides []override.Override, seen Seen) {
 	}
 }
 
-// Heard returns members, but as they were where they are refused for their protocol alone: they are
-// probed, so that one that answers can take over at once.
+// WithoutProtocolRefusals returns members with the rejections for a protocol conflict undone. Such members are still
+// probed, so that a healthy one can take over at once.
 func (r *Result) Heard(members []*fleet.Member) []*fleet.Member {
 	if slicediff.Same(r.Members, r.Proposed) {
 		return members
@@ -83,22 +85,22 @@ func (r *Result) Heard(members []*fleet.Member) []*fleet.Member {
 	return heard
 }
 
-// standing is how much speaks for an endpoint.
+// healthRank orders endpoints by how strong the evidence is that they can serve.
 type standing int
 
 const (
-	out     standing = iota // it cannot serve
-	unheard                 // nothing is known of it yet
-	kept                    // it is in service although it does not answer
-	answers                 // it answers, or it is in service and nothing speaks against that
+	out     standing = iota // The endpoint cannot serve.
+	unheard                 // Nothing is known about the endpoint yet.
+	kept                    // The endpoint is held in service although it does not answer.
+	answers                 // The endpoint answers, or is in service with no evidence against it.
 )
 
-// speakers are the members of a service that speak one protocol.
+// protocolGroup summarizes the members of a service that use one protocol.
 type speakers struct {
-	standing standing      // the best
-	had      bool          // the service has spoken their protocol until now
-	n        int           // that have this standing
-	first    *fleet.Member // of these, the one that started first
+	standing standing      // The best rank of any member.
+	had      bool          // The service has used this protocol until now.
+	n        int           // Number of members with the best rank.
+	first    *fleet.Member // The member with the best rank that started first.
 }
 
 func (s *speakers) add(m *fleet.Member, has standing) {
@@ -130,10 +132,10 @@ func startedBefore(a, b *fleet.Member) bool {
 	return cmp.Or(a.Started.Compare(b.Started), fleet.CompareIDs(a, b)) < 0
 }
 
-// protocols are those that a service can speak, as operators name them.
+// protocols lists the protocols that a service can use, by the names that operators see.
 var protocols = [2]string{override.HTTP1, override.HTTP2}
 
-// protocolOf returns the place of m's protocol in protocols.
+// protocolIndex returns the index of m's protocol in protocols.
 func protocolOf(m *fleet.Member) int {
 	if m.Protocol == fleet.ProtocolH2 {
 		return 1
@@ -141,14 +143,14 @@ func protocolOf(m *fleet.Member) int {
 	return 0
 }
 
-// stays reports whether the endpoint of m may be served, now or later.
+// mayServe reports whether the endpoint of m may be served, now or later.
 func stays(m *fleet.Member) bool {
 	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness != fleet.Left && m.Endpoint.Health != fleet.Draining
 }
 
-// mixed returns the services whose members do not all speak the same.
+// mixedServices returns the services whose members do not all use the same protocol.
 func mixed(members []*fleet.Member) map[string]bool {
-	var services map[string]bool // with a member that speaks HTTP/2: whether another one does not
+	var services map[string]bool // For each service with an HTTP/2 member, whether it also has an HTTP/1.1 member.
 	for _, m := range members {
 		if m.Protocol == fleet.ProtocolH2 && stays(m) {
 			if services == nil {
@@ -210,8 +212,8 @@ func agree(members []*fleet.Member, mixed map[string]bool, overrides []override.
 	return agreed
 }
 
-// standing returns that of a member. Its endpoint is that of the last Snapshot; nil for one that was
-// refused, or is new.
+// rank returns the healthRank of m. e is its endpoint in the latest Snapshot, or nil if the member is new or was
+// rejected.
 func (s *Seen) standing(m *fleet.Member, e *registry.Endpoint) standing {
 	switch verdict := s.Evidence[probe.KeyOf(m)].Verdict; {
 	case !stays(m) || m.Endpoint.Health != fleet.Healthy:
@@ -231,7 +233,7 @@ func (s *Seen) standing(m *fleet.Member, e *registry.Endpoint) standing {
 	}
 }
 
-// protocolSet reports whether an operator has set the protocol of a service.
+// hasProtocolOverride reports whether an operator has set the protocol of a service.
 func protocolSet(overrides []override.Override, service string) bool {
 	key := override.Key{Service: service, Endpoint: override.Settings}
 	i, set := slices.BinarySearchFunc(overrides, key, func(o override.Override, k override.Key) int { return o.Compare(k) })
