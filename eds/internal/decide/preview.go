@@ -17,7 +17,7 @@ type fork struct {
 	registry *registry.Registry
 	input    registry.Input // The input of the latest Snapshot.
 	proposed []*fleet.Member
-	observed admit.Seen
+	observed admit.Observations
 	before   *registry.Snapshot
 }
 
@@ -54,11 +54,11 @@ func (l *Loop) Ping(ctx context.Context) error {
 // decide returns the latest Snapshot, and the one that the Loop would compute next with the given overrides.
 func (f fork) decide(now time.Time, overrides []override.Override) (before, after *registry.Snapshot) {
 	f.input.Now, f.input.Overrides, f.observed.Snapshot = now, overrides, f.before
-	f.input.Members = admit.Agree(f.proposed, overrides, f.observed)
+	f.input.Members = admit.ResolveProtocols(f.proposed, overrides, f.observed)
 	after, _ = f.registry.Decide(f.input)
 	if !slices.Equal(f.input.Members, f.proposed) {
 		f.observed.Snapshot = after
-		f.input.Members = admit.Agree(f.proposed, overrides, f.observed)
+		f.input.Members = admit.ResolveProtocols(f.proposed, overrides, f.observed)
 		after, _ = f.registry.Decide(f.input)
 	}
 	return f.before, after

@@ -21,7 +21,7 @@ import (
 )
 
 // maxWarningsPerMinute limits how many rejections are logged as warnings, because an attacker could cause thousands.
-const refusalsLogged = 20
+const maxWarningsPerMinute = 20
 
 // AdmissionOptions configure an Admission.
 type AdmissionOptions struct {
@@ -40,21 +40,21 @@ type AdmissionOptions struct {
 // Admission decides which members may have an endpoint. It combines the gate, which makes the decision, with its
 // inputs: the address challenges, the service keys and the route policy.
 type Admission struct {
-	voucher *challenger.Voucher
-	removed <-chan struct{}
-	keys    *reload.Value[*keyfile.Services]
-	hosts   *reload.Value[*route.HostPolicy]
-	changed latest.Signal // Signalled after keys or hosts has changed.
-	logger  *slog.Logger
-	total   metric.Counts // Counts rejections by cause.
+	challenger *challenger.Voucher
+	keyRemoved <-chan struct{}
+	keys       *reload.Value[*keyfile.Services]
+	hosts      *reload.Value[*route.HostPolicy]
+	changed    latest.Signal // Signalled after keys or hosts has changed.
+	logger     *slog.Logger
+	total      metric.Counts // Counts rejections by cause.
 
 	// The following fields are owned by the goroutine that calls Admit.
-	gate   *gate
-	rights *route.Rights
-	by     *keyfile.Services // The service keys from which rights was built.
-	agreed agreement
-	minute time.Time // Start of the minute for which logged counts warnings.
-	logged int
+	gate           *gate
+	rights         *route.Rights
+	rightsKeys     *keyfile.Services // The service keys from which rights was built.
+	protocols      protocolResolver
+	logWindowStart time.Time // Start of the minute for which logged counts warnings.
+	logged         int
 
 	refused atomic.Pointer[map[Cause]int] // Number of currently rejected members, by cause.
 }
@@ -62,27 +62,27 @@ type Admission struct {
 // NewAdmission returns an Admission. It fails if the service keys or the route policy cannot be read.
 func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	changed := latest.NewSignal()
-	keys, err := follow(o.Files, o.ServiceKeys, reload.Source[*keyfile.Services]{
-		Read: func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) }, Entries: entriesOf, Changed: func(*keyfile.Services) { changed.Set() },
+	keys, err := watchFile(o.Files, o.ServiceKeys, reload.Source[*keyfile.Services]{
+		Read: func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) }, Entries: serviceKeyEntries, Changed: func(*keyfile.Services) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := follow(o.Files, o.RoutePolicy, reload.Source[*route.HostPolicy]{
+	hosts, err := watchFile(o.Files, o.RoutePolicy, reload.Source[*route.HostPolicy]{
 		Read: func() (*route.HostPolicy, error) { return readHostPolicy(o.RoutePolicy) }, Entries: (*route.HostPolicy).Entries, Changed: func(*route.HostPolicy) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err
 	}
-	a := &Admission{voucher: challenger.New(o.Ask, o.Known), removed: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newTotal()}
-	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.voucher
+	a := &Admission{challenger: challenger.New(o.Ask, o.Known), keyRemoved: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newRefusalCounter()}
+	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.challenger
 	a.gate = newGate(o.Options)
 	a.refused.Store(&map[Cause]int{})
 	return a, nil
 }
 
 // newRefusalCounter returns the metric that counts rejected members.
-func newTotal() metric.Counts {
+func newRefusalCounter() metric.Counts {
 	causes := make([]string, len(Causes))
 	for i, c := range Causes {
 		causes[i] = string(c)
@@ -93,36 +93,36 @@ func newTotal() metric.Counts {
 // Run challenges members until ctx is done.
 func (a *Admission) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	wg.Go(func() { a.voucher.Run(ctx) })
-	wg.Go(func() { a.renew(ctx) })
+	wg.Go(func() { a.challenger.Run(ctx) })
+	wg.Go(func() { a.renewOnKeyRemoval(ctx) })
 	wg.Wait()
 }
 
 // renewOnKeyRemoval challenges all members again whenever a gossip key is removed. A member that is now locked out must
 // not stay in service, even if its endpoint is healthy.
-func (a *Admission) renew(ctx context.Context) {
+func (a *Admission) renewOnKeyRemoval(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.removed:
-			a.voucher.Renew()
+		case <-a.keyRemoved:
+			a.challenger.Renew()
 		}
 	}
 }
 
 // Admit quarantines the members that may not have an endpoint. It must only be called from one goroutine.
-func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []override.Override, seen Seen) Result {
+func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []override.Override, observed Observations) Result {
 	r := a.gate.Admit(members)
 	if r.Moved { // Members that are in service keep their proofs.
-		a.voucher.Watch(r.Prove, func() map[uuid.UUID]bool { return seen.Snapshot.InService() })
+		a.challenger.Watch(r.Prove, func() map[uuid.UUID]bool { return observed.Snapshot.InService() })
 	}
-	a.agreed.reach(&r, overrides, seen)
+	a.protocols.apply(&r, overrides, observed)
 	a.refused.Store(&r.Refused)
-	r.Rights = a.rightsNow()
+	r.Rights = a.currentRights()
 	for _, n := range r.News {
 		a.total.WithLabelValues(string(n.Cause)).Inc()
-		a.logger.Log(context.Background(), a.level(now), "member refused", "id", n.Member.ID, "service", n.Member.Service,
+		a.logger.Log(context.Background(), a.refusalLogLevel(now), "member refused", "id", n.Member.ID, "service", n.Member.Service,
 			"gossip", n.Member.Gossip, "address", n.Member.Endpoint.Addr, "cause", n.Cause, "reason", n.Member.Quarantine)
 	}
 	return r
@@ -130,7 +130,7 @@ func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []ov
 
 // RefusalReason explains why by may not register any endpoint of the service, or returns "" if it may. It does not
 // consider the limits on services and endpoints. It is safe for concurrent use.
-func (a *Admission) Refuses(service string, by fleet.Registered) string {
+func (a *Admission) RefusalReason(service string, by fleet.Registered) string {
 	opts := a.gate.opts // The options never change, so reading them is safe.
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
@@ -142,7 +142,7 @@ func (a *Admission) Refuses(service string, by fleet.Registered) string {
 }
 
 // ProofsChanged is signalled after a challenge has changed a member's state.
-func (a *Admission) Proven() <-chan struct{} { return a.voucher.Changed() }
+func (a *Admission) ProofsChanged() <-chan struct{} { return a.challenger.Changed() }
 
 // KeysChanged is signalled after the service keys or the route policy have changed.
 func (a *Admission) KeysChanged() <-chan struct{} { return a.changed }
@@ -163,11 +163,11 @@ func (a *Admission) Metrics() []prometheus.Collector {
 
 var descRefused = prometheus.NewDesc("rollcall_members_refused", "Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
 
-func (a *Admission) level(now time.Time) slog.Level {
-	if now.Sub(a.minute) >= time.Minute {
-		a.minute, a.logged = now, 0
+func (a *Admission) refusalLogLevel(now time.Time) slog.Level {
+	if now.Sub(a.logWindowStart) >= time.Minute {
+		a.logWindowStart, a.logged = now, 0
 	}
-	if a.logged++; a.logged > refusalsLogged {
+	if a.logged++; a.logged > maxWarningsPerMinute {
 		return slog.LevelDebug
 	}
 	return slog.LevelWarn

@@ -85,15 +85,15 @@ type gate struct {
 	opts Options
 
 	// The inputs and the result of the last Admit.
-	members []*fleet.Member
-	entries []*entry // One entry for each element of members.
-	byID    map[uuid.UUID]*entry
-	owners  Owners
-	proofs  uint64
-	result  Result
+	members       []*fleet.Member
+	entries       []*entry // One entry for each element of members.
+	byID          map[uuid.UUID]*entry
+	owners        Owners
+	proofRevision uint64
+	result        Result
 
-	taken map[string]int // Number of endpoint slots in use, by service.
-	h2    int            // Number of members that use HTTP/2.
+	slotsUsed map[string]int // Number of endpoint slots in use, by service.
+	h2        int            // Number of members that use HTTP/2.
 }
 
 // newGate returns a gate with no members.
@@ -104,7 +104,7 @@ func newGate(opts Options) *gate {
 	if opts.MaxEndpoints == 0 {
 		opts.MaxEndpoints = DefaultMaxEndpoints
 	}
-	return &gate{opts: opts, byID: map[uuid.UUID]*entry{}, taken: map[string]int{}}
+	return &gate{opts: opts, byID: map[uuid.UUID]*entry{}, slotsUsed: map[string]int{}}
 }
 
 // Result is the outcome of Admit. Callers must not modify it.
@@ -128,42 +128,42 @@ type Result struct {
 // retains members, so the caller must not modify them afterwards.
 func (g *gate) Admit(members []*fleet.Member) Result {
 	owners, proofs := g.opts.Owners(), g.opts.Proofs.Revision()
-	afresh := g.result.Refused == nil || owners != g.owners || proofs != g.proofs
-	if !afresh && slicediff.Same(g.members, members) {
+	recheckAll := g.result.Refused == nil || owners != g.owners || proofs != g.proofRevision
+	if !recheckAll && slicediff.Same(g.members, members) {
 		g.result.News, g.result.Moved, g.result.Fresh = nil, false, false
 		return g.result
 	}
-	g.owners, g.proofs = owners, proofs
-	entries, moved := make([]*entry, len(members)), false
+	g.owners, g.proofRevision = owners, proofs
+	entries, proveChanged := make([]*entry, len(members)), false
 	next := 0 // The position in the previous list at which the next member is expected.
 	for i, m := range members {
-		e := g.entry(next, m)
+		e := g.findEntry(next, m)
 		if e.m != nil {
 			next = int(e.index) + 1
 		}
 		entries[i], e.index = e, int32(i)
-		if afresh || e.m == nil || !m.Equal(e.m) {
-			moved = g.judge(e, m) || moved
+		if recheckAll || e.m == nil || !m.Equal(e.m) {
+			proveChanged = g.evaluate(e, m) || proveChanged
 		}
 		e.m, e.seen = m, true
 	}
 	for _, e := range g.entries {
 		if !e.seen {
-			g.leave(e)
-			g.speaks(e, false)
+			g.releaseSlot(e)
+			g.setH2(e, false)
 			delete(g.byID, e.m.ID)
-			moved = moved || e.proves
+			proveChanged = proveChanged || e.needsProof
 		}
 	}
 	g.members, g.entries = members, entries
-	g.assign()
-	g.conclude(moved)
+	g.assignSlots()
+	g.buildResult(proveChanged)
 	return g.result
 }
 
 // findEntry returns the entry for m, creating it if necessary. It first tries position i of the previous list, which is
 // usually right.
-func (g *gate) entry(i int, m *fleet.Member) *entry {
+func (g *gate) findEntry(i int, m *fleet.Member) *entry {
 	if i < len(g.entries) && fleet.CompareIDs(g.members[i], m) == 0 {
 		return g.entries[i]
 	}
@@ -176,21 +176,21 @@ func (g *gate) entry(i int, m *fleet.Member) *entry {
 }
 
 // buildResult assembles g.result from the entries. proveChanged says that the set of members to challenge has changed.
-func (g *gate) conclude(moved bool) {
-	r := Result{Members: g.members, Prove: g.result.Prove, Moved: moved, Refused: make(map[Cause]int), h2: g.h2}
-	if moved {
+func (g *gate) buildResult(proveChanged bool) {
+	r := Result{Members: g.members, Prove: g.result.Prove, Moved: proveChanged, Refused: make(map[Cause]int), h2: g.h2}
+	if proveChanged {
 		r.Prove = nil
 	}
 	for i, e := range g.entries {
 		e.seen = false
-		if moved && e.proves {
+		if proveChanged && e.needsProof {
 			r.Prove = append(r.Prove, e.m)
 		}
 		if e.cause == Unproven && e.m.Liveness == fleet.Alive {
 			r.Pending++
 		}
-		r.Fresh = r.Fresh || e.place != "" && !e.placed
-		e.placed = e.place != ""
+		r.Fresh = r.Fresh || e.slotService != "" && !e.hadSlot
+		e.hadSlot = e.slotService != ""
 		if e.cause != "" {
 			if len(r.Refused) == 0 {
 				r.Members = slices.Clone(g.members)
@@ -199,12 +199,12 @@ func (g *gate) conclude(moved bool) {
 			refused := *e.m
 			refused.Quarantine = e.reason
 			r.Members[i] = &refused
-			if e.told != e.cause && !e.unasked {
+			if e.reportedCause != e.cause && !e.unchallenged {
 				r.News = append(r.News, Refusal{&refused, e.cause})
 			}
 		}
-		if !e.unasked {
-			e.told = e.cause
+		if !e.unchallenged {
+			e.reportedCause = e.cause
 		}
 	}
 	g.result = r

@@ -17,16 +17,16 @@ type entry struct {
 	index int32         // The member's position in the last list.
 	seen  bool          // The running Admit has found the member in its list.
 
-	h2      bool // The member uses HTTP/2.
-	proves  bool // The member needs an address proof.
-	unasked bool // No challenge of the member has completed yet.
+	h2           bool // The member uses HTTP/2.
+	needsProof   bool // The member needs an address proof.
+	unchallenged bool // No challenge of the member has completed yet.
 
-	own    verdict // The verdict on the member itself, before the limits are applied.
-	place  string  // The service in which the member occupies a slot, or "".
-	cause  Cause   // Empty if the member is admitted or provides no endpoint.
-	reason string
-	told   Cause // The cause that was last reported as a Refusal.
-	placed bool  // The member had a slot after the last Admit.
+	ownVerdict    verdict // The verdict on the member itself, before the limits are applied.
+	slotService   string  // The service in which the member occupies a slot, or "".
+	cause         Cause   // Empty if the member is admitted or provides no endpoint.
+	reason        string
+	reportedCause Cause // The cause that was last reported as a Refusal.
+	hadSlot       bool  // The member had a slot after the last Admit.
 
 	// The result of the signature check is cached, because the check is slow.
 	signed bool // m is signed by one of keys.
@@ -40,57 +40,57 @@ type verdict struct {
 }
 
 // evaluate recomputes the verdict on m. It reports whether the set of members to challenge has changed.
-func (g *gate) judge(e *entry, m *fleet.Member) bool {
-	g.speaks(e, m.Protocol == fleet.ProtocolH2)
-	proved := e.proves
-	moved := e.m == nil || e.m.Gossip != m.Gossip
-	e.proves, e.unasked = false, false
-	if e.m != nil && !saysTheSame(e.m, m) {
+func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
+	g.setH2(e, m.Protocol == fleet.ProtocolH2)
+	neededProof := e.needsProof
+	proveChanged := e.m == nil || e.m.Gossip != m.Gossip
+	e.needsProof, e.unchallenged = false, false
+	if e.m != nil && !sameMetadata(e.m, m) {
 		e.keys = nil
 	}
-	e.own = verdict{}
+	e.ownVerdict = verdict{}
 	if m.Role == fleet.RoleUpstream && m.Quarantine == "" {
-		e.own = g.verdict(e, m)
+		e.ownVerdict = g.checkMember(e, m)
 	}
-	if e.own.cause != "" || e.place != m.Service || m.Liveness != fleet.Alive || m.Quarantine != "" {
-		g.leave(e)
+	if e.ownVerdict.cause != "" || e.slotService != m.Service || m.Liveness != fleet.Alive || m.Quarantine != "" {
+		g.releaseSlot(e)
 	}
-	return proved != e.proves || e.proves && moved
+	return neededProof != e.needsProof || e.needsProof && proveChanged
 }
 
 // checkMember applies the checks that do not depend on other members: reserved names, the signature, the address and
 // its proof.
-func (g *gate) verdict(e *entry, m *fleet.Member) verdict {
+func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	if err := g.opts.Reserved.Check(m.Service); err != nil {
 		return verdict{Reserved, err.Error()}
 	}
 	keys, owned := g.owners.Owned(m.Service)
 	if m.Registered != (fleet.Registered{}) { // Its address was checked when it was registered.
-		if owned && !(m.Registered.Named && g.opts.Sealed) && !g.signed(e, m, keys) {
+		if owned && !(m.Registered.Named && g.opts.Sealed) && !g.isSigned(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.Sealed)}
 		}
 		return verdict{}
 	}
-	if owned && !g.signed(e, m, keys) {
+	if owned && !g.isSigned(e, m, keys) {
 		return verdict{Signature, signatureReason(m, keys)}
 	}
 	endpoint := m.Endpoint.Addr.Addr()
-	if gossips := m.Gossip.Addr(); gossips.IsLoopback() && !endpoint.IsLoopback() && !g.opts.Local {
-		return verdict{Address, fmt.Sprintf("it gossips at %s, which is an address of every machine: start it with --gossip at one of its own", gossips)}
+	if gossipAddr := m.Gossip.Addr(); gossipAddr.IsLoopback() && !endpoint.IsLoopback() && !g.opts.Local {
+		return verdict{Address, fmt.Sprintf("it gossips at %s, which is an address of every machine: start it with --gossip at one of its own", gossipAddr)}
 	}
 	allowed := slices.ContainsFunc(g.opts.Allow, func(p netip.Prefix) bool { return p.Contains(endpoint) })
 	if !allowed && !sameHost(endpoint, m.Gossip.Addr()) {
 		return verdict{Address, fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member speaks for its own address only: if this is meant, pass --allow-address %s to the EDS servers",
 			endpoint, m.Gossip.Addr(), netip.PrefixFrom(endpoint, endpoint.BitLen()))}
 	}
-	e.proves = true
+	e.needsProof = true
 	switch state := g.opts.Proofs.State(m); {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
 		return verdict{Unproven, "gossip has lost it, and it has not shown that it has a gossip key since one was removed"}
 	case allowed, state != challenger.Unasked && state != challenger.Silent:
 		return verdict{}
 	default:
-		e.unasked = state == challenger.Unasked
+		e.unchallenged = state == challenger.Unasked
 	}
 	return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 }
@@ -121,7 +121,7 @@ func registeredReason(m *fleet.Member, sealed bool) string {
 }
 
 // isSigned reports whether m is signed by one of keys. It caches the result in e.
-func (g *gate) signed(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
+func (g *gate) isSigned(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
 	if e.keys == nil || !slices.EqualFunc(e.keys, keys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
 		e.keys, e.signed = keys, false
 		if m.Registered == (fleet.Registered{}) {
@@ -134,7 +134,7 @@ func (g *gate) signed(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool 
 }
 
 // setH2 records whether e uses HTTP/2, and updates the count.
-func (g *gate) speaks(e *entry, h2 bool) {
+func (g *gate) setH2(e *entry, h2 bool) {
 	switch {
 	case h2 && !e.h2:
 		g.h2++
@@ -145,7 +145,7 @@ func (g *gate) speaks(e *entry, h2 bool) {
 }
 
 // sameMetadata reports whether two versions of a member announce the same metadata.
-func saysTheSame(a, b *fleet.Member) bool {
+func sameMetadata(a, b *fleet.Member) bool {
 	x, y := &a.Endpoint, &b.Endpoint
 	return a.Signature == b.Signature && a.Revision == b.Revision && a.Started.Equal(b.Started) && a.Role == b.Role &&
 		a.Service == b.Service && a.Probe == b.Probe && x.Addr == y.Addr && x.Weight == y.Weight && x.Locality == y.Locality &&
@@ -156,15 +156,15 @@ func saysTheSame(a, b *fleet.Member) bool {
 // assignSlots applies the limits on services and endpoints to the members that passed all other checks. A member keeps
 // a slot that it already has. The others are served in order of ID, because the start time that a member reports cannot
 // be trusted. Departed members occupy no slot.
-func (g *gate) assign() {
+func (g *gate) assignSlots() {
 	for _, e := range g.entries {
 		m := e.m
-		if e.own.cause != "" || e.place != "" || m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
-			e.cause, e.reason = e.own.cause, e.own.reason
+		if e.ownVerdict.cause != "" || e.slotService != "" || m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
+			e.cause, e.reason = e.ownVerdict.cause, e.ownVerdict.reason
 			continue
 		}
 		if m.Liveness == fleet.Alive {
-			e.cause, e.reason = g.enter(e)
+			e.cause, e.reason = g.takeSlot(e)
 		} else if e.cause == Services || e.cause == Endpoints {
 			e.reason = "there was no room for it while it was alive"
 		} else {
@@ -174,26 +174,26 @@ func (g *gate) assign() {
 }
 
 // takeSlot gives e a slot in its service, or returns why there is none.
-func (g *gate) enter(e *entry) (Cause, string) {
+func (g *gate) takeSlot(e *entry) (Cause, string) {
 	service := e.m.Service
-	switch n := g.taken[service]; {
-	case n == 0 && len(g.taken) >= g.opts.MaxServices:
-		return Services, fmt.Sprintf("there are %d services already, see --max-services", len(g.taken))
+	switch n := g.slotsUsed[service]; {
+	case n == 0 && len(g.slotsUsed) >= g.opts.MaxServices:
+		return Services, fmt.Sprintf("there are %d services already, see --max-services", len(g.slotsUsed))
 	case n >= g.opts.MaxEndpoints:
 		return Endpoints, fmt.Sprintf("its service has %d endpoints already, see --max-endpoints", n)
 	}
-	g.taken[service]++
-	e.place = service
+	g.slotsUsed[service]++
+	e.slotService = service
 	return "", ""
 }
 
 // releaseSlot frees the slot of e, if it has one.
-func (g *gate) leave(e *entry) {
-	if e.place == "" {
+func (g *gate) releaseSlot(e *entry) {
+	if e.slotService == "" {
 		return
 	}
-	if g.taken[e.place]--; g.taken[e.place] == 0 {
-		delete(g.taken, e.place)
+	if g.slotsUsed[e.slotService]--; g.slotsUsed[e.slotService] == 0 {
+		delete(g.slotsUsed, e.slotService)
 	}
-	e.place = ""
+	e.slotService = ""
 }

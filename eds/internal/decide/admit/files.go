@@ -10,10 +10,10 @@ import (
 )
 
 // maxPolicySize is the size limit of a route policy file, in bytes.
-const maxPolicy = 1 << 20
+const maxPolicySize = 1 << 20
 
 // watchFile loads the file at path and reloads it when it changes. It returns nil if path is empty.
-func follow[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reload.Value[*T], error) {
+func watchFile[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reload.Value[*T], error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -22,7 +22,7 @@ func follow[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reloa
 }
 
 // serviceKeyEntries lists each pair of service and key, plus "*" if services without a key are locked.
-func entriesOf(s *keyfile.Services) (all []string) {
+func serviceKeyEntries(s *keyfile.Services) (all []string) {
 	if s.All {
 		all = append(all, "*")
 	}
@@ -47,7 +47,7 @@ func CheckFiles(serviceKeys, routePolicy string) error {
 }
 
 func readHostPolicy(path string) (*route.HostPolicy, error) {
-	text, err := reload.ReadFile(path, maxPolicy)
+	text, err := reload.ReadFile(path, maxPolicySize)
 	if err != nil {
 		return nil, fmt.Errorf("--route-policy: %w", err)
 	}
@@ -62,10 +62,10 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 }
 
 // currentRights returns which routes services may claim. It returns a new pointer after either file has changed.
-func (a *Admission) rightsNow() *route.Rights {
+func (a *Admission) currentRights() *route.Rights {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
-	if a.rights == nil || a.by != keys || a.rights.Hosts != hosts {
-		a.by, a.rights = keys, &route.Rights{Local: a.gate.opts.Local, Hosts: hosts, HasKeys: func(service string) bool {
+	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
+		a.rightsKeys, a.rights = keys, &route.Rights{Local: a.gate.opts.Local, Hosts: hosts, HasKeys: func(service string) bool {
 			signed, _ := keys.Owned(service)
 			return len(signed) > 0
 		}}

@@ -19,7 +19,7 @@ import (
 
 // mayClaim reports whether a may give shop the host example.org now.
 func mayClaim(a *Admission) bool {
-	rights := a.Admit(time.Now(), nil, nil, Seen{Snapshot: &registry.Snapshot{}}).Rights
+	rights := a.Admit(time.Now(), nil, nil, Observations{Snapshot: &registry.Snapshot{}}).Rights
 	shop := route.Service{Name: "shop", Alive: true, Routes: []fleet.Route{{Host: "example.org", Prefix: "/"}}}
 	return len(route.Resolve(route.Input{Services: []route.Service{shop}, Rights: rights}).Conflicts) == 0
 }
@@ -153,7 +153,7 @@ func TestRegistrationOfAServiceWithAKeyIsRefusedBeforeItCounts(t *testing.T) {
 		named   bool
 		want    string
 	}{{"pay", true, ""}, {"pay", false, "name the service"}, {"shop", false, ""}, {"collector", true, "collector"}} {
-		if got := a.Refuses(tt.service, fleet.Registered{By: "alice", Named: tt.named}); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+		if got := a.RefusalReason(tt.service, fleet.Registered{By: "alice", Named: tt.named}); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: %q", tt, got)
 		}
 	}

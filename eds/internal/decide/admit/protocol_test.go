@@ -52,7 +52,7 @@ func refusedOf(members []*fleet.Member) (list []int) {
 
 // seenOf is what is known of the endpoints of members: how says that one is in service (s), is kept there
 // although it does not answer (k), answers although it is not there (a), or does not (x).
-func seenOf(members []*fleet.Member, how []string, spoke string) (seen Seen) {
+func seenOf(members []*fleet.Member, how []string, spoke string) (seen Observations) {
 	service := registry.Service{Name: "payments", Protocol: map[string]string{"2": fleet.ProtocolH2}[spoke]}
 	seen.Evidence = make(map[probe.Key]probe.Evidence)
 	for i, m := range members {
@@ -102,15 +102,15 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 			members = append(members, speaker(i+1, how))
 		}
 		seen := seenOf(members, how, tt.spoke)
-		if got := refusedOf(Agree(members, nil, seen)); !slices.Equal(got, tt.refused) {
+		if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, tt.refused) {
 			t.Errorf("%s after %q: refused are %v, want %v", tt.members, tt.spoke, got, tt.refused)
 		}
 		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.Settings}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
-		if got := Agree(members, set, seen); !slicediff.Same(got, members) {
+		if got := ResolveProtocols(members, set, seen); !slicediff.Same(got, members) {
 			t.Errorf("%s: refused are %v although an operator has set the protocol", tt.members, refusedOf(got))
 		}
 		set[0].Protocol, set[0].Policy = "", "random"
-		if got := refusedOf(Agree(members, set, seen)); !slices.Equal(got, tt.refused) {
+		if got := refusedOf(ResolveProtocols(members, set, seen)); !slices.Equal(got, tt.refused) {
 			t.Errorf("%s: refused are %v with a policy of load balancing, want %v", tt.members, got, tt.refused)
 		}
 	}
@@ -120,7 +120,7 @@ func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 	members := []*fleet.Member{speaker(1, "2"), speaker(2, "2"), speaker(3, "")}
 	seen := seenOf(members, []string{"a", "a", "a"}, "")
 	seen.Past = registry.PriorStates{members[2].ID: {Served: true}}
-	if got := refusedOf(Agree(members, nil, seen)); !slices.Equal(got, []int{1, 2}) {
+	if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, []int{1, 2}) {
 		t.Errorf("refused are %v, want those that were not in service before", got)
 	}
 }
@@ -130,7 +130,7 @@ func TestRefusedForItsProtocolIsCountedAndNewsOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	none := Seen{Snapshot: &registry.Snapshot{}}
+	none := Observations{Snapshot: &registry.Snapshot{}}
 	members := []*fleet.Member{speaker(1, ""), speaker(2, "2")}
 	for turn := range 3 {
 		r := a.Admit(time.Now(), members, nil, none)
