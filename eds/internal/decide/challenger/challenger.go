@@ -1,6 +1,9 @@
-// Package challenger finds out whether members of the pool are where they say: each is challenged at its
-// gossip address until it has answered there once. memberlist's own ping is no proof: its answer is
-// matched by a counter alone, and may come from any address.
+// Package challenger verifies that members of the gossip pool are at the addresses that they claim. It sends each
+// member a challenge at its gossip address, with exponential backoff, until the member has answered once. Package admit
+// uses the results.
+//
+// A memberlist ping would not be a proof, because its reply is only matched by a sequence number and may come from any
+// address.
 package challenger
 
 import (
@@ -17,30 +20,33 @@ import (
 )
 
 const (
-	atOnce     = 512                    // challenges under way; each is bounded by the profile's probe timeout
-	asideMost  = 128                    // and beside them, those of members that have not answered several
-	several    = 3                      // challenges: a process that does not exist must not keep others waiting
-	firstRetry = 100 * time.Millisecond // after a challenge that was not answered; doubles up to lastRetry
+	// Limit on concurrent challenges. Each takes at most gossip's probe timeout.
+	atOnce    = 512
+	asideMost = 128 // A separate limit for members that have missed maxFastAttempts challenges.
+	// After this many misses a member uses the slow lane, so that fake members cannot delay real ones.
+	several = 3
+	// The first backoff after an unanswered challenge. It doubles up to maxBackoff.
+	firstRetry = 100 * time.Millisecond
 	lastRetry  = 5 * time.Second
 	roundsMost = 10 * time.Second
 )
 
-// Rounds is how long n members may take to be proven that are there, the first
-// challenges of which may come before they know who asks.
+// TimeToProve returns how long it may take to prove n genuine members. It allows for retries, because the first
+// challenges may arrive before a member knows the sender.
 func Rounds(n int) time.Duration {
 	return min(roundsMost, time.Duration(several+n/atOnce)*time.Second)
 }
 
-// State says how far a member is proven.
+// State says whether a member has proven its address.
 type State int
 
-// The states.
+// The states of a proof.
 const (
-	Unasked State = iota // no challenge had an outcome yet
-	Silent               // it did not answer yet
-	Proven               // it answered at its gossip address
-	Stale                // it did before Renew, and has not missed several challenges since
-	Lapsed               // it did before Renew, and has missed several challenges since
+	Unasked State = iota // No challenge has completed yet.
+	Silent               // The member has not answered any challenge yet.
+	Proven               // The member has answered at its gossip address.
+	Stale                // The member was proven before Renew, and is being challenged again.
+	Lapsed               // The member was proven before Renew, but has missed several challenges since.
 )
 
 type key struct {
@@ -50,8 +56,8 @@ type key struct {
 
 func keyOf(m *fleet.Member) key { return key{m.ID, m.Gossip} }
 
-// Voucher challenges members. Run does the work; the other methods may be called
-// from any goroutine, Watch from one at a time, and never block.
+// Challenger challenges members and records the results. Run does the work. The other methods never block and are safe
+// for concurrent use, except that calls to Watch must not overlap.
 type Voucher struct {
 	ask     func(context.Context, *fleet.Member) bool
 	changed latest.Signal
@@ -62,16 +68,16 @@ type Voucher struct {
 
 	mu       sync.Mutex
 	states   map[key]State
-	revision uint64 // of states
+	revision uint64 // Incremented whenever states changes.
 }
 
-// watch is what Watch last received.
+// watchList holds the arguments of the latest call to Watch.
 type watch struct {
 	members   []*fleet.Member
 	inService func() map[uuid.UUID]bool
 }
 
-// New returns a Voucher that challenges with ask, which bounds its own wait. Known
+// New returns a Challenger that sends challenges with the given function, which must apply its own timeout. The known
 // members were proven before a restart.
 func New(ask func(context.Context, *fleet.Member) bool, known []*fleet.Member) *Voucher {
 	v := &Voucher{ask: ask, changed: latest.NewSignal(), renewed: latest.NewSignal(), watched: latest.New[watch](),
@@ -82,44 +88,42 @@ func New(ask func(context.Context, *fleet.Member) bool, known []*fleet.Member) *
 	return v
 }
 
-// Watch makes members those that are to be proven, in place of those before. What
-// is known of those that stay is kept. Of the others only the proofs of those are kept
-// that are in service still: a pool that was out of sight for long must not be out of
-// service when it is back, but a recorded message of a member that left must not
-// have it served at once. inService is called when that matters, not by Watch.
+// Watch replaces the set of members to prove. Members that remain keep their state. A member that is no longer listed
+// keeps its proof only while it is still in service. That way, members that gossip lost for a long time stay in service
+// when they return, but replaying a message from a member that has left does not get it served. inService is called
+// later by Run, and only if it is needed.
 func (v *Voucher) Watch(members []*fleet.Member, inService func() map[uuid.UUID]bool) {
 	v.watched.Put(watch{members, inService})
 }
 
-// Renew has every member challenged again: what answered before may have had no more than
-// a gossip key that was removed. It never blocks.
+// Renew challenges every member again, because an earlier proof may have relied on a gossip key that has since been
+// removed. It never blocks.
 func (v *Voucher) Renew() { v.renewed.Set() }
 
-// State returns what is known of m at the address at which it gossips now.
+// State returns the state of m's proof for its current gossip address.
 func (v *Voucher) State(m *fleet.Member) State {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.states[keyOf(m)]
 }
 
-// Revision changes before State answers differently.
+// Revision changes whenever State may return a different result.
 func (v *Voucher) Revision() uint64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.revision
 }
 
-// Changed receives after State would answer differently.
+// Changed is signalled after a challenge has changed a member's state.
 func (v *Voucher) Changed() <-chan struct{} { return v.changed }
 
-// asking is of one member that is watched.
+// task is a watched member, with the function that cancels its challenges.
 type asking struct {
 	member *fleet.Member
 	stop   context.CancelFunc
 }
 
-// Run challenges until ctx ends, and returns after every challenge has ended. It is
-// called once.
+// Run sends challenges until ctx is done, and returns once all of them have finished. It must only be called once.
 func (v *Voucher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -140,7 +144,7 @@ func (v *Voucher) Run(ctx context.Context) {
 			}
 			return
 		case <-v.renewed:
-			for _, a := range asked { // what they hear now may have been said before
+			for _, a := range asked { // An answer that is in flight may predate the removal of the key.
 				a.stop()
 			}
 			v.doubt()
@@ -167,7 +171,7 @@ func (v *Voucher) Run(ctx context.Context) {
 	}
 }
 
-// prove challenges m until it has answered or ctx ends.
+// prove challenges m until it answers or ctx is done.
 func (v *Voucher) prove(ctx context.Context, m *fleet.Member) {
 	turns := v.turns
 	for i, pause := 1, firstRetry; ; i, pause = i+1, min(2*pause, lastRetry) {
@@ -194,7 +198,7 @@ func (v *Voucher) prove(ctx context.Context, m *fleet.Member) {
 	}
 }
 
-// note keeps the outcome of the n-th challenge of m, unless m is no longer watched.
+// recordResult stores the result of the n-th challenge of m, unless m is no longer watched.
 func (v *Voucher) note(ctx context.Context, m *fleet.Member, answered bool, n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -216,7 +220,7 @@ func (v *Voucher) note(ctx context.Context, m *fleet.Member, answered bool, n in
 	v.changed.Set()
 }
 
-// doubt takes no proof for fresh.
+// markAllStale marks every proof as stale.
 func (v *Voucher) doubt() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -228,6 +232,8 @@ func (v *Voucher) doubt() {
 	v.revision++
 }
 
+// forget drops the state of members that are no longer watched, except for the proofs of those that are still in
+// service.
 func (v *Voucher) forget(wanted map[key]bool, inService func() map[uuid.UUID]bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
