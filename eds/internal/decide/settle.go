@@ -111,7 +111,7 @@ func (l *Loop) isIsolated(evidence map[probe.Key]probe.Evidence) bool {
 func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.Evidence) time.Duration {
 	switch probeWait := l.firstProbeWait(evidence); {
 	case admitted.Pending > 0:
-		return max(probeWait, firstProbeTimeout+challenger.Rounds(admitted.Pending))
+		return max(probeWait, firstProbeTimeout+challenger.TimeToProve(admitted.Pending))
 	case probeWait > 0:
 		return probeWait
 	case admitted.Fresh: // The newly admitted member is not a probe target yet.

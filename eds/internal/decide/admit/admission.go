@@ -40,7 +40,7 @@ type AdmissionOptions struct {
 // Admission decides which members may have an endpoint. It combines the gate, which makes the decision, with its
 // inputs: the address challenges, the service keys and the route policy.
 type Admission struct {
-	challenger *challenger.Voucher
+	challenger *challenger.Challenger
 	keyRemoved <-chan struct{}
 	keys       *reload.Value[*keyfile.Services]
 	hosts      *reload.Value[*route.HostPolicy]

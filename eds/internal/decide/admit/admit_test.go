@@ -79,10 +79,10 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 	}{
 		{"its own", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Proven, nil, "", ""},
 		{"a database's", "10.0.0.7:7946", "10.0.9.9:5432", challenger.Proven, nil, "--allow-address 10.0.9.9/32", Address},
-		{"another's that is allowed", "10.0.0.7:7946", "10.0.9.9:5432", challenger.Unasked, allow, "", ""},
+		{"another's that is allowed", "10.0.0.7:7946", "10.0.9.9:5432", challenger.Unchallenged, allow, "", ""},
 		{"another's beside what is allowed", "10.0.0.7:7946", "10.0.8.9:5432", challenger.Proven, allow, "--allow-address 10.0.8.9/32", Address},
-		{"said to be its own, and silent", "10.0.9.9:7946", "10.0.9.9:5432", challenger.Silent, nil, "has not answered this server at its gossip address 10.0.9.9:7946", Unproven},
-		{"not asked yet", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Unasked, nil, "has not answered", Unproven},
+		{"said to be its own, and silent", "10.0.9.9:7946", "10.0.9.9:5432", challenger.Unanswered, nil, "has not answered this server at its gossip address 10.0.9.9:7946", Unproven},
+		{"not asked yet", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Unchallenged, nil, "has not answered", Unproven},
 		{"on loopback", "127.0.0.1:7946", "127.0.0.5:8080", challenger.Proven, nil, "", ""},
 		{"loopback of the server that asks", "127.0.0.1:7946", "10.0.9.9:5432", challenger.Proven, allow, "an address of every machine", Address},
 		{"this machine's from elsewhere", "10.0.0.7:7946", "127.0.0.1:5432", challenger.Proven, nil, "--allow-address 127.0.0.1/32", Address},
@@ -95,7 +95,7 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 		if c.cause != "" && r.Refused[c.cause] != 1 {
 			t.Errorf("%s: refused are %v", c.name, r.Refused)
 		}
-		if news := len(r.News) == 1; news != (c.cause != "" && c.state != challenger.Unasked) {
+		if news := len(r.News) == 1; news != (c.cause != "" && c.state != challenger.Unchallenged) {
 			t.Errorf("%s: news are %v", c.name, r.News)
 		}
 		if pending := r.Pending == 1; pending != (c.cause == Unproven) {

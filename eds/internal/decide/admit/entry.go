@@ -87,10 +87,10 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	switch state := g.opts.Proofs.State(m); {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
 		return verdict{Unproven, "gossip has lost it, and it has not shown that it has a gossip key since one was removed"}
-	case allowed, state != challenger.Unasked && state != challenger.Silent:
+	case allowed, state != challenger.Unchallenged && state != challenger.Unanswered:
 		return verdict{}
 	default:
-		e.unchallenged = state == challenger.Unasked
+		e.unchallenged = state == challenger.Unchallenged
 	}
 	return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 }

@@ -43,7 +43,7 @@ func (c *crowd) ask(ctx context.Context, m *fleet.Member) bool {
 
 func none() map[uuid.UUID]bool { return nil }
 
-func play(t *testing.T, known []*fleet.Member, f func(*Voucher, *crowd)) {
+func play(t *testing.T, known []*fleet.Member, f func(*Challenger, *crowd)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &crowd{there: make(map[uuid.UUID]bool), asked: make(map[uuid.UUID]int)}
@@ -58,7 +58,7 @@ func play(t *testing.T, known []*fleet.Member, f func(*Voucher, *crowd)) {
 }
 
 func TestMemberIsAskedUntilItHasAnswered(t *testing.T) {
-	play(t, nil, func(v *Voucher, c *crowd) {
+	play(t, nil, func(v *Challenger, c *crowd) {
 		here, late, gone := member(1), member(2), member(3)
 		c.there[here.ID] = true
 		v.Watch([]*fleet.Member{new(here), new(late), new(gone)}, none)
@@ -67,11 +67,11 @@ func TestMemberIsAskedUntilItHasAnswered(t *testing.T) {
 		if s := v.State(&here); s != Proven {
 			t.Errorf("who answers at once is %d", s)
 		}
-		if s := v.State(&late); s != Unasked {
+		if s := v.State(&late); s != Unchallenged {
 			t.Errorf("before there is an outcome it is %d", s)
 		}
 		time.Sleep(300 * time.Millisecond)
-		if s := v.State(&late); s != Silent {
+		if s := v.State(&late); s != Unanswered {
 			t.Errorf("who does not answer is %d", s)
 		}
 		c.mu.Lock()
@@ -95,7 +95,7 @@ func TestMemberIsAskedUntilItHasAnswered(t *testing.T) {
 
 func TestAProofLapsesIfItCannotBeRenewed(t *testing.T) {
 	here, out := member(1), member(2)
-	play(t, []*fleet.Member{new(here), new(out)}, func(v *Voucher, c *crowd) {
+	play(t, []*fleet.Member{new(here), new(out)}, func(v *Challenger, c *crowd) {
 		c.there[here.ID] = true
 		v.Watch([]*fleet.Member{new(here), new(out)}, none)
 		synctest.Wait()
@@ -120,7 +120,7 @@ func TestAProofLapsesIfItCannotBeRenewed(t *testing.T) {
 
 func TestProofIsOfOneAddress(t *testing.T) {
 	m := member(1)
-	play(t, []*fleet.Member{new(m)}, func(v *Voucher, c *crowd) {
+	play(t, []*fleet.Member{new(m)}, func(v *Challenger, c *crowd) {
 		v.Watch([]*fleet.Member{new(m)}, none)
 		synctest.Wait()
 		if s := v.State(&m); s != Proven || c.asked[m.ID] != 0 {
@@ -128,14 +128,14 @@ func TestProofIsOfOneAddress(t *testing.T) {
 		}
 		moved := m
 		moved.Gossip = member(2).Gossip
-		if s := v.State(&moved); s != Unasked {
+		if s := v.State(&moved); s != Unchallenged {
 			t.Errorf("at another address it is %d", s)
 		}
 	})
 }
 
 func TestDepartedMembersAreForgottenExceptProofsOfThoseInService(t *testing.T) {
-	play(t, nil, func(v *Voucher, c *crowd) {
+	play(t, nil, func(v *Challenger, c *crowd) {
 		var all []*fleet.Member
 		serving := make(map[uuid.UUID]bool)
 		for i := range 200 {
@@ -150,7 +150,7 @@ func TestDepartedMembersAreForgottenExceptProofsOfThoseInService(t *testing.T) {
 		if n := len(v.states); n != 50 {
 			t.Errorf("%d states are kept, want those of who was proven and is in service", n)
 		}
-		for i, want := range map[int]State{0: Proven, 1: Unasked, 100: Unasked} {
+		for i, want := range map[int]State{0: Proven, 1: Unchallenged, 100: Unchallenged} {
 			if s := v.State(all[i]); s != want {
 				t.Errorf("who is back as number %d is %d, want %d", i, s, want)
 			}
@@ -170,9 +170,9 @@ func TestDepartedMembersAreForgottenExceptProofsOfThoseInService(t *testing.T) {
 
 // However many do not exist, who does is asked in time.
 func TestMembersThatNeverAnswerDelayNoOther(t *testing.T) {
-	play(t, nil, func(v *Voucher, c *crowd) {
+	play(t, nil, func(v *Challenger, c *crowd) {
 		var all []*fleet.Member
-		for i := range 10 * atOnce {
+		for i := range 10 * maxConcurrent {
 			m := member(1)
 			m.ID = uuid.NewSHA1(uuid.Nil, []byte{byte(i >> 8), byte(i)})
 			all = append(all, new(m))
