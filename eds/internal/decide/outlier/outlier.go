@@ -1,9 +1,11 @@
-// Package outlier finds out what the clients of all EDS servers say of endpoints, and whether
-// enough of them do. Once a second it makes a verdict about each endpoint of which their reports
-// (package loads) say something, and the registry weighs that beside the probes. Clients are
-// witnesses, not judges: one success outweighs all failures, one machine proves nothing unless it
-// has all clients, or all of a zone, and the registry takes out no more of a service by it than by
-// silence. No request reaches an endpoint that is out, so it returns after a time.
+// Package outlier does outlier detection across the fleet, based on the load reports that clients send to all EDS
+// servers (see package loadstats). Once per second it produces a verdict on each endpoint that the reports mention.
+// Package decide passes the verdicts to the registry, which weighs them alongside the probes.
+//
+// Clients are only trusted within limits. One successful request outweighs all failures. Reports from a single machine
+// prove nothing, unless it runs all clients of the fleet or of a zone. The registry ejects no larger share of a service
+// than it would remove for timeouts. An ejected endpoint gets no requests that could clear it, so it returns after a
+// delay.
 package outlier
 
 import (
@@ -21,57 +23,61 @@ import (
 )
 
 const (
-	// onlyFor is how long all clients run on one machine before it is believed alone: after a start of an EDS
-	// server, or trouble in the network, others may be about to come back.
+	// soleMachineDelay is how long all clients must have been on one machine before that machine's reports are enough.
+	// After a restart of an EDS server or a network problem, other clients may be about to reconnect.
 	onlyFor = 10 * time.Second
 
-	// othersEvery is between two questions to the other EDS servers while no endpoint is in doubt here.
+	// idlePollInterval is how often the other EDS servers are queried while this server suspects no endpoint.
 	othersEvery = 5 * time.Second
 )
 
-// Options are what Witnesses learn from.
+// Options holds the data sources of a Detector.
 type Options struct {
 	Testimonies func(about loadstats.About) map[string][]loadstats.Testimony
 	Snapshot    func() *registry.Snapshot
-	Machines    func() []netip.Addr // of this server's clients: all of them, or two
+	// Returns the machines of this server's clients. Two are enough if there are more.
+	Machines func() []netip.Addr
 
-	// Alone reports whether a machine has all clients of this server that are in a zone.
+	// IsSoleMachine reports whether machine runs all of this server's clients in the zone.
 	Alone func(zone fleet.Locality, machine netip.Addr) bool
 
-	// Others asks all other EDS servers what they have heard, of some endpoints in any case. all: each has answered.
+	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. all
+	// reports whether every server answered.
 	Others func(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool)
 }
 
-// Witnesses find out what the clients of all EDS servers say of endpoints, and whether enough of them do.
+// Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
+// agree.
 type Witnesses struct {
 	Options
 	verdicts atomic.Pointer[map[string][]loadstats.Verdict]
 	changed  latest.Signal
 
-	// Owned by Run.
-	only  time.Time // since when one machine has all clients
-	asked time.Time // when the other servers were
+	// The following fields are owned by Run.
+	only  time.Time // Since when all clients have been on one machine. Zero if they are not.
+	asked time.Time // When the other servers were last queried.
 }
 
-// New returns Witnesses that have heard nothing.
+// New returns a Detector with no verdicts.
 func New(opts Options) *Witnesses {
 	w := &Witnesses{Options: opts, changed: latest.NewSignal()}
 	w.verdicts.Store(new(map[string][]loadstats.Verdict))
 	return w
 }
 
-// Said returns what clients say of endpoints, by service. It does not change, and is another one after Changed.
+// Verdicts returns the current verdicts by service. The map is never modified. It is replaced before Changed is
+// signalled.
 func (w *Witnesses) Said() map[string][]loadstats.Verdict { return *w.verdicts.Load() }
 
-// Changed receives after clients have said something new.
+// Changed is signalled after the verdicts have changed.
 func (w *Witnesses) Changed() <-chan struct{} { return w.changed }
 
-// Heard is what the clients of this server say, of these endpoints in any case.
+// LocalReports returns what this server's clients report, covering at least the given endpoints.
 func (w *Witnesses) Heard(about loadstats.About) loadstats.Heard {
 	return loadstats.Heard{Said: w.Testimonies(w.doubted(about)), Machines: w.Machines()}
 }
 
-// doubted returns these endpoints and those that are in doubt at this server.
+// withOutliers returns the given endpoints plus this server's current outliers.
 func (w *Witnesses) doubted(about loadstats.About) loadstats.About {
 	all := make(loadstats.About)
 	maps.Copy(all, about)
@@ -83,7 +89,7 @@ func (w *Witnesses) doubted(about loadstats.About) loadstats.About {
 	return all
 }
 
-// Run looks at each report until ctx ends.
+// Run updates the verdicts once per reporting interval until ctx is done.
 func (w *Witnesses) Run(ctx context.Context) {
 	tick := time.NewTicker(loadstats.Interval)
 	defer tick.Stop()
@@ -97,8 +103,8 @@ func (w *Witnesses) Run(ctx context.Context) {
 	}
 }
 
-// look brings together what the clients of all servers say. The other servers are asked each time while some
-// endpoint is in doubt.
+// update merges the reports of all servers' clients into new verdicts. While any endpoint is suspected, it queries the
+// other servers every time.
 func (w *Witnesses) look(ctx context.Context, now time.Time) {
 	heard, all := []loadstats.Heard{w.Heard(nil)}, false
 	about := w.doubted(heard[0].Sent().About())
@@ -117,7 +123,8 @@ func (w *Witnesses) look(ctx context.Context, now time.Time) {
 	w.weigh(said, w.alone(machines, all, now))
 }
 
-// alone returns the machine that has had all clients of all servers for a while; the zero value if there are more.
+// soleMachine returns the machine that has run all clients of all servers for at least soleMachineDelay, or the zero
+// value if there is none.
 func (w *Witnesses) alone(machines []netip.Addr, all bool, now time.Time) netip.Addr {
 	if !all || len(machines) == 0 || slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
 		w.only = time.Time{}
@@ -132,7 +139,8 @@ func (w *Witnesses) alone(machines []netip.Addr, all bool, now time.Time) netip.
 	return machines[0]
 }
 
-// weigh makes verdicts of what was said. A single machine is believed if it has all clients, or all of the zone.
+// updateVerdicts turns the reports into verdicts. A single machine's reports are enough if it runs all clients of the
+// fleet or of the zone.
 func (w *Witnesses) weigh(said map[string][]loadstats.Testimony, only netip.Addr) {
 	verdicts := make(map[string][]loadstats.Verdict, len(said))
 	for service, list := range said {
