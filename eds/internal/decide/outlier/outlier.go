@@ -25,10 +25,10 @@ import (
 const (
 	// soleMachineDelay is how long all clients must have been on one machine before that machine's reports are enough.
 	// After a restart of an EDS server or a network problem, other clients may be about to reconnect.
-	onlyFor = 10 * time.Second
+	soleMachineDelay = 10 * time.Second
 
 	// idlePollInterval is how often the other EDS servers are queried while this server suspects no endpoint.
-	othersEvery = 5 * time.Second
+	idlePollInterval = 5 * time.Second
 )
 
 // Options holds the data sources of a Detector.
@@ -48,49 +48,49 @@ type Options struct {
 
 // Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
 // agree.
-type Witnesses struct {
+type Detector struct {
 	Options
 	verdicts atomic.Pointer[map[string][]loadstats.Verdict]
 	changed  latest.Signal
 
 	// The following fields are owned by Run.
-	only  time.Time // Since when all clients have been on one machine. Zero if they are not.
-	asked time.Time // When the other servers were last queried.
+	soleMachineSince time.Time // Since when all clients have been on one machine. Zero if they are not.
+	lastPeerQuery    time.Time // When the other servers were last queried.
 }
 
 // New returns a Detector with no verdicts.
-func New(opts Options) *Witnesses {
-	w := &Witnesses{Options: opts, changed: latest.NewSignal()}
-	w.verdicts.Store(new(map[string][]loadstats.Verdict))
-	return w
+func New(opts Options) *Detector {
+	d := &Detector{Options: opts, changed: latest.NewSignal()}
+	d.verdicts.Store(new(map[string][]loadstats.Verdict))
+	return d
 }
 
 // Verdicts returns the current verdicts by service. The map is never modified. It is replaced before Changed is
 // signalled.
-func (w *Witnesses) Said() map[string][]loadstats.Verdict { return *w.verdicts.Load() }
+func (d *Detector) Verdicts() map[string][]loadstats.Verdict { return *d.verdicts.Load() }
 
 // Changed is signalled after the verdicts have changed.
-func (w *Witnesses) Changed() <-chan struct{} { return w.changed }
+func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
-func (w *Witnesses) Heard(about loadstats.About) loadstats.Heard {
-	return loadstats.Heard{Said: w.Testimonies(w.doubted(about)), Machines: w.Machines()}
+func (d *Detector) LocalReports(about loadstats.About) loadstats.Heard {
+	return loadstats.Heard{Said: d.Testimonies(d.withOutliers(about)), Machines: d.Machines()}
 }
 
 // withOutliers returns the given endpoints plus this server's current outliers.
-func (w *Witnesses) doubted(about loadstats.About) loadstats.About {
+func (d *Detector) withOutliers(about loadstats.About) loadstats.About {
 	all := make(loadstats.About)
 	maps.Copy(all, about)
-	for _, s := range w.Snapshot().Services {
-		for _, d := range s.Doubts {
-			all[s.Name] = append(slices.Clip(all[s.Name]), d.Addr)
+	for _, s := range d.Snapshot().Services {
+		for _, outlier := range s.Doubts {
+			all[s.Name] = append(slices.Clip(all[s.Name]), outlier.Addr)
 		}
 	}
 	return all
 }
 
 // Run updates the verdicts once per reporting interval until ctx is done.
-func (w *Witnesses) Run(ctx context.Context) {
+func (d *Detector) Run(ctx context.Context) {
 	tick := time.NewTicker(loadstats.Interval)
 	defer tick.Stop()
 	for {
@@ -98,42 +98,42 @@ func (w *Witnesses) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			w.look(ctx, time.Now())
+			d.update(ctx, time.Now())
 		}
 	}
 }
 
 // update merges the reports of all servers' clients into new verdicts. While any endpoint is suspected, it queries the
 // other servers every time.
-func (w *Witnesses) look(ctx context.Context, now time.Time) {
-	heard, all := []loadstats.Heard{w.Heard(nil)}, false
-	about := w.doubted(heard[0].Sent().About())
-	if len(about) > 0 || now.Sub(w.asked) >= othersEvery {
+func (d *Detector) update(ctx context.Context, now time.Time) {
+	perServer, all := []loadstats.Heard{d.LocalReports(nil)}, false
+	about := d.withOutliers(perServer[0].Sent().About())
+	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
 		var others []loadstats.Heard
-		others, all = w.Others(ctx, about)
-		heard, w.asked = append(heard, others...), now
+		others, all = d.Others(ctx, about)
+		perServer, d.lastPeerQuery = append(perServer, others...), now
 	}
-	said, machines := make(map[string][]loadstats.Testimony), []netip.Addr(nil)
-	for _, h := range heard {
+	reports, machines := make(map[string][]loadstats.Testimony), []netip.Addr(nil)
+	for _, h := range perServer {
 		machines = append(machines, h.Machines...)
 		for service, list := range h.Said {
-			said[service] = slices.Concat(said[service], list)
+			reports[service] = slices.Concat(reports[service], list)
 		}
 	}
-	w.weigh(said, w.alone(machines, all, now))
+	d.updateVerdicts(reports, d.soleMachine(machines, all, now))
 }
 
 // soleMachine returns the machine that has run all clients of all servers for at least soleMachineDelay, or the zero
 // value if there is none.
-func (w *Witnesses) alone(machines []netip.Addr, all bool, now time.Time) netip.Addr {
+func (d *Detector) soleMachine(machines []netip.Addr, all bool, now time.Time) netip.Addr {
 	if !all || len(machines) == 0 || slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
-		w.only = time.Time{}
+		d.soleMachineSince = time.Time{}
 		return netip.Addr{}
 	}
-	if w.only.IsZero() {
-		w.only = now
+	if d.soleMachineSince.IsZero() {
+		d.soleMachineSince = now
 	}
-	if now.Sub(w.only) < onlyFor {
+	if now.Sub(d.soleMachineSince) < soleMachineDelay {
 		return netip.Addr{}
 	}
 	return machines[0]
@@ -141,23 +141,23 @@ func (w *Witnesses) alone(machines []netip.Addr, all bool, now time.Time) netip.
 
 // updateVerdicts turns the reports into verdicts. A single machine's reports are enough if it runs all clients of the
 // fleet or of the zone.
-func (w *Witnesses) weigh(said map[string][]loadstats.Testimony, only netip.Addr) {
-	verdicts := make(map[string][]loadstats.Verdict, len(said))
-	for service, list := range said {
+func (d *Detector) updateVerdicts(reports map[string][]loadstats.Testimony, soleMachine netip.Addr) {
+	verdicts := make(map[string][]loadstats.Verdict, len(reports))
+	for service, list := range reports {
 		all := loadstats.Weigh(list)
 		for i := range all {
 			switch v := &all[i]; {
 			case !v.Fails || v.Firm:
 			case v.Zone == (fleet.Locality{}):
-				v.Firm = only.IsValid() && v.From == only
+				v.Firm = soleMachine.IsValid() && v.From == soleMachine
 			default:
-				v.Firm = w.Alone(v.Zone, v.From)
+				v.Firm = d.Alone(v.Zone, v.From)
 			}
 		}
 		verdicts[service] = all
 	}
-	if !maps.EqualFunc(verdicts, w.Said(), slices.Equal) {
-		w.verdicts.Store(&verdicts)
-		w.changed.Set()
+	if !maps.EqualFunc(verdicts, d.Verdicts(), slices.Equal) {
+		d.verdicts.Store(&verdicts)
+		d.changed.Set()
 	}
 }

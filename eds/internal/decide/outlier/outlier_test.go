@@ -33,13 +33,13 @@ func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 		after     time.Duration
 		firm      bool
 	}{
-		{"the only one", against(a, one), []netip.Addr{one}, nil, false, onlyFor, true},
-		{"the only one at two servers", against(a, one), []netip.Addr{one}, []netip.Addr{one}, false, onlyFor, true},
-		{"the only one so far", against(a, one), []netip.Addr{one}, nil, false, onlyFor - time.Second, false},
-		{"another one has clients", against(a, one), []netip.Addr{one, two}, nil, false, onlyFor, false},
-		{"another one has clients elsewhere", against(a, one), []netip.Addr{one}, []netip.Addr{two}, false, onlyFor, false},
-		{"another server is silent", against(a, one), []netip.Addr{one}, nil, true, onlyFor, false},
-		{"one without clients", against(a, other), []netip.Addr{one}, nil, false, onlyFor, false},
+		{"the only one", against(a, one), []netip.Addr{one}, nil, false, soleMachineDelay, true},
+		{"the only one at two servers", against(a, one), []netip.Addr{one}, []netip.Addr{one}, false, soleMachineDelay, true},
+		{"the only one so far", against(a, one), []netip.Addr{one}, nil, false, soleMachineDelay - time.Second, false},
+		{"another one has clients", against(a, one), []netip.Addr{one, two}, nil, false, soleMachineDelay, false},
+		{"another one has clients elsewhere", against(a, one), []netip.Addr{one}, []netip.Addr{two}, false, soleMachineDelay, false},
+		{"another server is silent", against(a, one), []netip.Addr{one}, nil, true, soleMachineDelay, false},
+		{"one without clients", against(a, other), []netip.Addr{one}, nil, false, soleMachineDelay, false},
 		{"the only one of the zone", cut(b, two), []netip.Addr{one, two}, nil, true, 0, true},
 		{"not the one of the zone", cut(b, one), []netip.Addr{one, two}, nil, true, 0, false},
 	} {
@@ -54,9 +54,9 @@ func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 			},
 		})
 		start := time.Unix(0, 0)
-		w.look(t.Context(), start)
-		w.look(t.Context(), start.Add(tt.after))
-		for _, v := range w.Said()["web"] {
+		w.update(t.Context(), start)
+		w.update(t.Context(), start.Add(tt.after))
+		for _, v := range w.Verdicts()["web"] {
 			if v.Fails && v.Firm != tt.firm {
 				t.Errorf("%s: it is firm: %v", tt.name, v.Firm)
 			}
@@ -81,7 +81,7 @@ func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
 	})
 	looks := func(n int) {
 		for range n {
-			w.look(t.Context(), time.Unix(0, 0).Add(time.Duration(asked)*time.Millisecond))
+			w.update(t.Context(), time.Unix(0, 0).Add(time.Duration(asked)*time.Millisecond))
 		}
 	}
 	if looks(4); asked != 1 {
