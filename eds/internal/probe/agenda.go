@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// agenda has the watchers in the order in which they are due.
+// schedule is a min-heap of watchers, ordered by the time at which they are due.
 type agenda []*watcher
 
-// put adds w, or moves it.
+// put inserts w, or moves it if it is already scheduled.
 func (a *agenda) put(w *watcher, due time.Time) {
 	w.due = due
 	if w.index < 0 {
@@ -20,7 +20,7 @@ func (a *agenda) put(w *watcher, due time.Time) {
 
 func (a *agenda) remove(w *watcher) { heap.Remove(a, w.index) }
 
-// Len and the methods below are heap.Interface's.
+// Len and the methods below implement heap.Interface.
 func (a agenda) Len() int           { return len(a) }
 func (a agenda) Less(i, j int) bool { return a[i].due.Before(a[j].due) }
 

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	answerLimit = 64 << 10 // bytes of one answer
+	answerLimit = 64 << 10 // Size limit of one response, in bytes.
 	bufferSize  = 512
 )
 
-// hearing is called with what an answer says: once its status line has come, and again when it is
-// whole. It reports whether to read on.
+// responseFunc is called once when a response's status line and headers have arrived, and again when the response is
+// complete. It reports whether to keep reading.
 type hearing func(good bool, id uuid.UUID, whole bool) bool
 
-// readAnswers reads whatever is an answer by HTTP/1. It returns when the connection breaks or
-// yield reports false: io.EOF if the other end has closed it without having said so.
+// readResponses reads HTTP/1 responses from conn until the connection breaks or yield returns false. It returns io.EOF
+// if the peer closed the connection without announcing it.
 func readAnswers(conn io.Reader, yield hearing) error {
 	limited := &io.LimitedReader{R: conn, N: answerLimit}
 	r := bufio.NewReaderSize(limited, bufferSize)
@@ -34,7 +34,7 @@ func readAnswers(conn io.Reader, yield hearing) error {
 			return err
 		}
 		if resp.StatusCode < 200 {
-			continue // the real answer follows
+			continue // The final response follows an informational one.
 		}
 		good, id := healthcheck.Healthy(resp), answererOf([]byte(resp.Header.Get(fleet.IDHeader)))
 		if !yield(good, id, false) {
@@ -47,8 +47,8 @@ func readAnswers(conn io.Reader, yield hearing) error {
 	}
 }
 
-// answererOf returns the id that an answer carries: uuid.Nil if it has none. Text that is
-// no uuid is no member's: uuid.Max, which is expected of no process.
+// parseResponderID parses the process ID in a response header. It returns uuid.Nil if there is none. If the text is not
+// a UUID, it returns uuid.Max, which matches no member.
 func answererOf(text []byte) uuid.UUID {
 	if len(text) == 0 {
 		return uuid.Nil

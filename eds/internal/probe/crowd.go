@@ -1,21 +1,21 @@
 package probe
 
-// crowd counts the endpoints of which answers are expected, and how many of them
-// are late, so that each can tell its own silence from a common one.
+// timeoutCounts counts the endpoints that are expected to answer, and how many of them are slow. A watcher uses it to
+// tell a failure of its own endpoint from a problem that affects all of them.
 type crowd struct{ all, late, overdue, troubled int }
 
-// place is how one endpoint is counted.
+// timeoutStatus is one endpoint's contribution to timeoutCounts.
 type place struct {
 	counted bool
-	late    bool // a probe timed out lately
-	overdue bool // an answer is taking longer than its answers take
+	late    bool // A probe timed out recently.
+	overdue bool // The pending response is taking longer than usual for this endpoint.
 }
 
-// troubled reports whether its answers say that packets get lost. Overdue ones count, too: who waits
-// for longer, since others are late, has no time-out yet.
+// isSlow reports whether the endpoint shows signs of packet loss. Overdue responses count too, because timeouts grow
+// while other endpoints are slow, so the probe may not have timed out yet.
 func (p place) troubled() bool { return p.late || p.overdue }
 
-// move changes the place of an endpoint.
+// update replaces an endpoint's old status with its new one.
 func (c *crowd) move(from, to place) {
 	c.all += count(to.counted) - count(from.counted)
 	c.late += count(to.late) - count(from.late)
@@ -23,14 +23,14 @@ func (c *crowd) move(from, to place) {
 	c.troubled += count(to.troubled()) - count(from.troubled())
 }
 
-// others returns the crowd without an endpoint in place self.
+// without returns the counts without the endpoint whose status is self.
 func (c *crowd) others(self place) crowd {
 	others := *c
 	others.move(self, place{})
 	return others
 }
 
-// share returns which part of the others is troubled, for an endpoint in place self.
+// slowShare returns the fraction of the other endpoints that are slow, excluding the one whose status is self.
 func (c *crowd) share(self place) float64 {
 	others := c.others(self)
 	if others.all == 0 {

@@ -1,16 +1,19 @@
-// Package probe finds out whether endpoints answer: over a standing connection to each endpoint's
-// health page, a stream to the process that wraps a program, or checks in turns for a program that
-// knows nothing of rollcall. It says what can be concluded from answers, silence and a connection
-// that breaks. A refused connection is strong evidence of death. The gossip port and a challenge to
-// the process itself make it proof, within about a millisecond, or contradict it. Silence proves
-// nothing by itself, so it is weighed against the silence of others, against what further witnesses
-// say, and against the chance that this process was itself asleep. What is done about a verdict is
-// the registry's business.
+// Package probe is the EDS server's health checker and failure detector. Package decide tells it which endpoints to
+// watch, and passes its verdicts to the registry, which decides what to do about them.
 //
-// Witnesses do not share a path: a connection that is refused over TCP is weighed with a challenge
-// over UDP, and silence with what members at other addresses have heard since it began.
+// An endpoint is checked in one of three ways: over a persistent connection to its health check endpoint, over a stream
+// to the process that wraps it, or, for an application that does not use rollcall's library, with one-shot checks at
+// which the EDS servers take turns.
 //
-// One goroutine, the loop, owns all state; each connection has one that reads it. What an endpoint
-// costs is that connection: about 4 KB of memory and, at one probe a second, some 25 µs of
-// processor time.
+// When a check fails, the prober consults witnesses, which are independent sources of evidence such as the member's
+// gossip port or other members. A refused connection is strong evidence of death. Within about a millisecond, the
+// gossip port and a challenge to the process either confirm or contradict it. A timeout proves nothing by itself. It is
+// weighed against the timeouts of other endpoints (much like Lifeguard's local health), against the witnesses, and
+// against the chance that this process was itself paused.
+//
+// Witnesses use a different path from the check that failed. A refused TCP connection is cross-checked with a challenge
+// over UDP, and a timeout with what members at other addresses have heard since it began.
+//
+// One goroutine, the loop, owns all state, and other goroutines do the I/O. An endpoint costs about as much as its
+// connection: 4 KB of memory and, at one probe per second, about 25 µs of CPU time per second.
 package probe

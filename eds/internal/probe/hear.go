@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// expects reports false for what a line or an inquiry says that was dropped.
+// isCurrent reports whether e comes from a connection or an inquiry that w has not dropped.
 func (w *watcher) expects(e event) bool {
 	if e.line != nil {
 		return slices.Contains(w.lines, e.line)
@@ -16,7 +16,7 @@ func (w *watcher) expects(e event) bool {
 	return e.inquiry == w.inquiry
 }
 
-// handle draws the consequences of what a line or an inquiry has seen.
+// handle processes an event from one of w's connections or from its inquiry.
 func (w *watcher) handle(e event) {
 	switch e.kind {
 	case connected:
@@ -39,10 +39,10 @@ func (w *watcher) handle(e event) {
 	case unable:
 		w.onUnable(e.line)
 	case unreachable:
-		w.drop(e.line) // counts once the deadline has come
+		w.drop(e.line) // This counts as a timeout once the deadline passes.
 	case helpless:
 		w.drop(e.line)
-		w.endWait() // nothing was asked
+		w.endWait() // No probe was sent.
 	case witnessed, pinged:
 		w.onWord(e)
 	case sought:
@@ -68,11 +68,11 @@ func (w *watcher) onConnected(l *line, conn net.Conn) {
 	}
 }
 
-// onAnswer keeps the line that brought the answer, if it is to stand, and drops the
-// others.
+// onResponse handles a complete response. It keeps the connection that delivered it, if that is persistent, and closes
+// the others.
 func (w *watcher) onAnswer(e event) {
 	if e.line.way != streamed && !e.line.asked {
-		w.drop(e.line) // it talks without being asked
+		w.drop(e.line) // The response is unsolicited.
 		return
 	}
 	e.line.asked, e.line.begun, e.line.aged = false, nil, true
@@ -88,8 +88,8 @@ func (w *watcher) onAnswer(e event) {
 	w.answer(e.good, e.id)
 }
 
-// clock draws the consequences of how long an answer took. One that took as long as a lost packet
-// takes to be sent again says of the network what a time-out does.
+// recordLatency updates the endpoint's latency estimate. A response that was delayed by a TCP retransmission timeout or
+// more is treated as a sign of packet loss, like a timeout.
 func (w *watcher) clock(now time.Time) {
 	if w.judge.late || w.judge.gone {
 		return
@@ -101,7 +101,7 @@ func (w *watcher) clock(now time.Time) {
 	w.slowest = slower(w.slowest, took)
 }
 
-// heard notes that an answer came, and reports whether one was waited for.
+// noteResponse records that a response has arrived, and reports whether a probe was waiting for it.
 func (w *watcher) heard(now time.Time, outcome string) (waited bool) {
 	w.endInquiry()
 	waited = w.waiting
@@ -117,6 +117,7 @@ func (w *watcher) heard(now time.Time, outcome string) (waited bool) {
 	return waited
 }
 
+// recordResult passes the result of a health check to the detector, and schedules the next check.
 func (w *watcher) answer(good bool, id uuid.UUID) {
 	now, outcome := time.Now(), outcomeGood
 	if !good {
@@ -124,7 +125,7 @@ func (w *watcher) answer(good bool, id uuid.UUID) {
 	}
 	waited := w.heard(now, outcome)
 	if soon := now.Add(w.interval()); !good && soon.Before(w.tick) {
-		w.tick = soon // others have their turns only while all is well
+		w.tick = soon // The servers only take turns while the endpoint is healthy.
 	}
 	w.verified = id != uuid.Nil && id == w.target.ID
 	w.judge.answer(good, id)
@@ -135,9 +136,8 @@ func (w *watcher) answer(good bool, id uuid.UUID) {
 	}
 }
 
-// onBroken replaces a line. A server may close connections as it likes: only what
-// the reconnect finds counts. But one that closes a new connection in place of an
-// answer has given a bad one.
+// onBroken replaces a broken connection. A server may close idle connections at any time, so only the result of
+// reconnecting counts. However, closing a new connection instead of responding is a failed check.
 func (w *watcher) onBroken(l *line) {
 	w.drop(l)
 	if l.beat {
@@ -158,7 +158,7 @@ func (w *watcher) onBroken(l *line) {
 
 func (w *watcher) onRefused(l *line) {
 	if w.alone && l.way == streamed {
-		w.drop(l) // as before
+		w.drop(l) // The wrapper is still gone, which is already known.
 		return
 	}
 	w.dropAll()
@@ -171,15 +171,15 @@ func (w *watcher) onRefused(l *line) {
 	}
 }
 
-// onWord notes what a witness said; that nothing was heard of it means nothing if this
-// process slept.
+// onWitnessResult handles the result from a witness. A missing answer is ignored if this process was paused in the
+// meantime.
 func (w *watcher) onWord(e event) {
 	q := w.inquiry
 	switch {
 	case e.said == noAnswer && w.loop.pulse.asleepSince(q.since):
 		w.endInquiry()
 	case e.kind == pinged && e.said == unasked:
-		w.endInquiry() // it is asked again after the next time-out
+		w.endInquiry() // Gossip is asked again after the next timeout.
 	case e.kind == pinged:
 		w.endInquiry()
 		if e.said != lives || !w.left() {
@@ -190,14 +190,14 @@ func (w *watcher) onWord(e event) {
 	}
 }
 
-// onTestimony ends the inquiry once nothing can change the verdict. An endpoint
-// that was found dead may still answer the challenge.
+// onRefusalWitness adds a result to the inquiry into a refused connection, and ends the inquiry once nothing can change
+// the verdict. An endpoint that was found dead may still answer the challenge.
 func (w *watcher) onTestimony(q *inquiry, e event) {
 	if e.witness == challenged && e.said == answers {
 		w.roundTrip, w.orphaned = time.Since(q.since), time.Time{}
 	}
 	if e.said == closes {
-		if q.heard.challenge == answers && !q.again { // its process may have ended since
+		if q.heard.challenge == answers && !q.again { // The process may have exited since it answered.
 			w.askWitnesses()
 			w.inquiry.again = true
 			return
@@ -219,7 +219,7 @@ func (w *watcher) onTestimony(q *inquiry, e event) {
 		w.tried, w.verified = true, false
 	}
 	if v == Dead {
-		w.alone = false // a process that accepts from now on is another one
+		w.alone = false // Any process that accepts connections from now on is a different one.
 	}
 	helpless := e.witness == gossipPort && e.said == unasked
 	if helpless || v == Refused || v == Contradicted || v == Dead && (q.heard.challenge != unasked || q.heard.tcp == noWitness) {

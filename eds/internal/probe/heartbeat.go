@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// Between two checks, which call the endpoint's own code, heartbeats ask its process
-// whether it runs, where the server can afford that for all endpoints together.
+// A health check runs the application's own code. Between two checks, the prober sends cheaper heartbeats that only
+// test whether the process is running, provided that there are few enough endpoints.
 const (
-	heartbeats = 500 // a second, to all endpoints
-	// heartbeatPause is the least between two probes. Each wakes a process that may have nothing
-	// else to do, which takes 0.1 ms of its processor time.
+	heartbeats = 500 // The budget for all endpoints together.
+	// minHeartbeatInterval is the shortest time between two probes. Each one wakes a process that may otherwise be
+	// idle, which costs it 0.1 ms of CPU time.
 	heartbeatPause = 500 * time.Millisecond
-	// heartbeatBreak is how long a process gets none after it closed a connection on one.
+	// heartbeatBackoff is how long a process gets no heartbeats after it has closed a connection in response to one.
 	heartbeatBreak = time.Minute
-	// comparePause is the least while another endpoint of a small fleet is silent: whether packets get
-	// lost on the way to others, too, has to be known before there is a verdict.
+	// crossCheckInterval replaces minHeartbeatInterval while another endpoint of a small fleet is overdue. Before there
+	// is a verdict on that endpoint, the prober needs to know whether packets to others are lost too.
 	comparePause = 100 * time.Millisecond
 	smallFleet   = 10
-	// redialPause is the least between two connections to an endpoint that is lost.
+	// minRedialInterval is the shortest time between two connection attempts to a silent endpoint.
 	redialPause = 200 * time.Millisecond
 )
 
-// pause is between two probes of any kind: a whole part of the interval.
+// tickInterval returns the time between two probes of any kind, including heartbeats. It normally divides the check
+// interval evenly.
 func (w *watcher) pause() time.Duration {
 	interval, least, others := w.interval(), heartbeatPause, w.loop.crowd.others(w.place)
 	switch {
@@ -41,11 +42,11 @@ func (w *watcher) pause() time.Duration {
 	return interval / max(1, interval/max(least, affordable))
 }
 
-// lost reports whether the endpoint is out of service for its silence alone.
+// isLost reports whether an endpoint with a persistent connection has been declared silent.
 func (w *watcher) lost() bool { return w.judge.gone && w.judge.verdict == Silent && w.way().stays() }
 
-// beat sends a heartbeat over a connection that has been used before: a new one begins with
-// a check, and none is opened for a heartbeat.
+// sendHeartbeat sends a heartbeat on a connection that has been used before. A new connection always begins with a
+// health check, and none is opened only for a heartbeat.
 func (w *watcher) beat(now time.Time) {
 	i := slices.IndexFunc(w.lines, func(l *line) bool { return l.stands() && !l.asked && l.aged })
 	if i < 0 || now.Before(w.beatless) {
@@ -55,12 +56,12 @@ func (w *watcher) beat(now time.Time) {
 	w.send(w.lines[i], w.heartbeat(), true)
 }
 
-// heartbeat is a request that net/http answers by itself: neither the endpoint's handler nor
-// its log sees it.
+// heartbeatRequest returns a request that net/http answers by itself, so the application's handler and access log never
+// see it.
 func (w *watcher) heartbeat() []byte { return w.http("OPTIONS", "*", "") }
 
-// onHeartbeat notes that the process runs, whatever it answered. One that was silent is
-// checked before it is served again.
+// onHeartbeat records that the process is running, whatever it responded. An endpoint that was silent must pass a
+// health check before it is served again.
 func (w *watcher) onHeartbeat(now time.Time) {
 	w.heard(now, outcomeGood)
 	if w.judge.gone {
@@ -70,11 +71,11 @@ func (w *watcher) onHeartbeat(now time.Time) {
 	w.judge.heard()
 }
 
-// connected reports whether the newest connection stands.
+// isConnected reports whether the newest connection is established.
 func (w *watcher) connected() bool { return len(w.lines) > 0 && w.lines[len(w.lines)-1].stands() }
 
-// redial opens another connection to an endpoint that is lost: the kernel would repeat the
-// first packet only after a second, and then later and later.
+// redial opens another connection to a silent endpoint. This finds a recovery sooner than the kernel, which only
+// retransmits a SYN after a second and then backs off.
 func (w *watcher) redial(now time.Time) {
 	if !w.waiting {
 		w.expect(now)

@@ -10,55 +10,56 @@ import (
 	"time"
 )
 
-// A port that accepts must hold the connection this long to count as open: a
-// process that dies closes its ports one after the other.
+// minOpenTime is how long a port must keep a connection open to count as open. A dying process closes its ports one
+// after another.
 const holdFor = 20 * time.Millisecond
 
-// knocks is how often a port that accepts and hangs up is tried again at once.
+// maxPortAttempts is how many times a port that accepts and then closes a connection is tried.
 const knocks = 3
 
-// The answer to a challenge is waited for twice as long as the endpoint's handshakes and its slowest
-// answers take, within these bounds: a process that is short of processor time answers late, and its
-// kernel does not.
+// The timeout for a challenge is twice the endpoint's handshake time or slowest response, within these limits.
+// Handshakes alone are not enough, because the kernel still completes them promptly for a process that is starved of
+// CPU.
 const (
 	challengeLeast = 50 * time.Millisecond
 	challengeMost  = 250 * time.Millisecond
 )
 
-// unreachableWait is the longest pause between the packets that ask for "port
-// unreachable"; the first is a millisecond long, each later one twice as long.
+// maxUDPWait is the longest wait for an ICMP "port unreachable" after a UDP packet. The first wait is one millisecond,
+// and each later one doubles.
 const unreachableWait = 32 * time.Millisecond
 
-// witness is one of those that an inquiry asks.
+// witness is an independent source of evidence that an inquiry consults.
 type witness int
 
 const (
-	gossipPings   witness = iota // pings over gossip, after time-outs
-	gossipPort                   // TCP, after a refusal
-	datagramPort                 // the same port over UDP
-	challenged                   // the process itself, over UDP
-	challengeTime                // the clock: an answer to the challenge is overdue
-	anySign                      // anything of the endpoint's host
+	gossipPings   witness = iota // Pings over gossip, after timeouts.
+	gossipPort                   // A TCP connection to the gossip port, after a refused connection.
+	datagramPort                 // A UDP packet to the gossip port.
+	challenged                   // A challenge over UDP that only the process itself can answer.
+	challengeTime                // A timer that fires when the answer to the challenge is overdue.
+	anySign                      // Any sign of life from the endpoint's host.
 )
 
-// inquiry asks further witnesses about an endpoint.
+// inquiry is a round of concurrent queries to witnesses, which cross-checks a failed probe. A watcher has at most one
+// at a time.
 type inquiry struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	about  eventKind // witnessed or pinged
+	about  eventKind // The kind of event that delivers the results.
 	since  time.Time
-	heard  testimony // with witnessed
-	again  bool      // the one before was out of date by its end
+	heard  testimony // The results so far. Only used for eventRefusalWitness.
+	again  bool      // This inquiry repeats one whose results were outdated by the time it finished.
 }
 
-// inquire begins an inquiry in place of the one before.
+// startInquiry cancels the current inquiry, if any, and starts a new one.
 func (w *watcher) inquire(about eventKind) {
 	w.endInquiry()
 	ctx, cancel := context.WithCancel(w.loop.ctx)
 	w.inquiry = &inquiry{ctx: ctx, cancel: cancel, about: about, since: time.Now()}
 }
 
-// question has a witness asked in the background.
+// askWitness runs ask in the background, and delivers its result to the loop as an event.
 func (w *watcher) question(who witness, ask func(context.Context) word) {
 	q := w.inquiry
 	w.loop.wg.Go(func() {
@@ -66,7 +67,7 @@ func (w *watcher) question(who witness, ask func(context.Context) word) {
 	})
 }
 
-// endInquiry stops the inquiry; what it still says is not heard.
+// endInquiry cancels the inquiry. Results that arrive later are ignored.
 func (w *watcher) endInquiry() {
 	if w.inquiry != nil {
 		w.inquiry.cancel()
@@ -74,8 +75,8 @@ func (w *watcher) endInquiry() {
 	}
 }
 
-// askGossip asks at the same time whether the member answers pings, whether its gossip port
-// accepts connections, and whether it answers others.
+// investigateTimeout checks concurrently whether the member answers pings, whether its gossip port accepts connections,
+// and whether it answers other members.
 func (w *watcher) askGossip() {
 	w.inquire(pinged)
 	stream := w.way() == streamed
@@ -83,7 +84,7 @@ func (w *watcher) askGossip() {
 		if w.loop.opts.Ping == nil || !w.target.Gossip.IsValid() {
 			return noWitness
 		}
-		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout*4/5) // before the next time-out
+		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout*4/5) // Finish before the next probe times out.
 		defer cancel()
 		port, elsewhere := make(chan word, 1), make(chan bool, 1)
 		w.loop.wg.Go(func() { port <- w.knock(ctx, w.target.Gossip) })
@@ -94,13 +95,13 @@ func (w *watcher) askGossip() {
 			}
 			switch said := <-port; {
 			case said == noAnswer || said == refuses:
-				return vouched // a process that gossips takes connections there
+				return vouched // A running member accepts connections on this port, so the network is at fault.
 			case said == closes:
-				return unasked // it has ended since it answered
+				return unasked // The process has exited since it answered the ping.
 			case said == answers && w.target.Foreign:
-				return noWitness // its registrar says nothing of the program
+				return noWitness // A live registrar says nothing about the application.
 			default:
-				return said // unasked: it is unknown whether the network works
+				return said // With resultUnknown, it remains open whether the network works.
 			}
 		}
 		if <-elsewhere {
@@ -110,9 +111,9 @@ func (w *watcher) askGossip() {
 	})
 }
 
-// askWitnesses asks at the same time whether the member's gossip port refuses too, over
-// TCP and over UDP, and whether its process answers a challenge, here or to others. Where
-// it was the stream that was refused, at the gossip port, the endpoint is tried over TCP.
+// investigateRefusal checks concurrently whether the member's gossip port also refuses, over TCP and UDP, and whether
+// its process answers a challenge from this server or from others. If the refused connection was the stream to the
+// gossip port, the TCP check goes to the endpoint's own port instead.
 func (w *watcher) askWitnesses() {
 	w.inquire(witnessed)
 	port, stream := w.target.Gossip, w.way() == streamed
@@ -139,7 +140,7 @@ func (w *watcher) askWitnesses() {
 	})
 	w.question(challenged, w.challenge)
 	if w.target.Foreign && w.orphaned.IsZero() {
-		return // no connection to it stands that would tell its death from a firewall
+		return // Without a persistent connection, its death cannot be told from a firewall.
 	}
 	w.question(datagramPort, func(ctx context.Context) word { return w.knockUDP(ctx, port) })
 	overdue := min(max(challengeLeast, 2*w.roundTrip, 2*w.slowest), challengeMost)
@@ -149,8 +150,8 @@ func (w *watcher) askWitnesses() {
 	})
 }
 
-// passes waits for d. Where this process gets its processor time late, answers that have arrived
-// wait, too: it then waits again, a few times at most.
+// sleepUnlessStarved waits for d. If the timer fires late, this process is short of CPU and responses may be waiting
+// unread, so it waits again, up to five times in all.
 func passes(ctx context.Context, d time.Duration) {
 	for range 5 {
 		due := time.Now().Add(d)
@@ -165,8 +166,8 @@ func passes(ctx context.Context, d time.Duration) {
 	}
 }
 
-// challenge reports whether the process answers, here or to others. A firewall may reject
-// UDP as well.
+// challenge checks whether the process answers a challenge, either from this server or from other members, because a
+// firewall may reject UDP as well.
 func (w *watcher) challenge(ctx context.Context) word {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -183,8 +184,8 @@ func (w *watcher) challenge(ctx context.Context) word {
 	return noAnswer
 }
 
-// knock reports what a TCP port does. It is unasked where this process has not what it
-// takes to dial.
+// checkTCPPort reports how a TCP port responds to connections. It returns resultUnknown if this process lacks the
+// resources to dial.
 func (w *watcher) knock(ctx context.Context, port netip.AddrPort) word {
 	for i := range knocks {
 		conn, err := w.loop.opts.Dial(ctx, "tcp", port.String())
@@ -204,8 +205,8 @@ func (w *watcher) knock(ctx context.Context, port netip.AddrPort) word {
 	return answers
 }
 
-// askRegistrar reports whether the host of a foreign program takes connections: then it was the
-// program that refused one, and there is nothing more to ask.
+// checkRegistrar checks whether the host of a third-party application accepts connections on its registrar's gossip
+// port. If it does, the application itself refused the connection, and no further witness is needed.
 func (w *watcher) askRegistrar(ctx context.Context) word {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", w.target.Gossip.String())
 	switch {
@@ -226,6 +227,7 @@ func refusal(accepted bool) word {
 	return refuses
 }
 
+// staysOpen reports whether the peer keeps conn open for minOpenTime. It closes conn.
 func holds(conn net.Conn) bool {
 	defer conn.Close()
 	if err := conn.SetReadDeadline(time.Now().Add(holdFor)); err != nil {
@@ -235,10 +237,9 @@ func holds(conn net.Conn) bool {
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// knockUDP sends empty packets to a UDP port, which members of every version ignore, and
-// reports whether the kernel there says that the port is unreachable. Only a connected
-// socket receives that. It tries again, since a process that dies closes its ports one
-// after the other.
+// checkUDPPort sends empty packets to a UDP port, which members of every version ignore, and reports whether the remote
+// kernel answers with "port unreachable". Only a connected socket receives that error. It tries several times, because
+// a dying process closes its ports one after another.
 func (w *watcher) knockUDP(ctx context.Context, port netip.AddrPort) word {
 	conn, err := w.loop.opts.Dial(ctx, "udp", port.String())
 	if err != nil {

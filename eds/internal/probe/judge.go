@@ -6,72 +6,72 @@ import (
 	"github.com/google/uuid"
 )
 
-// Verdict is what the probes of one endpoint amount to.
+// Verdict is the conclusion from the probes of one endpoint.
 type Verdict string
 
-// The verdicts.
+// The possible verdicts.
 const (
-	Unknown  Verdict = ""         // no answer yet, and nothing proven either
-	Good     Verdict = "good"     // its last answer was a good one
-	Failing  Verdict = "failing"  // it answers, and says that it cannot serve
-	Replaced Verdict = "replaced" // another process answers at its address
-	Refused  Verdict = "refused"  // its port refuses, its process may live
-	Dead     Verdict = "dead"     // all its ports refuse, and its process answers no challenge
-	Hanging  Verdict = "hanging"  // its port is silent, its gossip answers
-	Silent   Verdict = "silent"   // its port and its gossip are silent
+	Unknown  Verdict = ""         // There has been no response yet, and no proof of a failure.
+	Good     Verdict = "good"     // The last health check passed.
+	Failing  Verdict = "failing"  // The endpoint responds, but reports that it cannot serve.
+	Replaced Verdict = "replaced" // Another process responds at the endpoint's address.
+	Refused  Verdict = "refused"  // The serving port refuses connections, but the process may be alive.
+	Dead     Verdict = "dead"     // All ports refuse connections, and the process answers no challenge.
+	Hanging  Verdict = "hanging"  // The serving port times out, but the gossip port answers.
+	Silent   Verdict = "silent"   // Both the serving port and the gossip port time out.
 
-	// Contradicted: connections to it are refused or lost, but its process answers a
-	// challenge over UDP, from here or from another member. A firewall or a broken link
-	// looks like that; a dead process does not.
+	// Contradicted means that connections to the endpoint are refused or lost, but its process answers a challenge over
+	// UDP from this server or another member. A firewall or a broken link can cause that, but a dead process cannot.
 	Contradicted Verdict = "contradicted"
 )
 
-// word is the answer of a further witness.
+// witnessResult is the answer from a witness, an independent source of evidence about an endpoint.
 type word uint8
 
 const (
 	unasked   word = iota
-	noWitness      // there is no second witness
-	vouched        // it answers others, or what is lost on the way to it is lost for all of its ports
-	refuses        // the port refuses too
-	closes         // the port refuses now, and accepted a connection just before
-	answers        // the port accepts, or a ping was answered
-	noAnswer       // nothing was heard, or none of what was asked for
-	lives          // a ping was answered, and the endpoint's own port accepts
+	noWitness      // There is no witness to consult.
+	// The process is alive and the network is at fault: it answers others, or answers pings while all TCP fails.
+	vouched
+	refuses  // This port refuses connections too.
+	closes   // The port refuses connections now, but accepted one just before.
+	answers  // The port accepts connections, or a ping or challenge was answered.
+	noAnswer // No answer arrived, or not the expected one.
+	lives    // A ping was answered, and the endpoint's own port accepts connections.
 )
 
 const (
-	failingAfter = 2 // answers in a row other than good ones
-	silentAfter  = 3 // time-outs in a row, while no other endpoint has any
-	// While all others time out, this many more are required: silence that is
-	// shared is the network's, or our own (compare Lifeguard's local health).
+	failingAfter = 2 // Consecutive failed health checks that lead to Failing.
+	silentAfter  = 3 // Consecutive timeouts that lead to a verdict while no other endpoint is slow.
+	// maxExtraTimeouts is how many more timeouts are required when all other endpoints are slow too. Shared timeouts
+	// point to the network or to this server (compare Lifeguard's local health).
 	silentMore = 12
-	// The factor by which each time-out grows while all others time out.
+	// maxTimeoutFactor multiplies each timeout when all other endpoints are slow too.
 	patience = 3
 )
 
-// judge turns what was seen of one endpoint into a verdict. It is pure: the
-// watcher feeds it, in order.
+// detector is the failure detector for one endpoint. It is a state machine without a clock or I/O, which turns the
+// observations that the watcher feeds it into a Verdict.
 type judge struct {
-	expect  uuid.UUID // that answers should carry; uuid.Nil accepts any
+	expect  uuid.UUID // The ID that responses should carry. uuid.Nil accepts any.
 	verdict Verdict
-	named   bool // an answer has carried the uuid: its process puts it into each
-	gone    bool // it refused or was judged silent: no answer is expected of it
-	late    bool // the last probe timed out
-	broken  bool // a connection has broken since the last answer, as all of a process that ends do
-	closed  bool // its host has ended the last connection, which it does not do otherwise
-	closes  bool // its host ends connections as it likes, and takes the next one
-	early   bool // the verdict is that it vanished, and time-outs have not confirmed it yet
-	said    word // by gossip, of the present silence; unasked before that, and once it counts no more
+	named   bool // A response has carried expectedID, so every response from this process will.
+	gone    bool // The endpoint refused a connection or was declared silent, so no response is expected.
+	late    bool // The last probe timed out.
+	broken  bool // A connection has broken since the last response, as happens when a process exits.
+	closed  bool // The host closed the last connection cleanly, which this endpoint does not normally do.
+	closes  bool // The endpoint is known to close idle connections and accept new ones.
+	early   bool // The verdict is that the host has vanished, and timeouts have not confirmed it yet.
+	said    word // What gossip found about the current timeouts. resultUnknown if there is no fresh result.
 
-	bad    int // answers other than good ones, in a row
-	silent int // time-outs in a row since the last answer or the last verdict on them
-	enough int // so many make a verdict
+	bad    int // Consecutive failed health checks.
+	silent int // Consecutive timeouts since the last response or the last verdict on timeouts.
+	enough int // Number of timeouts that are needed for a verdict.
 }
 
-// answer notes an answer: whether it was a good one, and the uuid it carried, if any.
-// A bad answer without one may come from the process anyway: net/http, or a proxy in
-// front of it, writes some without asking its handler.
+// onResponse records whether a health check passed, and the ID that its response carried, if any. A failed response
+// without an ID may still come from the expected process, because net/http or a proxy writes some errors without
+// calling the handler.
 func (j *judge) answer(good bool, id uuid.UUID) {
 	j.heard()
 	j.named = j.named || j.expect != uuid.Nil && id == j.expect
@@ -88,15 +88,15 @@ func (j *judge) answer(good bool, id uuid.UUID) {
 	}
 }
 
-// testimony is what the witnesses to a refusal have said so far.
+// refusalEvidence collects the witnesses' results after a refused connection.
 type testimony struct {
-	tcp       word // the gossip port: refuses, answers, noAnswer, or not asked
-	udp       word // the same port over UDP: refuses, noAnswer
-	challenge word // the process: answers, noAnswer
-	overdue   bool // an answer to the challenge should be here by now
+	tcp       word // The result of connecting to the gossip port.
+	udp       word // The gossip port over UDP: resultRefused or resultNoAnswer.
+	challenge word // The challenge to the process: resultAnswered or resultNoAnswer.
+	overdue   bool // An answer to the challenge should have arrived by now.
 }
 
-// add notes what one of them said.
+// add records the result from one witness.
 func (t *testimony) add(who witness, said word) {
 	switch who {
 	case gossipPort:
@@ -111,9 +111,9 @@ func (t *testimony) add(who witness, said word) {
 	}
 }
 
-// verdict is what the testimony amounts to; Unknown as long as it proves nothing. Patient
-// waits for all of it. A gossip port that is silent says nothing, whoever refused the other one:
-// a firewall that rejects connections does so with ICMP, and kernels limit how often they send it.
+// verdict returns the conclusion from the results so far, or Unknown if they prove nothing yet. If cautious is set, it
+// waits for the challenge to finish. A gossip port that times out proves nothing, because a firewall rejects
+// connections with ICMP and kernels limit the rate of those messages.
 func (t testimony) verdict(patient bool) Verdict {
 	switch {
 	case t.tcp == noWitness:
@@ -135,15 +135,15 @@ func (t testimony) verdict(patient bool) Verdict {
 	}
 }
 
-// refused notes what is known after the serving port refused, and returns the verdict on
-// it. After Dead it may be called again with more: a late answer still counts.
+// onRefused records the evidence after the serving port has refused a connection, and returns the verdict on that
+// evidence. After Dead, it may be called again with more evidence, because a late answer still counts.
 func (j *judge) refused(t testimony) Verdict {
 	v := t.verdict(j.patient())
 	switch {
 	case j.closed && (v == Contradicted || v == Unknown && t.overdue):
-		v = Refused // the others need not be asked
+		v = Refused // The clean close already shows that the port was closed.
 	case v == Refused && t.tcp == noAnswer && j.verdict == Contradicted:
-		v = Dead // its process has answered until now
+		v = Dead // The process answered challenges until now, and has stopped.
 	}
 	if v == Unknown {
 		return v
@@ -153,7 +153,7 @@ func (j *judge) refused(t testimony) Verdict {
 	switch {
 	case v == Dead:
 		j.verdict = Dead
-	case v == Refused && t.challenge == answers && j.verdict == Dead: // its answer came late
+	case v == Refused && t.challenge == answers && j.verdict == Dead: // The answer to the challenge arrived late.
 		j.verdict = Refused
 	case v == Refused:
 		j.suspect(Refused)
@@ -163,42 +163,41 @@ func (j *judge) refused(t testimony) Verdict {
 	return v
 }
 
-// hungUp notes that the endpoint's host has ended a connection that stood. If its port refuses the next
-// one, it was closed: a firewall cuts connections off with a reset, or by silence. But a firewall may refuse
-// the next one of a server that ends connections as it likes, or that was asked something and did not get it,
-// so that the connection was idle for longer than it is otherwise.
+// onPeerClosed records that the endpoint's host closed an established connection cleanly. If the next connection is
+// refused, the port was really closed, because a firewall would have reset the connection or dropped its packets. There
+// are two exceptions, in which the refusal may still come from a firewall. The server may routinely close idle
+// connections, or a pending request may have been dropped, which left the connection idle for longer than usual.
 func (j *judge) hungUp(asked bool) { j.closed = !asked && !j.closes }
 
-// accepted notes that its port has taken another connection.
+// onAccepted records that the endpoint's port has accepted a new connection.
 func (j *judge) accepted() { j.closes, j.closed = j.closes || j.closed && !j.gone, false }
 
-// patient reports whether a refusal may be another's: the endpoint was wrongly taken for dead before,
-// or it fell silent first, and kept its connections.
+// needsCaution reports whether a refusal may come from a firewall. That is likely if an earlier failure was
+// contradicted, or if the endpoint first timed out without any connection breaking.
 func (j *judge) patient() bool { return j.verdict == Contradicted || j.late && !j.broken }
 
+// markReachable resets the state that tracks timeouts and broken connections.
 func (j *judge) heard() {
 	j.gone, j.late, j.broken, j.early, j.silent, j.said = false, false, false, false, 0, unasked
 }
 
-// vanished notes that for a moment nothing of the endpoint's host was heard, while others were.
-// Its time-outs are counted as before.
+// onHostVanished records that the endpoint's host gave no sign of life for a short time while other hosts did. Its
+// timeouts continue to be counted.
 func (j *judge) vanished() {
 	if j.verdict == Good {
 		j.verdict, j.gone, j.early = Silent, true, true
 	}
 }
 
-// suspect gives a verdict that is no proof, unless there was proof before that the
-// process has ended.
+// suspect sets an inconclusive verdict, unless the process has already been proven to have exited.
 func (j *judge) suspect(v Verdict) {
 	if j.verdict != Dead && j.verdict != Replaced {
 		j.verdict = v
 	}
 }
 
-// timeout notes a time-out while the given share of the other endpoints has them
-// too. It reports whether gossip is to be asked now: one time-out before its answer
-// is needed, so that the verdict does not wait for it.
+// onTimeout records a timeout. slowShare is the fraction of the other endpoints that are slow too. It reports whether
+// gossip should be asked now, which happens one timeout early so that the verdict does not have to wait for the answer.
 func (j *judge) timeout(share float64) bool {
 	j.late, j.bad = true, 0
 	j.silent++
@@ -207,17 +206,16 @@ func (j *judge) timeout(share float64) bool {
 	}
 	j.enough = silentAfter + int(math.Ceil(silentMore*share))
 	if j.silent < j.enough-1 {
-		j.said = unasked // what it said would be old by then
+		j.said = unasked // The result would be outdated by the time it is needed.
 		return false
 	}
 	j.weigh()
 	return j.silent > 0 && j.said == unasked
 }
 
-// pinged notes what gossip said when it was asked after time-outs. A contradicted endpoint
-// is asked about after each, and is given up only when two words in a row speak against it:
-// where a firewall stops dropping packets between the probe and the question, the first one
-// looks like a hang.
+// onPingResult records what gossip found after timeouts. For a contradicted endpoint, gossip is asked after every
+// timeout, and it takes two equal results in a row to change the verdict. One is not enough, because it looks like a
+// hang if a firewall stops dropping packets between the probe and the ping.
 func (j *judge) pinged(said word) {
 	again := said == j.said
 	j.said = said
@@ -229,7 +227,7 @@ func (j *judge) pinged(said word) {
 	}
 }
 
-// contradict notes that the process lives. What its answers said before counts on.
+// contradict records that the process is alive. An earlier verdict that shows a fault in the endpoint itself is kept.
 func (j *judge) contradict() {
 	switch {
 	case j.verdict == Failing, j.verdict == Hanging, j.verdict == Replaced, j.verdict == Refused && j.closed:
@@ -245,6 +243,7 @@ func (j *judge) weigh() {
 	j.conclude()
 }
 
+// concludeTimeouts turns the timeouts and gossip's result into a verdict.
 func (j *judge) conclude() {
 	switch j.said {
 	case answers:

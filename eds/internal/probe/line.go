@@ -12,31 +12,31 @@ import (
 )
 
 const (
-	dialLimit  = 5 * time.Second // silence is judged long before
+	dialLimit  = 5 * time.Second // A silent endpoint gets its verdict long before this.
 	writeLimit = 100 * time.Millisecond
 )
 
-// line is one connection to an endpoint, open or opening.
+// probeConn is one connection to an endpoint, which is either established or still being dialed.
 type line struct {
 	opened time.Time
-	giveUp context.CancelFunc // the dial; nil once it stands
-	conn   wire               // nil until it stands
-	stream Stream             // in place of conn
+	giveUp context.CancelFunc // Cancels the dial. Nil once the connection is established.
+	conn   wire               // Nil until the connection is established.
+	stream Stream             // Used instead of conn in modeMemberStream.
 	way    way
-	asked  bool   // a request is out
-	begun  *event // the status line of its answer, whose page is still being read
-	beat   bool   // the last request was a heartbeat
-	aged   bool   // it stood idle before: the server may be closing it just now
+	asked  bool   // A request is waiting for its response.
+	begun  *event // The start of a response whose body is still being read.
+	beat   bool   // The last request was a heartbeat.
+	aged   bool   // The connection has been idle, so the server may be closing it right now.
 }
 
-// wire is a connection over HTTP. To write to it does not wait: a request fits in the
-// kernel's buffer, which is empty.
+// requestWriter is the sending side of an HTTP connection. Writes do not block in practice, because a request fits into
+// the kernel's empty send buffer.
 type wire interface{ io.WriteCloser }
 
-// patient is a wire that Go's network poller knows.
+// deadlineConn is a requestWriter on an ordinary net.Conn. It sets a deadline for each write.
 type patient struct{ net.Conn }
 
-// Write implements [wire].
+// Write implements [requestWriter].
 func (p patient) Write(b []byte) (int, error) {
 	if err := p.SetWriteDeadline(time.Now().Add(writeLimit)); err != nil {
 		return 0, err
@@ -44,7 +44,7 @@ func (p patient) Write(b []byte) (int, error) {
 	return p.Conn.Write(b)
 }
 
-// dial starts a line to w's endpoint.
+// dial starts to connect to w's endpoint in the background. The result arrives as an event.
 func (l *loop) dial(w *watcher, y way) *line {
 	ctx, cancel := context.WithTimeout(l.ctx, dialLimit)
 	n := &line{opened: time.Now(), giveUp: cancel, way: y}
@@ -64,12 +64,13 @@ func (l *loop) dial(w *watcher, y way) *line {
 	return n
 }
 
+// classifyDialError returns the kind of event for a failed dial.
 func dialFailure(err error) eventKind {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return refused
 	case errors.Is(err, syscall.ECONNRESET):
-		return broke // it was accepted, by a port that closed before this was noticed
+		return broke // The connection was accepted, but the port closed before the dial returned.
 	}
 	for _, own := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL} {
 		if errors.Is(err, own) {
@@ -79,7 +80,7 @@ func dialFailure(err error) eventKind {
 	return unreachable
 }
 
-// read reads from a line that stands until it breaks, so that a break is seen at
+// startReading reads from an established connection in the background until it breaks, so that a break is noticed at
 // once.
 func (l *loop) read(w *watcher, n *line, conn net.Conn) {
 	yield := func(good bool, id uuid.UUID, whole bool) bool {
@@ -100,12 +101,12 @@ func (l *loop) read(w *watcher, n *line, conn net.Conn) {
 		n.conn = c
 		return
 	}
-	l.wg.Go(func() { // not the goroutine that dialed: it lives long and needs little stack
+	l.wg.Go(func() { // Use a new goroutine, because it lives long and needs less stack than the one that dialed.
 		end(readAnswers(conn, yield))
 	})
 }
 
-// ask sends a request over HTTP on a line that stands.
+// writeRequest sends an HTTP request on an established connection.
 func (n *line) ask(request []byte) error {
 	n.asked = true
 	_, err := n.conn.Write(request)
@@ -123,5 +124,5 @@ func (n *line) close() {
 	}
 }
 
-// stands reports whether the line is open.
+// isOpen reports whether the connection is established.
 func (n *line) stands() bool { return n.conn != nil || n.stream != nil }

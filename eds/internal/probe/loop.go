@@ -14,23 +14,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// loop is the one goroutine that owns all watchers. What takes time is done by
-// others, which report the outcome through events.
+// loop is the event loop that owns all watchers. Other goroutines do everything that can block, and report their
+// results as events.
 type loop struct {
 	*Prober
 	ctx context.Context
 
 	watched []*Target
-	at      map[netip.AddrPort][]*watcher // of these, by address
-	agenda  agenda                        // has each watcher
-	sockets *sockets                      // nil before the first one
+	at      map[netip.AddrPort][]*watcher // The watchers of the watched targets, by address.
+	agenda  agenda                        // Contains every watcher.
+	sockets *sockets                      // Nil until the first connection needs it.
 	crowd   crowd
 
-	heardAt    time.Time // when any endpoint answered last
-	vanishedAt time.Time // when a host was last found to have vanished
+	heardAt    time.Time // When any endpoint last responded.
+	vanishedAt time.Time // When a host was last found to have vanished.
 
-	events chan event     // not buffered: what is sent is handled
-	wg     sync.WaitGroup // of the other goroutines
+	events chan event     // Unbuffered, so that every event that is sent is also handled.
+	wg     sync.WaitGroup // Tracks the background goroutines.
 }
 
 func newLoop(ctx context.Context, p *Prober) *loop {
@@ -41,34 +41,34 @@ type eventKind int
 
 const (
 	connected   eventKind = iota
-	refused               // no process listens
-	unreachable           // the dial failed otherwise, which proves nothing
-	helpless              // this process has not what it takes to dial
-	unable                // the member does not accept streams
-	begun                 // an answer, of which the status line is here
+	refused               // The connection was refused.
+	unreachable           // The dial failed in another way, which proves nothing.
+	helpless              // This process lacks the resources to dial.
+	unable                // The member does not accept streams.
+	begun                 // The status line and headers of a response have arrived.
 	answered
-	closed    // the endpoint's host has ended a connection that stood
-	broke     // one has ended otherwise
-	witnessed // a witness to a refusal has spoken, or not
-	pinged    // gossip has
-	sought    // its host was, and was heard or not
+	closed    // The endpoint's host closed an established connection cleanly.
+	broke     // A connection ended in another way.
+	witnessed // A witness has a result about a refused connection.
+	pinged    // Gossip has a result about timeouts.
+	sought    // The search for a sign of life from the host has finished.
 )
 
-// event is what the loop receives.
+// event is a result that a background goroutine reports to the loop.
 type event struct {
 	kind    eventKind
 	watcher *watcher
-	line    *line    // for the kinds up to broke
-	inquiry *inquiry // for the others
-	conn    net.Conn // connected; one of these
+	line    *line    // The connection, for the kinds up to eventBroken.
+	inquiry *inquiry // The inquiry, for the remaining kinds.
+	conn    net.Conn // For eventConnected, either conn or stream is set.
 	stream  Stream
-	good    bool      // begun, answered: a 2xx
-	id      uuid.UUID // begun, answered: that of the process, if it said
-	witness witness   // witnessed: who has
-	said    word      // witnessed, pinged
+	good    bool      // For a response, whether the status was 2xx.
+	id      uuid.UUID // For a response, the process ID that it carried, if any.
+	witness witness   // For eventRefusalWitness, the witness that reports.
+	said    word      // The result of an inquiry's query.
 }
 
-// send hands e to the loop. It reports false when the loop has ended.
+// send delivers e to the loop. It returns false if the loop has stopped.
 func (l *loop) send(e event) bool {
 	select {
 	case l.events <- e:
@@ -78,7 +78,7 @@ func (l *loop) send(e event) bool {
 	}
 }
 
-// run ends with the loop's context, and returns after every connection is closed.
+// run processes events until the loop's context is done, and returns once every connection is closed.
 func (l *loop) run() {
 	defer l.wg.Wait()
 	defer func() { l.sockets.close() }()
@@ -109,8 +109,8 @@ func (l *loop) run() {
 	}
 }
 
-// What is due within atOnce of each other is done in one go, since to wake up for each of 10,000
-// probes a second takes processor time.
+// timerResolution batches the probes that are due at about the same time, because waking up separately for each of
+// 10,000 probes per second would waste CPU time.
 const atOnce = 5 * time.Millisecond
 
 func together(due time.Time) time.Time { return due.Add(atOnce - 1).Truncate(atOnce) }
@@ -122,8 +122,8 @@ func (l *loop) lastAnswer(k Key) Answer {
 	return Answer{}
 }
 
-// next wakes the watcher that is due next, if it is. It wakes no more than one: an
-// answer must not wait for the time-outs of many.
+// runNextDue runs the first scheduled watcher if it is due. It runs only one, so that a response does not have to wait
+// behind the timeouts of many endpoints.
 func (l *loop) next() {
 	now := time.Now()
 	if len(l.agenda) > 0 && !now.Before(l.agenda[0].due) {
@@ -133,9 +133,9 @@ func (l *loop) next() {
 	}
 }
 
-// hear passes on what a line or an inquiry says, unless it was dropped, as those of
-// a watcher are that has stopped. The end of a connection that stood is news for all that
-// watch the address; that of a check is a bad answer, and no reason for another check.
+// dispatch passes an event to its watcher, unless the watcher has dropped the connection or inquiry, or has stopped. If
+// a persistent connection ends, the other watchers of the address check at once. The end of a one-shot connection is
+// only a failed check, and triggers no others.
 func (l *loop) hear(e event) {
 	if w := e.watcher; w.expects(e) {
 		w.handle(e)
@@ -150,8 +150,8 @@ func (l *loop) hear(e event) {
 	}
 }
 
-// check makes the next probe of those due that watch an address without a connection that
-// stands: they do not see by themselves that something has happened.
+// checkNow schedules an immediate probe for the watchers of addr that have no persistent connection, because they
+// cannot notice a failure by themselves.
 func (l *loop) check(addr netip.AddrPort) {
 	for _, w := range l.at[addr] {
 		if !w.way().stays() {
@@ -161,13 +161,13 @@ func (l *loop) check(addr netip.AddrPort) {
 	}
 }
 
-// compare makes the next probe of all due if they are few, since one is silent: those that EDS
-// servers check in turns would not be asked in time to tell whether all are.
+// crossCheck probes all endpoints of a small fleet at once, because one of them is overdue. Otherwise the endpoints at
+// which EDS servers take turns would be checked too late to show whether all of them are affected.
 func (l *loop) compare(now time.Time) {
 	if len(l.watched) > smallFleet {
 		return
 	}
-	for _, w := range slices.Clone(l.agenda) { // which settle puts in another order
+	for _, w := range slices.Clone(l.agenda) { // Iterate over a copy, because reschedule reorders the heap.
 		if !w.waiting && !w.judge.gone && now.Before(w.tick) {
 			w.tick = now
 			l.settle(w)
@@ -175,14 +175,15 @@ func (l *loop) compare(now time.Time) {
 	}
 }
 
-// settle does what is to be done after each change to a watcher.
+// reschedule publishes w's evidence and updates its place in the schedule. It must be called after every change to a
+// watcher.
 func (l *loop) settle(w *watcher) {
 	w.tell(time.Now())
 	l.agenda.put(w, w.next())
 }
 
-// watch makes targets the endpoints that are watched. Each new one has a phase of
-// its own, so that all probes are spread evenly in time.
+// setTargets starts and stops watchers to match targets. Each new watcher gets a random phase, so that probes are
+// spread evenly over time.
 func (l *loop) watch(targets []*Target) {
 	var fresh []*Target
 	slicediff.Shared(l.watched, targets, CompareTargets, func(was, now *Target) {
@@ -207,7 +208,7 @@ func (l *loop) watch(targets []*Target) {
 	}
 }
 
-// watcherOf returns the watcher of an endpoint; nil if it is not watched.
+// watcherOf returns the watcher of an endpoint, or nil if it is not watched.
 func (l *loop) watcherOf(k Key) *watcher {
 	for _, w := range l.at[k.Addr] {
 		if w.target.ID == k.ID {
@@ -217,7 +218,7 @@ func (l *loop) watcherOf(k Key) *watcher {
 	return nil
 }
 
-// drop ends a watcher.
+// removeWatcher stops w and removes it from the loop.
 func (l *loop) drop(w *watcher) {
 	w.stop()
 	l.agenda.remove(w)
@@ -227,8 +228,8 @@ func (l *loop) drop(w *watcher) {
 	}
 }
 
-// firstProbe says when each of n new endpoints is first probed: at once if they are
-// few, by and by if they are many, for to connect costs more than all the rest.
+// firstProbeTimes returns a generator for the times of the first probes of n new endpoints. A few are probed at once.
+// Many are spread out, because connecting is the most expensive part of probing.
 func (l *loop) firstProbe(n int) func() time.Time {
 	now, interval := time.Now(), l.opts.Interval
 	if round := FirstRound(n, interval); round > 0 {
@@ -237,8 +238,8 @@ func (l *loop) firstProbe(n int) func() time.Time {
 	return func() time.Time { return now.Add(rand.N(interval) - interval) }
 }
 
-// FirstRound is within which time each of n new endpoints is probed for the first
-// time: 0, which is at once, for a few, and a second for each 2,000 of many.
+// FirstRound returns the time within which each of n new endpoints gets its first probe. It is 0 for up to 100
+// endpoints, and otherwise about one second per 2,000, rounded up to whole intervals.
 func FirstRound(n int, interval time.Duration) time.Duration {
 	const few, perSecond = 100, 2000
 	if n <= few {
@@ -247,7 +248,7 @@ func FirstRound(n int, interval time.Duration) time.Duration {
 	return (1 + time.Second*time.Duration(n-1)/perSecond/interval) * interval
 }
 
-// stop keeps the evidence: ending a prober makes none of it wrong.
+// stop stops all watchers. It keeps their evidence, which is still valid.
 func (l *loop) stop() {
 	for _, w := range l.agenda {
 		w.stop()

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// readPlain reads b without net/http if that is exactly one answer whose length is given and that leaves the
-// connection open. Of anything else, and of whatever is unusual, it says that it is not.
+// parseSimpleResponse is a fast path that parses b without net/http. It only succeeds if b is exactly one HTTP/1.1
+// response that has a Content-Length and keeps the connection open. For anything unusual, ok is false.
 func readPlain(b []byte) (status int, id uuid.UUID, ok bool) {
 	head, body, whole := bytes.Cut(b, []byte("\r\n\r\n"))
 	first, rest, _ := bytes.Cut(head, []byte("\r\n"))
@@ -45,7 +45,7 @@ func readPlain(b []byte) (status int, id uuid.UUID, ok bool) {
 	return status, id, length == len(body)
 }
 
-// number returns -1 for what is none.
+// parseDecimal parses a small unsigned number. It returns -1 if digits is not one.
 func number(digits []byte) int {
 	n, err := strconv.ParseUint(string(digits), 10, 16)
 	if err != nil {
@@ -56,8 +56,8 @@ func number(digits []byte) int {
 
 func is(name []byte, header string) bool { return bytes.EqualFold(name, []byte(header)) }
 
-// usual reports whether a header field has letters and dashes in its name, and printable text
-// without a space at either end in its value.
+// isSimpleHeader reports whether a header's name has only letters and dashes, and its value is printable text without a
+// leading or trailing space.
 func usual(name, value []byte) bool {
 	for _, c := range name {
 		if c != '-' && (c|0x20 < 'a' || c|0x20 > 'z') {

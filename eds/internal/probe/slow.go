@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// onBegun notes the status line of an answer: the host is there, and the page may take until the
-// deadline.
+// onResponseStarted records that a response's status line has arrived. That shows that the host is up, and the body may
+// take until the probe's deadline.
 func (w *watcher) onBegun(e event) {
 	if !e.line.asked {
 		return
@@ -16,8 +16,8 @@ func (w *watcher) onBegun(e event) {
 	w.silence, w.loop.heardAt = silence{}, time.Now()
 }
 
-// slowPage takes an answer whose page has not ended by the deadline for what its status line says. It
-// reports whether there is one.
+// acceptPartialResponse judges a response by its status line if its body is still incomplete at the deadline. It
+// reports whether there was such a response.
 func (w *watcher) slowPage() bool {
 	i := slices.IndexFunc(w.lines, func(l *line) bool { return l.begun != nil })
 	if i < 0 {
@@ -26,7 +26,7 @@ func (w *watcher) slowPage() bool {
 	l := w.lines[i]
 	w.onAnswer(*l.begun)
 	if l.way.stays() {
-		w.onBroken(l) // the rest of the page would delay the next answer
+		w.onBroken(l) // The rest of the body would delay the next response.
 	}
 	return true
 }

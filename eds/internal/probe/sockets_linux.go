@@ -12,29 +12,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sockets reads the answers on all connections that stand, in one goroutine. One for each
-// would take 5 KB more, which is half of what an endpoint costs.
+// poller reads the responses on all persistent connections from one goroutine, using epoll. A goroutine per connection
+// would add 5 KB to each endpoint, which would double its cost.
 type sockets struct {
 	epoll  int
-	queue  *os.File // the same, for Go's network poller
+	queue  *os.File // The epoll descriptor as a file, so that Go's network poller can wait on it.
 	buffer [4 << 10]byte
 	wg     sync.WaitGroup
 
 	mu  sync.Mutex
-	all map[int32]*socket // by descriptor
+	all map[int32]*socket // Keyed by file descriptor.
 }
 
-// socket is a connection that Go's network poller does not know.
+// socket is a connection that has been moved from Go's network poller to a poller.
 type socket struct {
 	in    *sockets
 	fd    int32
-	owner io.Closer // of the connection that fd is from: it counts descriptors
+	owner io.Closer // The original connection. Closing it updates the count of descriptors in use.
 	yield hearing
 	broke func(error)
-	other *os.File // has fd, and reads answers that are not plain; guarded by sockets.mu
+	other *os.File // Owns fd once a response has needed the full HTTP parser. Guarded by poller.mu.
 }
 
-// detacher is a connection that gives away its descriptor, and is closed after that.
+// detacher is a connection that can hand over its file descriptor. It must still be closed afterwards.
 type detacher interface{ Detach() (fd int, err error) }
 
 func newSockets() (*sockets, error) {
@@ -45,10 +45,10 @@ func newSockets() (*sockets, error) {
 	return socketsOn(fd)
 }
 
-// socketsOn takes over the descriptor of an epoll, and fails where Go's network poller has no
-// room for it: no answer would ever be heard.
+// newPollerFromFD takes ownership of an epoll descriptor. It fails if Go's network poller cannot register the
+// descriptor, because no response would ever be read.
 func socketsOn(epoll int) (*sockets, error) {
-	if err := unix.SetNonblock(epoll, true); err != nil { // for that poller
+	if err := unix.SetNonblock(epoll, true); err != nil { // Go only polls non-blocking descriptors.
 		_ = unix.Close(epoll)
 		return nil, os.NewSyscallError("fcntl", err)
 	}
@@ -62,7 +62,7 @@ func socketsOn(epoll int) (*sockets, error) {
 	return s, nil
 }
 
-// close ends all goroutines. The sockets have been closed.
+// close stops all of the poller's goroutines. The sockets must already be closed.
 func (s *sockets) close() {
 	if s == nil {
 		return
@@ -71,8 +71,8 @@ func (s *sockets) close() {
 	s.wg.Wait()
 }
 
-// follow calls yield for the answers on conn until that returns false, and broke at the end of
-// the connection, with io.EOF as readAnswers returns it. It returns what takes the place of conn; nil where there is no such thing.
+// addToPoller moves conn to the poller. The poller calls yield for each response, and onBroken when the connection
+// ends, with the same errors as readResponses. It returns the replacement for conn, or nil if conn cannot be moved.
 func (l *loop) follow(conn net.Conn, yield hearing, broke func(error)) wire {
 	d, ok := conn.(detacher)
 	if !ok {
@@ -95,16 +95,16 @@ func (l *loop) follow(conn net.Conn, yield hearing, broke func(error)) wire {
 	defer s.mu.Unlock()
 	s.all[k.fd] = k
 	if err := unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: k.fd}); err != nil {
-		s.readUnusual(k, nil) // the kernel has a limit
+		s.readUnusual(k, nil) // The kernel limits the number of epoll watches.
 	}
 	return k
 }
 
-// run reads until the queue is closed.
+// run reads responses until the epoll descriptor is closed.
 func (s *sockets) run() {
 	queue, err := s.queue.SyscallConn()
 	if err != nil {
-		return // it is closed
+		return // The descriptor is already closed.
 	}
 	events := make([]unix.EpollEvent, 64)
 	_ = queue.Read(func(uintptr) bool {
@@ -120,8 +120,8 @@ func (s *sockets) run() {
 	})
 }
 
-// read reads what one socket has received. It may have been closed, and its descriptor be that of
-// another: then there is nothing to read yet, or it is for that one.
+// read handles the data that one socket has received. The socket may have been closed and its descriptor reused. That
+// is harmless: either there is nothing to read yet, or the data belongs to the new socket.
 func (s *sockets) read(fd int32) {
 	s.mu.Lock()
 	k := s.all[fd]
@@ -152,8 +152,8 @@ func (s *sockets) read(fd int32) {
 	}
 }
 
-// readUnusual continues with a goroutine that reads whatever HTTP allows. It takes no further
-// descriptor: there may be none, which says nothing of the endpoint. s.mu is locked.
+// startFallbackReader hands k to its own goroutine, which uses the full HTTP parser. It does not allocate another
+// descriptor, because running out of them must not count against the endpoint. The caller must hold s.mu.
 func (s *sockets) readUnusual(k *socket, first []byte) {
 	k.other = os.NewFile(uintptr(k.fd), "probe")
 	s.wg.Go(func() {
@@ -161,7 +161,7 @@ func (s *sockets) readUnusual(k *socket, first []byte) {
 	})
 }
 
-// Write implements [wire]. It does not wait.
+// Write implements [requestWriter]. It does not block.
 func (k *socket) Write(b []byte) (int, error) {
 	k.in.mu.Lock()
 	defer k.in.mu.Unlock()
@@ -175,7 +175,7 @@ func (k *socket) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close implements [wire].
+// Close implements [requestWriter].
 func (k *socket) Close() error {
 	k.in.mu.Lock()
 	defer k.in.mu.Unlock()

@@ -4,7 +4,7 @@ package probe
 
 import "net"
 
-// sockets exist on Linux alone: elsewhere each connection has a goroutine.
+// poller is only implemented on Linux. Elsewhere, each connection has its own reader goroutine.
 type sockets struct{}
 
 func (*sockets) close() {}

@@ -5,33 +5,34 @@ import (
 	"time"
 )
 
-// A host without power or network says nothing at all. One that has both has a kernel, which
-// accepts connections even for a process that is stopped, starved or collecting garbage. So once
-// an answer is overdue, everything that could answer for the host is asked. If nothing does, the
-// host has vanished, which takes less time than three time-outs. This holds only while all other
-// endpoints answer and none had a time-out lately: elsewhere time-outs decide alone.
+// This file detects a vanished host faster than three timeouts would. A host without power or network sends nothing at
+// all, whereas a running kernel accepts connections even for a process that is stopped, starved or collecting garbage.
+// So as soon as a response is overdue, the prober looks for any sign of life from the host. If there is none, the host
+// has vanished. This shortcut only applies while all other endpoints respond and none has timed out recently.
+// Otherwise, only timeouts decide.
 const (
-	resentAfter = 200 * time.Millisecond // by TCP, at the earliest
+	resentAfter = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
 
-	overdueAfter = 50 * time.Millisecond  // and twice the endpoint's slowest answer
-	vanishAfter  = 550 * time.Millisecond // without a sign, since the first probe without an answer
-	seekLeast    = 400 * time.Millisecond // of them, after it was overdue
+	// A response is overdue after this time plus twice the endpoint's slowest response.
+	overdueAfter = 50 * time.Millisecond
+	vanishAfter  = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
+	seekLeast    = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
 	seekEvery    = 200 * time.Millisecond
-	seekMore     = 150 * time.Millisecond // where others were overdue too, or this process was slow
+	seekMore     = 150 * time.Millisecond // Added if others are overdue too, or this process was short of CPU time.
 
-	// overdueMost is of how many others an answer may be overdue at the same time: garbage
-	// collection is common, and each inquiry costs packets.
+	// maxOverdue disables the search once this many other endpoints are overdue at the same time. Garbage collection
+	// pauses are common, and each search costs packets.
 	overdueMost = 8
 )
 
-// silence is what began with the first probe that has had no answer yet.
+// silence is the period since the first probe that is still unanswered.
 type silence struct {
-	since   time.Time // zero: there is none
+	since   time.Time // Zero if no probe is unanswered.
 	overdue bool
 }
 
-// overdueAt is when the answer that w waits for is overdue. On a connection of its own any answer
-// may be slow: half of the time-out is unusual.
+// overdueAt returns when the response that w is waiting for becomes overdue, and whether that is still to come. On a
+// one-shot connection any response may be slow, so it takes half of the timeout.
 func (w *watcher) overdueAt() (at time.Time, pending bool) {
 	pending = !w.silence.since.IsZero() && !w.silence.overdue && !w.judge.gone
 	if !w.way().stays() {
@@ -40,8 +41,8 @@ func (w *watcher) overdueAt() (at time.Time, pending bool) {
 	return w.silence.since.Add(overdueAfter + 2*w.slowest), pending
 }
 
-// onOverdue has the host sought, unless time-outs are to decide alone. Others answer after two
-// round trips.
+// onOverdue starts a search for signs of life from the host, if the conditions for that shortcut are met. The search
+// allows for two round trips, which an answer relayed by other members takes.
 func (w *watcher) onOverdue(now time.Time) {
 	w.silence.overdue = true
 	w.loop.compare(now)
@@ -50,16 +51,17 @@ func (w *watcher) onOverdue(now time.Time) {
 	}
 }
 
-// calm reports whether the other endpoints give no reason for caution.
+// othersAreHealthy reports whether no other endpoint has timed out recently, and only few are overdue.
 func (w *watcher) calm() bool {
 	others := w.loop.crowd.others(w.place)
 	return others.late == 0 && others.overdue < overdueMost
 }
 
-// slower is the slowest of an endpoint's answers, of which older ones count less and less.
+// decayingMax returns the new value of an endpoint's slowest response time, in which older responses count less and
+// less.
 func slower(slowest, took time.Duration) time.Duration { return max(took, slowest-slowest/16) }
 
-// seek asks for signs of the endpoint's host for as long as d.
+// searchHost looks for any sign of life from the endpoint's host, for at most d.
 func (w *watcher) seek(d time.Duration) {
 	w.inquire(sought)
 	w.question(anySign, func(ctx context.Context) word {
@@ -88,7 +90,7 @@ func (w *watcher) seek(d time.Duration) {
 	})
 }
 
-// signs are those of a host. Others are asked only where the first ones did not come.
+// hostChecks returns the ways to get a sign of life from a host. Other members are only asked on a retry.
 func (w *watcher) signs(again bool) []func(context.Context, Target) bool {
 	signs := []func(context.Context, Target) bool{w.kernel}
 	if w.loop.opts.Ping != nil {
@@ -100,8 +102,8 @@ func (w *watcher) signs(again bool) []func(context.Context, Target) bool {
 	return signs
 }
 
-// kernel reports whether the gossip port accepts or refuses a connection: either way its host is
-// there. So it is, as far as is known, where this process cannot dial.
+// kernelResponds reports whether the gossip port accepts or refuses a connection, either of which shows that the host
+// is up. If this process lacks the resources to dial, it assumes that the host is up.
 func (w *watcher) kernel(ctx context.Context, t Target) bool {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", t.Gossip.String())
 	if err != nil {
@@ -111,13 +113,14 @@ func (w *watcher) kernel(ctx context.Context, t Target) bool {
 	return true
 }
 
-// onSought draws the conclusion. An answer that came while this process was slow is heard as soon
-// as it is not, so a moment more is enough then. Silences that overlap may have a common cause.
+// onHostResult acts on the result of searchHost. If this process was short of CPU time, an answer may be waiting
+// unread, so a short extension is enough to find it. If the silence overlaps with that of another vanished host, they
+// may have a common cause, and timeouts decide.
 func (w *watcher) onSought(said word) {
 	since, common := w.inquiry.since, w.silence.since.Before(w.loop.vanishedAt)
 	w.endInquiry()
 	switch {
-	case said == answers || w.judge.gone || common || !w.calm(): // time-outs decide
+	case said == answers || w.judge.gone || common || !w.calm(): // Leave the verdict to the timeouts.
 	case w.loop.crowd.others(w.place).overdue > 0 || w.loop.pulse.slowSince(since) || !w.loop.heardAt.After(since):
 		w.seek(seekMore)
 	default:

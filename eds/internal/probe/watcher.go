@@ -11,73 +11,73 @@ import (
 )
 
 const (
-	maxLines = 3 // on a lossy network an old connection may answer before a new one
-	// reopenings is how many broken lines are replaced at once between two checks. A
-	// process that dies may accept another connection before it closes its port.
+	maxLines = 3 // On a lossy network, an old connection may deliver a response before a new one.
+	// maxReconnects limits how many broken connections are replaced immediately between two checks. One is not enough,
+	// because a dying process may accept another connection before it closes its port.
 	reopenings = 3
-	// A timer that fires this late says that the process lacks processor time.
+	// A timer that fires later than maxTimerDelay shows that this process is short of CPU time.
 	timerLate = 250 * time.Millisecond
-	// lateFor is how long a time-out counts as a sign that the network, or this
-	// process, is slow for others too. With 20 endpoints and a fifth of all packets
-	// lost it keeps the share of late ones well above zero at any moment.
+	// timeoutMemory is how long a timeout counts as a sign that the network or this process is slow for other endpoints
+	// too. With 20 endpoints and 20% packet loss, it keeps the share of slow endpoints well above zero at all times.
 	lateFor = 30 * time.Second
 )
 
-// watcher probes one endpoint. The loop owns it and calls its methods; none waits.
+// watcher probes one endpoint. It manages the connections and timers, and feeds the results to its detector. The loop
+// owns it and calls its methods, none of which block.
 type watcher struct {
 	loop   *loop
 	target *Target
 
 	judge    judge
-	reported Evidence // the last one
+	reported Evidence // The evidence that was last published.
 
-	tried    bool  // some probe had an outcome
-	verified bool  // the last answer carried the uuid that is expected
-	waiting  bool  // a probe is out
-	alone    bool  // with ProbeNone: its member's process has ended, and its port accepts connections
-	place    place // in the crowd
+	tried    bool  // At least one probe has completed.
+	verified bool  // The last response carried the expected ID.
+	waiting  bool  // A probe is in flight.
+	alone    bool  // With ProbeNone: the member's process has exited, but the endpoint's port accepts connections.
+	place    place // This endpoint's contribution to loop.timeouts.
 
-	lines    []*line  // open and opening ones, the newest last
-	inquiry  *inquiry // of further witnesses; nil when there is none
-	reopened int      // lines that were replaced at once since the last check
+	lines    []*line  // Established and dialing connections, oldest first.
+	inquiry  *inquiry // The running cross-check of a failure, or nil.
+	reopened int      // Number of immediate reconnects since the last health check.
+	// When the next probe of any kind is due.
 	tick     time.Time
-	check    time.Time // when its health is asked next; heartbeats come before
-	beatless time.Time // until then it gets none
-	asked    time.Time // when the last probe went out
-	deadline time.Time // of that probe
+	check    time.Time // When the next health check is due. Earlier ticks send heartbeats.
+	beatless time.Time // No heartbeats are sent before this time.
+	asked    time.Time // When the last probe was sent.
+	deadline time.Time // When the last probe times out.
 	silence  silence
 
-	aloneAt  time.Time     // since when it is alone
-	aloneFor int           // checks since then
-	unable   time.Duration // that it takes no stream was waited for last; 0: it does
+	aloneAt  time.Time     // When wrapperGone was set.
+	aloneFor int           // Number of checks since wrapperGone was set.
+	unable   time.Duration // Delay before retrying a member that does not accept streams. Zero if it does.
 
-	orphaned time.Time // when the host of its member ended the stream to it; zero: its process is alive
+	orphaned time.Time // When the member's host closed the stream to the member. Zero while its process is alive.
 
-	answered  Answer        // the last one
-	took      time.Duration // until the last answer on a connection of its own
-	slowest   time.Duration // of its answers, lately
-	roundTrip time.Duration // of the last handshake, or of the last challenge
+	answered  Answer        // The most recent response.
+	took      time.Duration // Duration of the last answered one-shot check.
+	slowest   time.Duration // The slowest recent response time. See decayingMax.
+	roundTrip time.Duration // Duration of the last handshake or challenge.
 
-	lateAt time.Time // the last time-out that says something of others
+	lateAt time.Time // The last timeout that may indicate a problem for other endpoints too.
 
-	due   time.Time // in the agenda, at index there
+	due   time.Time // The watcher's due time and index in the loop's schedule.
 	index int
 }
 
-// newWatcher returns a watcher that starts from what is known of its endpoint. Its
-// first probe is at first, or now if that is past; one follows every interval from
-// first.
+// newWatcher returns a watcher that continues from the existing evidence about its endpoint. Its first probe is sent at
+// first, or at once if that is in the past. Later probes follow at whole intervals from first.
 func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 	known, expect := l.known(t.Key), t.ID
 	if t.Kind == fleet.ProbeNone {
-		expect = uuid.Nil // the stream has proven who is at its other end
+		expect = uuid.Nil // The stream has already authenticated the process at its other end.
 	}
 	w := &watcher{
 		loop: l, target: t, alone: known.Alone, judge: judge{expect: expect, named: known.Named, verdict: known.Verdict}, tried: known.Tried,
 		verified: known.Verified, reported: known, tick: first, index: -1,
 	}
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
-		w.judge.verdict = Unknown // its next good answer is news
+		w.judge.verdict = Unknown // Its next good response must register as a change.
 	}
 	if known.Tried && w.shared() && !w.doubted() {
 		w.tick = w.turn(time.Now())
@@ -85,14 +85,14 @@ func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 	return w
 }
 
-// stop closes all that is open. Later outcomes are ignored.
+// stop closes all connections and cancels the inquiry. Later results are ignored.
 func (w *watcher) stop() {
 	w.dropAll()
 	w.endInquiry()
 	w.loop.crowd.move(w.place, place{})
 }
 
-// next is when onTime is due.
+// nextDue returns when onTimer must be called next.
 func (w *watcher) next() time.Time {
 	due := w.tick
 	if w.waiting && w.deadline.Before(due) {
@@ -118,8 +118,8 @@ func (w *watcher) onTime(now time.Time) {
 	}
 }
 
-// onTick does what was due. That of a new endpoint was due up to an interval ago: its second
-// check comes that much sooner than the others.
+// onTick sends the health check, heartbeat or reconnect that is due. A new endpoint's first tick may have been due up
+// to an interval ago, in which case its second check comes that much sooner.
 func (w *watcher) onTick(due, now time.Time) {
 	check := !now.Before(w.check)
 	switch {
@@ -134,8 +134,8 @@ func (w *watcher) onTick(due, now time.Time) {
 	}
 }
 
-// timedOut counts a probe that had no answer, unless this process was itself too
-// slow or asleep to hear one. Until there is a verdict it asks again at once.
+// onTimeout counts an unanswered probe, unless this process was too slow or paused to receive the response. Until there
+// is a verdict, it probes again at once.
 func (w *watcher) timedOut(now time.Time) {
 	if w.slowPage() {
 		return
@@ -158,14 +158,14 @@ func (w *watcher) timedOut(now time.Time) {
 		w.probe(now)
 		return
 	}
-	// A program that serves one request at a time is still busy with abandoned
-	// ones: all servers that check leave it time to catch up.
+	// An application that serves one request at a time is still busy with the abandoned ones, so every server that
+	// checks it gives it time to catch up.
 	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Shares)); w.way() == single && w.tick.Before(rest) {
 		w.tick = rest
 	}
 }
 
-// probe asks on a line that stands, or opens one to ask on.
+// probe sends a health check on an established connection, or opens a connection for it.
 func (w *watcher) probe(now time.Time) {
 	w.expect(now)
 	if w.way().stays() {
@@ -176,14 +176,14 @@ func (w *watcher) probe(now time.Time) {
 				return
 			}
 			if !l.stands() && now.Sub(l.opened) < w.timeout() {
-				return // it will be asked on once it stands
+				return // The check is sent once this connection is established.
 			}
 		}
 	}
 	w.open()
 }
 
-// expect begins to wait for an answer: for longer while others are late.
+// beginWait starts the timeout for a probe. The timeout is longer while other endpoints are slow.
 func (w *watcher) expect(now time.Time) {
 	w.waiting, w.asked = true, now
 	w.deadline = now.Add(time.Duration(float64(w.timeout()) * (1 + (patience-1)*w.loop.crowd.share(w.place))))
@@ -192,7 +192,7 @@ func (w *watcher) expect(now time.Time) {
 	}
 }
 
-// endWait is called when an answer came, or none can come.
+// endWait ends the wait for a response, because it has arrived or cannot arrive any more.
 func (w *watcher) endWait() { w.waiting, w.silence = false, silence{} }
 
 func (w *watcher) request() []byte {
@@ -215,7 +215,7 @@ func (w *watcher) ask(l *line) {
 	w.send(l, w.request(), false)
 }
 
-// send sends a request over HTTP.
+// sendRequest sends an HTTP request on pc.
 func (w *watcher) send(l *line, request []byte, beat bool) {
 	l.beat = beat
 	if err := l.ask(request); err != nil {
@@ -223,11 +223,11 @@ func (w *watcher) send(l *line, request []byte, beat bool) {
 	}
 }
 
-// open adds a line, in place of the oldest one if there are too many.
+// openConn dials a new connection, and closes the oldest if there are too many.
 func (w *watcher) open() {
 	y := w.way()
 	if y == single {
-		w.dropAll() // one at a time
+		w.dropAll() // The application may only serve one connection at a time.
 	}
 	if w.alone {
 		if w.aloneFor++; w.aloneFor%tryStream == 0 {
@@ -240,7 +240,7 @@ func (w *watcher) open() {
 	w.lines = append(w.lines, w.loop.dial(w, y))
 }
 
-// drop closes a line; what it still says is not heard.
+// dropConn closes a connection. Its later events are ignored.
 func (w *watcher) drop(l *line) {
 	l.close()
 	w.lines = slices.DeleteFunc(w.lines, func(other *line) bool { return other == l })
@@ -252,11 +252,10 @@ func (w *watcher) dropAll() {
 	}
 }
 
-// tell reports the evidence if it has changed, and takes the place in the crowd
-// that belongs to it.
+// publish updates the endpoint's contribution to loop.timeouts, and publishes its evidence if that has changed.
 func (w *watcher) tell(now time.Time) {
 	if w.judge.gone {
-		w.lateAt = time.Time{} // its silence was its own
+		w.lateAt = time.Time{} // The endpoint itself was at fault, so its timeouts say nothing about others.
 	}
 	at := place{
 		counted: !w.judge.gone, late: !w.lateAt.IsZero() && now.Sub(w.lateAt) <= lateFor,

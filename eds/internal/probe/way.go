@@ -13,29 +13,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// ErrNoStream is returned by [Options.Stream] for a member that takes no stream.
+// ErrNoStream is returned by [Options.Stream] for a member that does not accept streams.
 var ErrNoStream = errors.New("member does not accept streams")
 
-// Stream is a connection to a member's process, which reports for the endpoint. Read
-// returns a first report without having asked, and one for each Ask: whether it holds
-// the endpoint for healthy. Ask bounds its own wait.
+// Stream is a connection to a member's process, such as a wrapper, which reports the health of its endpoint. Read
+// returns one unsolicited report, and then one for each call to Ask. Ask must apply its own timeout.
 type Stream interface {
 	Ask() error
 	Read() (healthy bool, err error)
 	Close() error
 }
 
-// way is how an endpoint is asked.
+// checkMode is the way in which an endpoint is checked.
 type way int
 
 const (
-	standing way = iota // HTTP, on a connection that stands: to a process with rollcall's library
-	single              // HTTP, each time on a connection of its own
-	bare                // TCP: that it accepts a connection, which is closed at once
-	streamed            // its member's process is asked, over a stream; the endpoint is left alone
+	standing way = iota // HTTP on a persistent connection, for a process that uses rollcall's library.
+	single              // HTTP on a new connection for each check.
+	bare                // A TCP connection that is closed at once.
+	streamed            // The member's process reports over a stream, and the endpoint itself is not contacted.
 )
 
-// way is how w asks its endpoint now.
+// mode returns how w currently checks its endpoint.
 func (w *watcher) way() way {
 	switch {
 	case w.target.Kind == fleet.ProbeHTTP && !w.target.Foreign:
@@ -49,7 +48,7 @@ func (w *watcher) way() way {
 	}
 }
 
-// stays reports whether a connection is kept from one check to the next.
+// isPersistent reports whether the connection is kept from one check to the next.
 func (y way) stays() bool { return y == standing || y == streamed }
 
 func (w *watcher) interval() time.Duration {
@@ -66,17 +65,16 @@ func (w *watcher) timeout() time.Duration {
 	return w.loop.opts.Timeout
 }
 
-// shared reports whether other EDS servers check the endpoint too, so that each has to
-// leave it alone meanwhile.
+// takesTurns reports whether others check the endpoint too, so that each must only check it in its turn.
 func (w *watcher) shared() bool { return w.target.Turn.Shares > 1 && !w.way().stays() }
 
-// doubted reports whether the last check leaves it open how the endpoint is: then each
-// server looks for itself in each interval.
+// isSuspect reports whether the last check leaves the endpoint's health in doubt. Every server then checks it in each
+// interval, instead of taking turns.
 func (w *watcher) doubted() bool {
 	return w.judge.verdict != Good || w.judge.bad > 0 || w.judge.late
 }
 
-// after is when the check that follows the one that is due now is due.
+// tickAfter returns the time of the tick after the one that is due now.
 func (w *watcher) after(now time.Time) time.Time {
 	if w.shared() && !w.doubted() {
 		return w.turn(now)
@@ -85,11 +83,11 @@ func (w *watcher) after(now time.Time) time.Time {
 	return w.tick.Add((missed + 1) * w.pause())
 }
 
-// forsaken reports whether the registrar of a foreign program has just ended. The program may do so a moment
-// later, so it is looked at again after 10 ms, and each time after as long as has passed by then.
+// isNewlyOrphaned reports whether the registrar of a third-party application has just exited. The application may exit
+// a moment later, so it is checked again after 10 ms, and then at doubling intervals.
 func (w *watcher) forsaken() bool { return w.target.Foreign && time.Since(w.orphaned) < w.interval() }
 
-// turn is when it is this server's turn after now.
+// nextTurn returns this server's next turn to check the endpoint.
 func (w *watcher) turn(now time.Time) time.Time {
 	if w.forsaken() {
 		return now.Add(w.pause())
@@ -97,12 +95,12 @@ func (w *watcher) turn(now time.Time) time.Time {
 	return w.target.Turn.Next(now, w.target.Addr, w.interval(), w.took)
 }
 
-// tryStream is how many checks by bare connections follow each other before the stream
-// is tried again.
+// streamRetryChecks is the number of TCP checks after which the stream is tried again.
 const tryStream = 5
 
-// left notes that the member's process has ended while the endpoint accepts connections:
-// these alone decide from now on. One that was out of service before stays so.
+// continueWithoutWrapper switches to TCP checks, because the member's process has exited while the endpoint still
+// accepts connections. An endpoint that had already been found faulty stays out of service, in which case it returns
+// false.
 func (w *watcher) left() bool {
 	switch w.judge.verdict {
 	case Good, Unknown, Silent, Contradicted:
@@ -118,18 +116,17 @@ func (w *watcher) left() bool {
 	return true
 }
 
-// aloneLeast and alonePart are how soon a program is looked at again that has lost its wrapper: after so
-// much, and after this part of the time since then. Workers that outlive the program's first process, as
-// those of gunicorn do, keep the port for a moment.
+// An application that has lost its wrapper is checked again after minOrphanInterval, and later at intervals of the
+// elapsed time divided by orphanIntervalDivisor. Workers that outlive the application's main process, as gunicorn's do,
+// keep the port open for a moment.
 const (
 	aloneLeast = 10 * time.Millisecond
 	alonePart  = 20
 )
 
-// unanswered counts it as a time-out that the endpoint's own port was silent after its
-// member refused the stream: the port of a program that has no room for another connection
-// is, for a while. By then the member has had the time to answer a challenge. One that does has
-// not refused the stream itself.
+// onPortTimeout handles an endpoint whose own port timed out after its member refused the stream. That only counts as a
+// timeout, because the port of an application with a full backlog does the same. By now the member has had time to
+// answer the challenge. If it did, the refusal came from the network and not from the member.
 func (w *watcher) unanswered(q *inquiry) {
 	w.endInquiry()
 	w.tried = true
@@ -145,12 +142,11 @@ func (w *watcher) unanswered(q *inquiry) {
 	}
 }
 
-// touches are when a port is tried that should refuse, for as long as it accepts: a
-// process that dies closes its ports one after the other, and those of its children
-// later.
+// connectDelays are the delays before each attempt to connect to a port that is expected to refuse. A dying process
+// closes its ports one after another, and its children's ports later still.
 var touches = []time.Duration{0, 4 * time.Millisecond, 8 * time.Millisecond}
 
-// touch reports what a port does to connections that are closed at once.
+// checkServingPort reports how a port responds to connections that are closed at once.
 func (w *watcher) touch(ctx context.Context, port netip.AddrPort) word {
 	for i, pause := range touches {
 		select {
@@ -175,14 +171,14 @@ func (w *watcher) touch(ctx context.Context, port netip.AddrPort) word {
 	return answers
 }
 
-// accepts reports whether the endpoint accepts a connection, in half the time of a check.
+// acceptsConnections reports whether the endpoint accepts connections within half of the probe timeout.
 func (w *watcher) accepts(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout/2)
 	defer cancel()
 	return w.touch(ctx, w.target.Addr) == answers
 }
 
-// onStream begins to read a stream.
+// onStream starts to read from a newly opened stream.
 func (w *watcher) onStream(l *line, s Stream) {
 	l.stream, l.giveUp = s, nil
 	w.roundTrip = time.Since(l.opened)
@@ -201,11 +197,11 @@ func (w *watcher) onStream(l *line, s Stream) {
 	})
 }
 
-// askStream asks in the background: a member that reads nothing of its stream must not hold
-// up the others.
+// askStream requests a report in the background, so that a member that does not read its stream cannot delay the other
+// probes.
 func (w *watcher) askStream(l *line) {
 	l.asked = true
-	s := l.stream // the field belongs to the loop
+	s := l.stream // Copy the field, because only the loop may access it.
 	w.loop.wg.Go(func() {
 		if s.Ask() != nil {
 			w.loop.send(event{watcher: w, line: l, kind: broke})
@@ -218,11 +214,11 @@ func (l *loop) dialStream(ctx context.Context, w *watcher, n *line) {
 	s, err := l.opts.Stream(ctx, *w.target)
 	switch {
 	case errors.Is(err, ErrNoStream) && w.knockUDP(ctx, w.target.Gossip) == refuses:
-		l.send(event{watcher: w, line: n, kind: refused}) // it ended before this server could ask it
+		l.send(event{watcher: w, line: n, kind: refused}) // The process exited before this server could ask it.
 	case errors.Is(err, ErrNoStream):
 		l.send(event{watcher: w, line: n, kind: unable})
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		l.send(event{watcher: w, line: n, kind: broke}) // it was accepted, by a process that ends
+		l.send(event{watcher: w, line: n, kind: broke}) // The connection was accepted by a process that is exiting.
 	case err != nil:
 		l.send(event{watcher: w, line: n, kind: dialFailure(err)})
 	case !l.send(event{watcher: w, line: n, kind: connected, stream: s}):
@@ -230,8 +226,8 @@ func (l *loop) dialStream(ctx context.Context, w *watcher, n *line) {
 	}
 }
 
-// onUnable leaves an endpoint of which nothing can be learned to what its member says.
-// The member is asked again later and later.
+// onNoStream handles a member that does not accept streams. Its endpoint's health is left to what the member announces,
+// and the stream is retried with exponential backoff.
 func (w *watcher) onUnable(l *line) {
 	w.drop(l)
 	w.endWait()
@@ -239,11 +235,11 @@ func (w *watcher) onUnable(l *line) {
 	w.tick = time.Now().Add(w.unable)
 }
 
-// unableMost is the longest between two tries to get a stream from a member that takes
-// none, as those of older versions do not.
+// maxStreamBackoff limits the delay between attempts to open a stream to a member that does not accept them, such as
+// one of an older version.
 const unableMost = 30 * time.Second
 
-// dropBare closes the bare connections that are still under way.
+// dropTCPChecks closes all connections of modeTCPConnect, including those that are still dialing.
 func (w *watcher) dropBare() {
 	for _, l := range slices.Clone(w.lines) {
 		if l.way == bare {
