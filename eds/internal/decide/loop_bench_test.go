@@ -43,8 +43,8 @@ func (*crowd) Changed() <-chan struct{}                 { return nil }
 func (*crowd) Urgent() <-chan struct{}                  { return nil }
 func (*crowd) Joined() <-chan struct{}                  { return nil }
 func (*crowd) Watch([]*probe.Target)                    {}
-func (*crowd) Woke() time.Time                          { return time.Time{} }
-func (*crowd) AsleepSince(time.Time) bool               { return false }
+func (*crowd) ResumedAt() time.Time                     { return time.Time{} }
+func (*crowd) PausedSince(time.Time) bool               { return false }
 func (*crowd) Refresh()                                 {}
 func (*crowd) Refreshed() time.Time                     { return time.Time{} }
 

@@ -89,7 +89,7 @@ func BenchmarkEvidence(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		p.report(target(0).Key, Evidence{Verdict: Good})
+		p.setEvidence(target(0).Key, Evidence{Verdict: Good})
 		p.Evidence()
 	}
 }

@@ -12,58 +12,58 @@ import (
 
 // minOpenTime is how long a port must keep a connection open to count as open. A dying process closes its ports one
 // after another.
-const holdFor = 20 * time.Millisecond
+const minOpenTime = 20 * time.Millisecond
 
 // maxPortAttempts is how many times a port that accepts and then closes a connection is tried.
-const knocks = 3
+const maxPortAttempts = 3
 
 // The timeout for a challenge is twice the endpoint's handshake time or slowest response, within these limits.
 // Handshakes alone are not enough, because the kernel still completes them promptly for a process that is starved of
 // CPU.
 const (
-	challengeLeast = 50 * time.Millisecond
-	challengeMost  = 250 * time.Millisecond
+	minChallengeTimeout = 50 * time.Millisecond
+	maxChallengeTimeout = 250 * time.Millisecond
 )
 
 // maxUDPWait is the longest wait for an ICMP "port unreachable" after a UDP packet. The first wait is one millisecond,
 // and each later one doubles.
-const unreachableWait = 32 * time.Millisecond
+const maxUDPWait = 32 * time.Millisecond
 
 // witness is an independent source of evidence that an inquiry consults.
 type witness int
 
 const (
-	gossipPings   witness = iota // Pings over gossip, after timeouts.
-	gossipPort                   // A TCP connection to the gossip port, after a refused connection.
-	datagramPort                 // A UDP packet to the gossip port.
-	challenged                   // A challenge over UDP that only the process itself can answer.
-	challengeTime                // A timer that fires when the answer to the challenge is overdue.
-	anySign                      // Any sign of life from the endpoint's host.
+	witnessPing           witness = iota // Pings over gossip, after timeouts.
+	witnessTCP                           // A TCP connection to the gossip port, after a refused connection.
+	witnessUDP                           // A UDP packet to the gossip port.
+	witnessChallenge                     // A challenge over UDP that only the process itself can answer.
+	witnessChallengeTimer                // A timer that fires when the answer to the challenge is overdue.
+	witnessHost                          // Any sign of life from the endpoint's host.
 )
 
 // inquiry is a round of concurrent queries to witnesses, which cross-checks a failed probe. A watcher has at most one
 // at a time.
 type inquiry struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	about  eventKind // The kind of event that delivers the results.
-	since  time.Time
-	heard  testimony // The results so far. Only used for eventRefusalWitness.
-	again  bool      // This inquiry repeats one whose results were outdated by the time it finished.
+	ctx     context.Context
+	cancel  context.CancelFunc
+	kind    eventKind // The kind of event that delivers the results.
+	since   time.Time
+	results refusalEvidence // The results so far. Only used for eventRefusalWitness.
+	isRetry bool            // This inquiry repeats one whose results were outdated by the time it finished.
 }
 
 // startInquiry cancels the current inquiry, if any, and starts a new one.
-func (w *watcher) inquire(about eventKind) {
+func (w *watcher) startInquiry(kind eventKind) {
 	w.endInquiry()
 	ctx, cancel := context.WithCancel(w.loop.ctx)
-	w.inquiry = &inquiry{ctx: ctx, cancel: cancel, about: about, since: time.Now()}
+	w.inquiry = &inquiry{ctx: ctx, cancel: cancel, kind: kind, since: time.Now()}
 }
 
 // askWitness runs ask in the background, and delivers its result to the loop as an event.
-func (w *watcher) question(who witness, ask func(context.Context) word) {
+func (w *watcher) askWitness(who witness, ask func(context.Context) witnessResult) {
 	q := w.inquiry
 	w.loop.wg.Go(func() {
-		w.loop.send(event{watcher: w, inquiry: q, kind: q.about, witness: who, said: ask(q.ctx)})
+		w.loop.send(event{watcher: w, inquiry: q, kind: q.kind, witness: who, result: ask(q.ctx)})
 	})
 }
 
@@ -77,82 +77,82 @@ func (w *watcher) endInquiry() {
 
 // investigateTimeout checks concurrently whether the member answers pings, whether its gossip port accepts connections,
 // and whether it answers other members.
-func (w *watcher) askGossip() {
-	w.inquire(pinged)
-	stream := w.way() == streamed
-	w.question(gossipPings, func(ctx context.Context) word {
+func (w *watcher) investigateTimeout() {
+	w.startInquiry(eventPingResult)
+	stream := w.mode() == modeMemberStream
+	w.askWitness(witnessPing, func(ctx context.Context) witnessResult {
 		if w.loop.opts.Ping == nil || !w.target.Gossip.IsValid() {
-			return noWitness
+			return resultNoWitness
 		}
 		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout*4/5) // Finish before the next probe times out.
 		defer cancel()
-		port, elsewhere := make(chan word, 1), make(chan bool, 1)
-		w.loop.wg.Go(func() { port <- w.knock(ctx, w.target.Gossip) })
+		port, elsewhere := make(chan witnessResult, 1), make(chan bool, 1)
+		w.loop.wg.Go(func() { port <- w.checkTCPPort(ctx, w.target.Gossip) })
 		w.loop.wg.Go(func() { elsewhere <- w.loop.opts.Elsewhere != nil && w.loop.opts.Elsewhere(ctx, *w.target) })
 		if w.loop.opts.Ping(ctx, *w.target) {
-			if stream && w.accepts(ctx) {
-				return lives
+			if stream && w.acceptsConnections(ctx) {
+				return resultServing
 			}
-			switch said := <-port; {
-			case said == noAnswer || said == refuses:
-				return vouched // A running member accepts connections on this port, so the network is at fault.
-			case said == closes:
-				return unasked // The process has exited since it answered the ping.
-			case said == answers && w.target.Foreign:
-				return noWitness // A live registrar says nothing about the application.
+			switch result := <-port; {
+			case result == resultNoAnswer || result == resultRefused:
+				return resultNetworkFault // A running member accepts connections on this port, so the network is at fault.
+			case result == resultJustClosed:
+				return resultUnknown // The process has exited since it answered the ping.
+			case result == resultAnswered && w.target.Foreign:
+				return resultNoWitness // A live registrar says nothing about the application.
 			default:
-				return said // With resultUnknown, it remains open whether the network works.
+				return result // With resultUnknown, it remains open whether the network works.
 			}
 		}
 		if <-elsewhere {
-			return vouched
+			return resultNetworkFault
 		}
-		return noAnswer
+		return resultNoAnswer
 	})
 }
 
 // investigateRefusal checks concurrently whether the member's gossip port also refuses, over TCP and UDP, and whether
 // its process answers a challenge from this server or from others. If the refused connection was the stream to the
 // gossip port, the TCP check goes to the endpoint's own port instead.
-func (w *watcher) askWitnesses() {
-	w.inquire(witnessed)
-	port, stream := w.target.Gossip, w.way() == streamed
+func (w *watcher) investigateRefusal() {
+	w.startInquiry(eventRefusalWitness)
+	port, stream := w.target.Gossip, w.mode() == modeMemberStream
 	switch {
 	case w.target.Registered:
-		w.question(gossipPort, func(context.Context) word { return refuses })
-		w.question(challenged, w.challenge)
+		w.askWitness(witnessTCP, func(context.Context) witnessResult { return resultRefused })
+		w.askWitness(witnessChallenge, w.challenge)
 		return
 	case !port.IsValid():
-		w.question(gossipPort, func(context.Context) word { return noWitness })
+		w.askWitness(witnessTCP, func(context.Context) witnessResult { return resultNoWitness })
 		return
 	}
-	w.question(gossipPort, func(ctx context.Context) word {
+	w.askWitness(witnessTCP, func(ctx context.Context) witnessResult {
 		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout)
 		defer cancel()
 		switch {
 		case w.target.Foreign:
-			return w.askRegistrar(ctx)
+			return w.checkRegistrar(ctx)
 		case stream:
-			return w.touch(ctx, w.target.Addr)
+			return w.checkServingPort(ctx, w.target.Addr)
 		default:
-			return w.knock(ctx, port)
+			return w.checkTCPPort(ctx, port)
 		}
 	})
-	w.question(challenged, w.challenge)
-	if w.target.Foreign && w.orphaned.IsZero() {
+	w.askWitness(witnessChallenge, w.challenge)
+	if w.target.Foreign && w.orphanedAt.IsZero() {
 		return // Without a persistent connection, its death cannot be told from a firewall.
 	}
-	w.question(datagramPort, func(ctx context.Context) word { return w.knockUDP(ctx, port) })
-	overdue := min(max(challengeLeast, 2*w.roundTrip, 2*w.slowest), challengeMost)
-	w.question(challengeTime, func(ctx context.Context) word {
-		passes(ctx, overdue)
-		return noAnswer
+	w.askWitness(witnessUDP, func(ctx context.Context) witnessResult { return w.checkUDPPort(ctx, port) })
+	overdue := min(max(minChallengeTimeout, 2*w.roundTrip, 2*w.slowest), maxChallengeTimeout)
+	w.askWitness(witnessChallengeTimer, func(ctx context.Context) witnessResult {
+		sleepUnlessStarved(ctx, overdue)
+		return resultNoAnswer
 	})
 }
 
 // sleepUnlessStarved waits for d. If the timer fires late, this process is short of CPU and responses may be waiting
 // unread, so it waits again, up to five times in all.
-func passes(ctx context.Context, d time.Duration) {
+func sleepUnlessStarved(ctx context.Context, d time.Duration) {
 	for range 5 {
 		due := time.Now().Add(d)
 		select {
@@ -168,69 +168,69 @@ func passes(ctx context.Context, d time.Duration) {
 
 // challenge checks whether the process answers a challenge, either from this server or from other members, because a
 // firewall may reject UDP as well.
-func (w *watcher) challenge(ctx context.Context) word {
+func (w *watcher) challenge(ctx context.Context) witnessResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ways := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.opts.Elsewhere}
-	answered := make(chan bool, len(ways))
-	for _, ask := range ways {
+	paths := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.opts.Elsewhere}
+	answered := make(chan bool, len(paths))
+	for _, ask := range paths {
 		w.loop.wg.Go(func() { answered <- ask != nil && ask(ctx, *w.target) })
 	}
-	for range ways {
+	for range paths {
 		if <-answered {
-			return answers
+			return resultAnswered
 		}
 	}
-	return noAnswer
+	return resultNoAnswer
 }
 
 // checkTCPPort reports how a TCP port responds to connections. It returns resultUnknown if this process lacks the
 // resources to dial.
-func (w *watcher) knock(ctx context.Context, port netip.AddrPort) word {
-	for i := range knocks {
+func (w *watcher) checkTCPPort(ctx context.Context, port netip.AddrPort) witnessResult {
+	for i := range maxPortAttempts {
 		conn, err := w.loop.opts.Dial(ctx, "tcp", port.String())
 		switch {
 		case err == nil:
-			if holds(conn) {
-				return answers
+			if staysOpen(conn) {
+				return resultAnswered
 			}
-		case dialFailure(err) == refused:
-			return refusal(i > 0)
-		case dialFailure(err) == helpless:
-			return unasked
-		case dialFailure(err) == unreachable:
-			return noAnswer
+		case classifyDialError(err) == eventRefused:
+			return refusalResult(i > 0)
+		case classifyDialError(err) == eventLocalError:
+			return resultUnknown
+		case classifyDialError(err) == eventUnreachable:
+			return resultNoAnswer
 		}
 	}
-	return answers
+	return resultAnswered
 }
 
 // checkRegistrar checks whether the host of a third-party application accepts connections on its registrar's gossip
 // port. If it does, the application itself refused the connection, and no further witness is needed.
-func (w *watcher) askRegistrar(ctx context.Context) word {
+func (w *watcher) checkRegistrar(ctx context.Context) witnessResult {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", w.target.Gossip.String())
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return noWitness
-	case dialFailure(err) == helpless:
-		return noWitness
+		return resultNoWitness
+	case classifyDialError(err) == eventLocalError:
+		return resultNoWitness
 	default:
-		return refuses
+		return resultRefused
 	}
 }
 
-func refusal(accepted bool) word {
+func refusalResult(accepted bool) witnessResult {
 	if accepted {
-		return closes
+		return resultJustClosed
 	}
-	return refuses
+	return resultRefused
 }
 
 // staysOpen reports whether the peer keeps conn open for minOpenTime. It closes conn.
-func holds(conn net.Conn) bool {
+func staysOpen(conn net.Conn) bool {
 	defer conn.Close()
-	if err := conn.SetReadDeadline(time.Now().Add(holdFor)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(minOpenTime)); err != nil {
 		return false
 	}
 	_, err := conn.Read(make([]byte, 1))
@@ -240,21 +240,21 @@ func holds(conn net.Conn) bool {
 // checkUDPPort sends empty packets to a UDP port, which members of every version ignore, and reports whether the remote
 // kernel answers with "port unreachable". Only a connected socket receives that error. It tries several times, because
 // a dying process closes its ports one after another.
-func (w *watcher) knockUDP(ctx context.Context, port netip.AddrPort) word {
+func (w *watcher) checkUDPPort(ctx context.Context, port netip.AddrPort) witnessResult {
 	conn, err := w.loop.opts.Dial(ctx, "udp", port.String())
 	if err != nil {
-		return noAnswer
+		return resultNoAnswer
 	}
 	defer conn.Close()
-	for pause := time.Millisecond; pause <= unreachableWait && ctx.Err() == nil; pause *= 2 {
+	for pause := time.Millisecond; pause <= maxUDPWait && ctx.Err() == nil; pause *= 2 {
 		_, err := conn.Write(nil)
 		if err == nil {
 			_ = conn.SetReadDeadline(time.Now().Add(pause))
 			_, err = conn.Read(make([]byte, 1))
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			return refuses
+			return resultRefused
 		}
 	}
-	return noAnswer
+	return resultNoAnswer
 }

@@ -118,7 +118,7 @@ func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
 			s.pass(2*time.Second + rand.N(time.Second))
 			s.want(3, Silent)
 			s.do(3, "light")
-			s.pass(redialPause + 5*time.Millisecond) // the network in memory loses a packet only on arrival
+			s.pass(minRedialInterval + 5*time.Millisecond) // the network in memory loses a packet only on arrival
 			s.want(3, Good)
 		})
 	}

@@ -20,52 +20,52 @@ type loop struct {
 	*Prober
 	ctx context.Context
 
-	watched []*Target
-	at      map[netip.AddrPort][]*watcher // The watchers of the watched targets, by address.
-	agenda  agenda                        // Contains every watcher.
-	sockets *sockets                      // Nil until the first connection needs it.
-	crowd   crowd
+	watched  []*Target
+	byAddr   map[netip.AddrPort][]*watcher // The watchers of the watched targets, by address.
+	schedule schedule                      // Contains every watcher.
+	poller   *poller                       // Nil until the first connection needs it.
+	timeouts timeoutCounts
 
-	heardAt    time.Time // When any endpoint last responded.
-	vanishedAt time.Time // When a host was last found to have vanished.
+	lastResponseAt time.Time // When any endpoint last responded.
+	vanishedAt     time.Time // When a host was last found to have vanished.
 
 	events chan event     // Unbuffered, so that every event that is sent is also handled.
 	wg     sync.WaitGroup // Tracks the background goroutines.
 }
 
 func newLoop(ctx context.Context, p *Prober) *loop {
-	return &loop{Prober: p, ctx: ctx, at: make(map[netip.AddrPort][]*watcher), events: make(chan event)}
+	return &loop{Prober: p, ctx: ctx, byAddr: make(map[netip.AddrPort][]*watcher), events: make(chan event)}
 }
 
 type eventKind int
 
 const (
-	connected   eventKind = iota
-	refused               // The connection was refused.
-	unreachable           // The dial failed in another way, which proves nothing.
-	helpless              // This process lacks the resources to dial.
-	unable                // The member does not accept streams.
-	begun                 // The status line and headers of a response have arrived.
-	answered
-	closed    // The endpoint's host closed an established connection cleanly.
-	broke     // A connection ended in another way.
-	witnessed // A witness has a result about a refused connection.
-	pinged    // Gossip has a result about timeouts.
-	sought    // The search for a sign of life from the host has finished.
+	eventConnected       eventKind = iota
+	eventRefused                   // The connection was refused.
+	eventUnreachable               // The dial failed in another way, which proves nothing.
+	eventLocalError                // This process lacks the resources to dial.
+	eventNoStream                  // The member does not accept streams.
+	eventResponseStarted           // The status line and headers of a response have arrived.
+	eventResponse
+	eventClosed         // The endpoint's host closed an established connection cleanly.
+	eventBroken         // A connection ended in another way.
+	eventRefusalWitness // A witness has a result about a refused connection.
+	eventPingResult     // Gossip has a result about timeouts.
+	eventHostResult     // The search for a sign of life from the host has finished.
 )
 
 // event is a result that a background goroutine reports to the loop.
 type event struct {
 	kind    eventKind
 	watcher *watcher
-	line    *line    // The connection, for the kinds up to eventBroken.
-	inquiry *inquiry // The inquiry, for the remaining kinds.
-	conn    net.Conn // For eventConnected, either conn or stream is set.
+	source  *probeConn // The connection, for the kinds up to eventBroken.
+	inquiry *inquiry   // The inquiry, for the remaining kinds.
+	conn    net.Conn   // For eventConnected, either conn or stream is set.
 	stream  Stream
-	good    bool      // For a response, whether the status was 2xx.
-	id      uuid.UUID // For a response, the process ID that it carried, if any.
-	witness witness   // For eventRefusalWitness, the witness that reports.
-	said    word      // The result of an inquiry's query.
+	good    bool          // For a response, whether the status was 2xx.
+	id      uuid.UUID     // For a response, the process ID that it carried, if any.
+	witness witness       // For eventRefusalWitness, the witness that reports.
+	result  witnessResult // The result of an inquiry's query.
 }
 
 // send delivers e to the loop. It returns false if the loop has stopped.
@@ -81,7 +81,7 @@ func (l *loop) send(e event) bool {
 // run processes events until the loop's context is done, and returns once every connection is closed.
 func (l *loop) run() {
 	defer l.wg.Wait()
-	defer func() { l.sockets.close() }()
+	defer func() { l.poller.close() }()
 	defer l.stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -90,58 +90,60 @@ func (l *loop) run() {
 		case <-l.ctx.Done():
 			return
 		case t := <-l.targets:
-			l.watch(t)
+			l.setTargets(t)
 		case e := <-l.events:
-			l.hear(e)
+			l.dispatch(e)
 		case s := <-l.checks:
-			if w := l.watcherOf(s.key); w != nil && s.ended {
-				w.orphaned = time.Now()
+			if w := l.watcherOf(s.key); w != nil && s.closedCleanly {
+				w.orphanedAt = time.Now()
 			}
-			l.check(s.key.Addr)
-		case q := <-l.looks:
-			q.said <- l.lastAnswer(q.key)
+			l.checkNow(s.key.Addr)
+		case q := <-l.answerRequests:
+			q.reply <- l.lastAnswer(q.key)
 		case <-timer.C:
-			l.next()
+			l.runNextDue()
 		}
-		if len(l.agenda) > 0 {
-			timer.Reset(time.Until(together(l.agenda[0].due)))
+		if len(l.schedule) > 0 {
+			timer.Reset(time.Until(roundUpToResolution(l.schedule[0].due)))
 		}
 	}
 }
 
 // timerResolution batches the probes that are due at about the same time, because waking up separately for each of
 // 10,000 probes per second would waste CPU time.
-const atOnce = 5 * time.Millisecond
+const timerResolution = 5 * time.Millisecond
 
-func together(due time.Time) time.Time { return due.Add(atOnce - 1).Truncate(atOnce) }
+func roundUpToResolution(due time.Time) time.Time {
+	return due.Add(timerResolution - 1).Truncate(timerResolution)
+}
 
 func (l *loop) lastAnswer(k Key) Answer {
 	if w := l.watcherOf(k); w != nil {
-		return w.answered
+		return w.lastAnswer
 	}
 	return Answer{}
 }
 
 // runNextDue runs the first scheduled watcher if it is due. It runs only one, so that a response does not have to wait
 // behind the timeouts of many endpoints.
-func (l *loop) next() {
+func (l *loop) runNextDue() {
 	now := time.Now()
-	if len(l.agenda) > 0 && !now.Before(l.agenda[0].due) {
-		w := l.agenda[0]
-		w.onTime(now)
-		l.settle(w)
+	if len(l.schedule) > 0 && !now.Before(l.schedule[0].due) {
+		w := l.schedule[0]
+		w.onTimer(now)
+		l.reschedule(w)
 	}
 }
 
 // dispatch passes an event to its watcher, unless the watcher has dropped the connection or inquiry, or has stopped. If
 // a persistent connection ends, the other watchers of the address check at once. The end of a one-shot connection is
 // only a failed check, and triggers no others.
-func (l *loop) hear(e event) {
-	if w := e.watcher; w.expects(e) {
+func (l *loop) dispatch(e event) {
+	if w := e.watcher; w.isCurrent(e) {
 		w.handle(e)
-		l.settle(w)
-		if (e.kind == broke || e.kind == closed) && e.line.way.stays() && len(l.at[w.target.Addr]) > 1 {
-			l.check(w.target.Addr)
+		l.reschedule(w)
+		if (e.kind == eventBroken || e.kind == eventClosed) && e.source.mode.isPersistent() && len(l.byAddr[w.target.Addr]) > 1 {
+			l.checkNow(w.target.Addr)
 		}
 	} else if e.conn != nil {
 		e.conn.Close()
@@ -152,65 +154,65 @@ func (l *loop) hear(e event) {
 
 // checkNow schedules an immediate probe for the watchers of addr that have no persistent connection, because they
 // cannot notice a failure by themselves.
-func (l *loop) check(addr netip.AddrPort) {
-	for _, w := range l.at[addr] {
-		if !w.way().stays() {
-			w.tick = time.Now()
-			l.settle(w)
+func (l *loop) checkNow(addr netip.AddrPort) {
+	for _, w := range l.byAddr[addr] {
+		if !w.mode().isPersistent() {
+			w.nextTick = time.Now()
+			l.reschedule(w)
 		}
 	}
 }
 
 // crossCheck probes all endpoints of a small fleet at once, because one of them is overdue. Otherwise the endpoints at
 // which EDS servers take turns would be checked too late to show whether all of them are affected.
-func (l *loop) compare(now time.Time) {
-	if len(l.watched) > smallFleet {
+func (l *loop) crossCheck(now time.Time) {
+	if len(l.watched) > smallFleetSize {
 		return
 	}
-	for _, w := range slices.Clone(l.agenda) { // Iterate over a copy, because reschedule reorders the heap.
-		if !w.waiting && !w.judge.gone && now.Before(w.tick) {
-			w.tick = now
-			l.settle(w)
+	for _, w := range slices.Clone(l.schedule) { // Iterate over a copy, because reschedule reorders the heap.
+		if !w.waiting && !w.detector.down && now.Before(w.nextTick) {
+			w.nextTick = now
+			l.reschedule(w)
 		}
 	}
 }
 
 // reschedule publishes w's evidence and updates its place in the schedule. It must be called after every change to a
 // watcher.
-func (l *loop) settle(w *watcher) {
-	w.tell(time.Now())
-	l.agenda.put(w, w.next())
+func (l *loop) reschedule(w *watcher) {
+	w.publish(time.Now())
+	l.schedule.put(w, w.nextDue())
 }
 
 // setTargets starts and stops watchers to match targets. Each new watcher gets a random phase, so that probes are
 // spread evenly over time.
-func (l *loop) watch(targets []*Target) {
-	var fresh []*Target
-	slicediff.Shared(l.watched, targets, CompareTargets, func(was, now *Target) {
-		if was != nil && now != nil && *was == *now {
+func (l *loop) setTargets(targets []*Target) {
+	var added []*Target
+	slicediff.Shared(l.watched, targets, CompareTargets, func(prev, next *Target) {
+		if prev != nil && next != nil && *prev == *next {
 			return
 		}
-		if was != nil {
-			l.drop(l.watcherOf(was.Key))
+		if prev != nil {
+			l.removeWatcher(l.watcherOf(prev.Key))
 		}
-		if now == nil {
-			l.forget(was.Key)
+		if next == nil {
+			l.deleteEvidence(prev.Key)
 		} else {
-			fresh = append(fresh, now)
+			added = append(added, next)
 		}
 	})
 	l.watched = targets
-	first := l.firstProbe(len(fresh))
-	for _, t := range fresh {
+	first := l.firstProbeTimes(len(added))
+	for _, t := range added {
 		w := newWatcher(l, t, first())
-		l.at[t.Addr] = append(l.at[t.Addr], w)
-		l.settle(w)
+		l.byAddr[t.Addr] = append(l.byAddr[t.Addr], w)
+		l.reschedule(w)
 	}
 }
 
 // watcherOf returns the watcher of an endpoint, or nil if it is not watched.
 func (l *loop) watcherOf(k Key) *watcher {
-	for _, w := range l.at[k.Addr] {
+	for _, w := range l.byAddr[k.Addr] {
 		if w.target.ID == k.ID {
 			return w
 		}
@@ -219,18 +221,18 @@ func (l *loop) watcherOf(k Key) *watcher {
 }
 
 // removeWatcher stops w and removes it from the loop.
-func (l *loop) drop(w *watcher) {
+func (l *loop) removeWatcher(w *watcher) {
 	w.stop()
-	l.agenda.remove(w)
+	l.schedule.remove(w)
 	addr := w.target.Addr
-	if l.at[addr] = slices.DeleteFunc(l.at[addr], func(other *watcher) bool { return other == w }); len(l.at[addr]) == 0 {
-		delete(l.at, addr)
+	if l.byAddr[addr] = slices.DeleteFunc(l.byAddr[addr], func(other *watcher) bool { return other == w }); len(l.byAddr[addr]) == 0 {
+		delete(l.byAddr, addr)
 	}
 }
 
 // firstProbeTimes returns a generator for the times of the first probes of n new endpoints. A few are probed at once.
 // Many are spread out, because connecting is the most expensive part of probing.
-func (l *loop) firstProbe(n int) func() time.Time {
+func (l *loop) firstProbeTimes(n int) func() time.Time {
 	now, interval := time.Now(), l.opts.Interval
 	if round := FirstRound(n, interval); round > 0 {
 		return func() time.Time { return now.Add(rand.N(round)) }
@@ -250,7 +252,7 @@ func FirstRound(n int, interval time.Duration) time.Duration {
 
 // stop stops all watchers. It keeps their evidence, which is still valid.
 func (l *loop) stop() {
-	for _, w := range l.agenda {
+	for _, w := range l.schedule {
 		w.stop()
 	}
 }

@@ -260,7 +260,7 @@ func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 			s.do(i, "slow/0s")
 		}
 		s.do(0, "thaw")
-		s.pass(lateFor + 2*time.Second)
+		s.pass(timeoutMemory + 2*time.Second)
 		s.do(0, "freeze")
 		s.pass(2501 * time.Millisecond)
 		s.want(0, Silent) // no endpoint is late any more

@@ -40,7 +40,7 @@ func TestManyEndpointsAreConnectedGradually(t *testing.T) {
 		{10_000, time.Second, 5 * time.Second}, {10_000, 10 * time.Second, 10 * time.Second}, {10_000, 100 * time.Millisecond, 5 * time.Second},
 	} {
 		began := time.Now()
-		first := newLoop(t.Context(), New(Options{Interval: tt.interval})).firstProbe(tt.n)
+		first := newLoop(t.Context(), New(Options{Interval: tt.interval})).firstProbeTimes(tt.n)
 		var last time.Duration
 		for range tt.n {
 			last = max(last, first().Sub(began))
@@ -80,7 +80,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 				if n := len(s.port(0).get().dials); n > 5*61 {
 					t.Errorf("%s, %v: %d dials in a minute", kind, words, n)
 				}
-				if n := s.port(0).open(); n > maxLines {
+				if n := s.port(0).open(); n > maxConns {
 					t.Errorf("%s, %v: %d connections", kind, words, n)
 				}
 			})
@@ -96,7 +96,7 @@ func TestUnwantedConnectionIsClosed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.hear(event{kind: connected, watcher: newWatcher(l, &s.targets[0], time.Now()), line: &line{}, conn: conn})
+		l.dispatch(event{kind: eventConnected, watcher: newWatcher(l, &s.targets[0], time.Now()), source: &probeConn{}, conn: conn})
 		if n := s.port(0).open(); n > 0 {
 			t.Errorf("%d connections are open", n)
 		}
@@ -167,32 +167,32 @@ func TestCrowdIsThoseThatAreWatched(t *testing.T) {
 		l := newLoop(t.Context(), s.p)
 		want := func(all, late int) {
 			t.Helper()
-			if want := (crowd{all: all, late: late, troubled: late}); l.crowd != want || len(l.agenda) != len(l.watched) {
-				t.Errorf("%+v, want %+v; %d due of %d", l.crowd, want, len(l.agenda), len(l.watched))
+			if want := (timeoutCounts{total: all, timedOut: late, slow: late}); l.timeouts != want || len(l.schedule) != len(l.watched) {
+				t.Errorf("%+v, want %+v; %d due of %d", l.timeouts, want, len(l.schedule), len(l.watched))
 			}
 		}
-		l.watch(listOf(s.targets))
+		l.setTargets(listOf(s.targets))
 		want(3, 0)
-		for _, w := range slices.Clone(l.agenda) {
-			w.lateAt = time.Now()
-			l.settle(w)
+		for _, w := range slices.Clone(l.schedule) {
+			w.lastTimeoutAt = time.Now()
+			l.reschedule(w)
 		}
 		want(3, 3)
-		l.watch(listOf(s.targets[1:]))
+		l.setTargets(listOf(s.targets[1:]))
 		want(2, 2)
 		w := l.watcherOf(s.targets[1].Key)
-		w.judge.gone = true
-		l.settle(w)
+		w.detector.down = true
+		l.reschedule(w)
 		want(1, 1)
-		w.judge.gone = false
-		l.settle(w)
+		w.detector.down = false
+		l.reschedule(w)
 		want(2, 1)
-		s.pass(lateFor + 1)
-		for _, w := range slices.Clone(l.agenda) {
-			l.settle(w)
+		s.pass(timeoutMemory + 1)
+		for _, w := range slices.Clone(l.schedule) {
+			l.reschedule(w)
 		}
 		want(2, 0)
-		l.watch(nil)
+		l.setTargets(nil)
 		want(0, 0)
 	})
 }

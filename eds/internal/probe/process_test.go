@@ -261,7 +261,7 @@ func beProber(arg string) error {
 				fmt.Println(last)
 			}
 		}
-		if !woke && !firstVerdict.IsZero() && p.Woke().After(firstVerdict) {
+		if !woke && !firstVerdict.IsZero() && p.ResumedAt().After(firstVerdict) {
 			woke = true
 			fmt.Println("woke")
 		}

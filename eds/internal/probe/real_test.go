@@ -258,14 +258,14 @@ func TestUDPPortIsUnreachableOnlyWhereNothingListens(t *testing.T) {
 	defer conn.Close()
 	port := conn.LocalAddr().(*net.UDPAddr).AddrPort()
 	w := &watcher{loop: newLoop(t.Context(), New(Options{}))}
-	if said := w.knockUDP(t.Context(), port); said != noAnswer {
+	if said := w.checkUDPPort(t.Context(), port); said != resultNoAnswer {
 		t.Errorf("an open port says %v", said)
 	}
 	if n, _, err := conn.ReadFromUDPAddrPort(make([]byte, 1)); n != 0 || err != nil {
 		t.Errorf("it received %d bytes (%v), want an empty packet", n, err)
 	}
 	conn.Close()
-	if said := w.knockUDP(t.Context(), port); said != refuses {
+	if said := w.checkUDPPort(t.Context(), port); said != resultRefused {
 		t.Errorf("a closed port says %v", said)
 	}
 }

@@ -11,18 +11,18 @@ import (
 // has vanished. This shortcut only applies while all other endpoints respond and none has timed out recently.
 // Otherwise, only timeouts decide.
 const (
-	resentAfter = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
+	minRetransmitTimeout = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
 
 	// A response is overdue after this time plus twice the endpoint's slowest response.
-	overdueAfter = 50 * time.Millisecond
-	vanishAfter  = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
-	seekLeast    = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
-	seekEvery    = 200 * time.Millisecond
-	seekMore     = 150 * time.Millisecond // Added if others are overdue too, or this process was short of CPU time.
+	overdueAfter    = 50 * time.Millisecond
+	vanishAfter     = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
+	minSearchTime   = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
+	searchInterval  = 200 * time.Millisecond
+	searchExtension = 150 * time.Millisecond // Added if others are overdue too, or this process was short of CPU time.
 
 	// maxOverdue disables the search once this many other endpoints are overdue at the same time. Garbage collection
 	// pauses are common, and each search costs packets.
-	overdueMost = 8
+	maxOverdue = 8
 )
 
 // silence is the period since the first probe that is still unanswered.
@@ -34,8 +34,8 @@ type silence struct {
 // overdueAt returns when the response that w is waiting for becomes overdue, and whether that is still to come. On a
 // one-shot connection any response may be slow, so it takes half of the timeout.
 func (w *watcher) overdueAt() (at time.Time, pending bool) {
-	pending = !w.silence.since.IsZero() && !w.silence.overdue && !w.judge.gone
-	if !w.way().stays() {
+	pending = !w.silence.since.IsZero() && !w.silence.overdue && !w.detector.down
+	if !w.mode().isPersistent() {
 		return w.silence.since.Add(w.timeout() / 2), pending
 	}
 	return w.silence.since.Add(overdueAfter + 2*w.slowest), pending
@@ -45,33 +45,33 @@ func (w *watcher) overdueAt() (at time.Time, pending bool) {
 // allows for two round trips, which an answer relayed by other members takes.
 func (w *watcher) onOverdue(now time.Time) {
 	w.silence.overdue = true
-	w.loop.compare(now)
-	if w.way().stays() && w.judge.verdict == Good && !w.place.late && w.calm() && w.inquiry == nil && w.target.Gossip.IsValid() {
-		w.seek(max(seekLeast+2*w.slowest, w.silence.since.Add(vanishAfter).Sub(now)))
+	w.loop.crossCheck(now)
+	if w.mode().isPersistent() && w.detector.verdict == Good && !w.timeoutStatus.timedOut && w.othersAreHealthy() && w.inquiry == nil && w.target.Gossip.IsValid() {
+		w.searchHost(max(minSearchTime+2*w.slowest, w.silence.since.Add(vanishAfter).Sub(now)))
 	}
 }
 
 // othersAreHealthy reports whether no other endpoint has timed out recently, and only few are overdue.
-func (w *watcher) calm() bool {
-	others := w.loop.crowd.others(w.place)
-	return others.late == 0 && others.overdue < overdueMost
+func (w *watcher) othersAreHealthy() bool {
+	others := w.loop.timeouts.without(w.timeoutStatus)
+	return others.timedOut == 0 && others.overdue < maxOverdue
 }
 
 // decayingMax returns the new value of an endpoint's slowest response time, in which older responses count less and
 // less.
-func slower(slowest, took time.Duration) time.Duration { return max(took, slowest-slowest/16) }
+func decayingMax(slowest, took time.Duration) time.Duration { return max(took, slowest-slowest/16) }
 
 // searchHost looks for any sign of life from the endpoint's host, for at most d.
-func (w *watcher) seek(d time.Duration) {
-	w.inquire(sought)
-	w.question(anySign, func(ctx context.Context) word {
+func (w *watcher) searchHost(d time.Duration) {
+	w.startInquiry(eventHostResult)
+	w.askWitness(witnessHost, func(ctx context.Context) witnessResult {
 		ctx, cancel := context.WithTimeout(ctx, d)
 		defer cancel()
 		signs := make(chan struct{}, 1)
-		for again := false; ; again = true {
-			for _, sign := range w.signs(again) {
+		for isRetry := false; ; isRetry = true {
+			for _, check := range w.hostChecks(isRetry) {
 				w.loop.wg.Go(func() {
-					if sign(ctx, *w.target) {
+					if check(ctx, *w.target) {
 						select {
 						case signs <- struct{}{}:
 						default:
@@ -81,33 +81,33 @@ func (w *watcher) seek(d time.Duration) {
 			}
 			select {
 			case <-signs:
-				return answers
+				return resultAnswered
 			case <-ctx.Done():
-				return noAnswer
-			case <-time.After(seekEvery):
+				return resultNoAnswer
+			case <-time.After(searchInterval):
 			}
 		}
 	})
 }
 
 // hostChecks returns the ways to get a sign of life from a host. Other members are only asked on a retry.
-func (w *watcher) signs(again bool) []func(context.Context, Target) bool {
-	signs := []func(context.Context, Target) bool{w.kernel}
+func (w *watcher) hostChecks(isRetry bool) []func(context.Context, Target) bool {
+	checks := []func(context.Context, Target) bool{w.kernelResponds}
 	if w.loop.opts.Ping != nil {
-		signs = append(signs, w.loop.opts.Ping)
+		checks = append(checks, w.loop.opts.Ping)
 	}
-	if again && w.loop.opts.Elsewhere != nil {
-		signs = append(signs, w.loop.opts.Elsewhere)
+	if isRetry && w.loop.opts.Elsewhere != nil {
+		checks = append(checks, w.loop.opts.Elsewhere)
 	}
-	return signs
+	return checks
 }
 
 // kernelResponds reports whether the gossip port accepts or refuses a connection, either of which shows that the host
 // is up. If this process lacks the resources to dial, it assumes that the host is up.
-func (w *watcher) kernel(ctx context.Context, t Target) bool {
+func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", t.Gossip.String())
 	if err != nil {
-		return dialFailure(err) != unreachable
+		return classifyDialError(err) != eventUnreachable
 	}
 	_ = conn.Close()
 	return true
@@ -116,15 +116,15 @@ func (w *watcher) kernel(ctx context.Context, t Target) bool {
 // onHostResult acts on the result of searchHost. If this process was short of CPU time, an answer may be waiting
 // unread, so a short extension is enough to find it. If the silence overlaps with that of another vanished host, they
 // may have a common cause, and timeouts decide.
-func (w *watcher) onSought(said word) {
-	since, common := w.inquiry.since, w.silence.since.Before(w.loop.vanishedAt)
+func (w *watcher) onHostResult(result witnessResult) {
+	since, overlaps := w.inquiry.since, w.silence.since.Before(w.loop.vanishedAt)
 	w.endInquiry()
 	switch {
-	case said == answers || w.judge.gone || common || !w.calm(): // Leave the verdict to the timeouts.
-	case w.loop.crowd.others(w.place).overdue > 0 || w.loop.pulse.slowSince(since) || !w.loop.heardAt.After(since):
-		w.seek(seekMore)
+	case result == resultAnswered || w.detector.down || overlaps || !w.othersAreHealthy(): // Leave the verdict to the timeouts.
+	case w.loop.timeouts.without(w.timeoutStatus).overdue > 0 || w.loop.pauses.starvedSince(since) || !w.loop.lastResponseAt.After(since):
+		w.searchHost(searchExtension)
 	default:
-		w.judge.vanished()
+		w.detector.onHostVanished()
 		w.loop.vanishedAt = time.Now()
 	}
 }

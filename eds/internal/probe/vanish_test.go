@@ -57,7 +57,7 @@ func TestHostThatOthersReachHasNotVanished(t *testing.T) {
 func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 	const way = 80 * time.Millisecond
 	calmly(t, 10, func(s *stage) {
-		s.pass(lateFor) // the first answers took as long as if packets had been lost
+		s.pass(timeoutMemory) // the first answers took as long as if packets had been lost
 		s.do(5, "dark")
 		for range 30 {
 			s.pass(100 * time.Millisecond)
@@ -88,7 +88,7 @@ func TestNothingVanishesWhileThisProcessIsSlow(t *testing.T) {
 		s.do(5, "dark")
 		for range 12 {
 			s.pass(100 * time.Millisecond)
-			s.p.pulse.slow.Store(int64(time.Since(s.p.pulse.start)))
+			s.p.pauses.lastLateTick.Store(int64(time.Since(s.p.pauses.start)))
 			if s.want(5, Good); t.Failed() {
 				return
 			}

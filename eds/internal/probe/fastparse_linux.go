@@ -13,14 +13,14 @@ import (
 
 // parseSimpleResponse is a fast path that parses b without net/http. It only succeeds if b is exactly one HTTP/1.1
 // response that has a Content-Length and keeps the connection open. For anything unusual, ok is false.
-func readPlain(b []byte) (status int, id uuid.UUID, ok bool) {
+func parseSimpleResponse(b []byte) (status int, id uuid.UUID, ok bool) {
 	head, body, whole := bytes.Cut(b, []byte("\r\n\r\n"))
 	first, rest, _ := bytes.Cut(head, []byte("\r\n"))
 	code, plain := bytes.CutPrefix(first, []byte("HTTP/1.1 "))
-	if !whole || !plain || len(code) < 4 || code[3] != ' ' || !printable(code) {
+	if !whole || !plain || len(code) < 4 || code[3] != ' ' || !isPrintable(code) {
 		return 0, uuid.Nil, false
 	}
-	status = number(code[:3])
+	status = parseDecimal(code[:3])
 	if status < 200 || status == http.StatusNoContent || status == http.StatusNotModified {
 		return 0, uuid.Nil, false
 	}
@@ -30,15 +30,15 @@ func readPlain(b []byte) (status int, id uuid.UUID, ok bool) {
 		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
 		name, value, field := bytes.Cut(line, []byte(": "))
 		switch {
-		case !field || !usual(name, value):
+		case !field || !isSimpleHeader(name, value):
 			return 0, uuid.Nil, false
-		case is(name, "Content-Length") && length < 0 && len(value) < 4:
-			if length = number(value); length < 0 {
+		case isHeader(name, "Content-Length") && length < 0 && len(value) < 4:
+			if length = parseDecimal(value); length < 0 {
 				return 0, uuid.Nil, false
 			}
-		case is(name, fleet.IDHeader) && id == uuid.Nil:
-			id = answererOf(value)
-		case is(name, "Content-Length"), is(name, "Transfer-Encoding"), is(name, "Connection"), is(name, fleet.IDHeader):
+		case isHeader(name, fleet.IDHeader) && id == uuid.Nil:
+			id = parseResponderID(value)
+		case isHeader(name, "Content-Length"), isHeader(name, "Transfer-Encoding"), isHeader(name, "Connection"), isHeader(name, fleet.IDHeader):
 			return 0, uuid.Nil, false
 		}
 	}
@@ -46,7 +46,7 @@ func readPlain(b []byte) (status int, id uuid.UUID, ok bool) {
 }
 
 // parseDecimal parses a small unsigned number. It returns -1 if digits is not one.
-func number(digits []byte) int {
+func parseDecimal(digits []byte) int {
 	n, err := strconv.ParseUint(string(digits), 10, 16)
 	if err != nil {
 		return -1
@@ -54,19 +54,19 @@ func number(digits []byte) int {
 	return int(n)
 }
 
-func is(name []byte, header string) bool { return bytes.EqualFold(name, []byte(header)) }
+func isHeader(name []byte, header string) bool { return bytes.EqualFold(name, []byte(header)) }
 
 // isSimpleHeader reports whether a header's name has only letters and dashes, and its value is printable text without a
 // leading or trailing space.
-func usual(name, value []byte) bool {
+func isSimpleHeader(name, value []byte) bool {
 	for _, c := range name {
 		if c != '-' && (c|0x20 < 'a' || c|0x20 > 'z') {
 			return false
 		}
 	}
-	return len(name) > 0 && len(value) > 0 && value[0] != ' ' && value[len(value)-1] != ' ' && printable(value)
+	return len(name) > 0 && len(value) > 0 && value[0] != ' ' && value[len(value)-1] != ' ' && isPrintable(value)
 }
 
-func printable(text []byte) bool {
+func isPrintable(text []byte) bool {
 	return !slices.ContainsFunc(text, func(c byte) bool { return c < ' ' || c > '~' })
 }

@@ -10,27 +10,27 @@ import (
 
 func TestPulseNoticesAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPulse()
-		time.Sleep(beatLate / 2)
-		if asked := time.Now(); p.beat() || p.asleepSince(asked) {
+		p := newPauseDetector()
+		time.Sleep(pauseThreshold / 2)
+		if asked := time.Now(); p.tick() || p.pausedSince(asked) {
 			t.Error("half a second is no pause")
 		}
 		before := time.Now()
-		time.Sleep(beatLate)
-		if !p.asleepSince(time.Now()) {
+		time.Sleep(pauseThreshold)
+		if !p.pausedSince(time.Now()) {
 			t.Error("asleep before the late beat")
 		}
-		if !p.beat() || !p.asleepSince(before) {
+		if !p.tick() || !p.pausedSince(before) {
 			t.Error("a late beat went unnoticed")
 		}
-		if at := p.wokeAt(); !at.Equal(time.Now()) {
+		if at := p.resumedAt(); !at.Equal(time.Now()) {
 			t.Errorf("woke at %v", at)
 		}
-		time.Sleep(beatEvery)
-		if p.beat() || p.asleepSince(time.Now()) {
+		time.Sleep(pauseTickInterval)
+		if p.tick() || p.pausedSince(time.Now()) {
 			t.Error("it is awake again")
 		}
-		if !p.asleepSince(before) {
+		if !p.pausedSince(before) {
 			t.Error("what was asked before the pause proves nothing later either")
 		}
 	})
@@ -39,16 +39,16 @@ func TestPulseNoticesAPause(t *testing.T) {
 // The clock that counts what has passed stands still while the machine sleeps.
 func TestPulseNoticesThatTheMachineSlept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPulse()
-		time.Sleep(beatEvery)
-		p.beat()
-		p.ahead.Add(-int64(beatLate)) // the wall clock shows a second more
-		if !p.asleepSince(time.Now()) || !p.beat() {
+		p := newPauseDetector()
+		time.Sleep(pauseTickInterval)
+		p.tick()
+		p.lastLead.Add(-int64(pauseThreshold)) // the wall clock shows a second more
+		if !p.pausedSince(time.Now()) || !p.tick() {
 			t.Error("it went unnoticed")
 		}
-		time.Sleep(beatEvery)
-		p.ahead.Add(int64(beatLate)) // it is set back
-		if p.beat() {
+		time.Sleep(pauseTickInterval)
+		p.lastLead.Add(int64(pauseThreshold)) // it is set back
+		if p.tick() {
 			t.Error("a clock that is set back is no pause")
 		}
 	})
@@ -60,8 +60,8 @@ func TestProberThatIsStartedLateDidNotSleep(t *testing.T) {
 		time.Sleep(time.Minute)
 		go p.Run(t.Context())
 		s.pass(time.Second)
-		if !p.Woke().IsZero() || drain(p.Changed()) {
-			t.Errorf("woke at %v", p.Woke())
+		if !p.ResumedAt().IsZero() || drain(p.Changed()) {
+			t.Errorf("woke at %v", p.ResumedAt())
 		}
 	})
 }
@@ -83,19 +83,19 @@ func TestPauseRightAfterTheProberStartsIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Options{})
 		started := time.Now()
-		pause := sync.OnceFunc(func() { p.pulse.last.Add(-int64(beatLate)) })
+		pause := sync.OnceFunc(func() { p.pauses.lastTick.Add(-int64(pauseThreshold)) })
 		go p.Run(hookedContext{t.Context(), pause})
-		time.Sleep(beatEvery)
+		time.Sleep(pauseTickInterval)
 		synctest.Wait()
-		if p.Woke().IsZero() || !p.AsleepSince(started) || !drain(p.Changed()) {
-			t.Errorf("the pause was not reported: Woke() = %v", p.Woke())
+		if p.ResumedAt().IsZero() || !p.PausedSince(started) || !drain(p.Changed()) {
+			t.Errorf("the pause was not reported: Woke() = %v", p.ResumedAt())
 		}
 	})
 }
 
 // sleep makes it look as if the process had been paused until now.
 func (s *stage) sleep() {
-	s.p.pulse.last.Add(-int64(beatLate))
+	s.p.pauses.lastTick.Add(-int64(pauseThreshold))
 }
 
 func TestNoVerdictAfterAPause(t *testing.T) {
@@ -108,7 +108,7 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 			s.sleep()
 			s.pass(400 * time.Millisecond)
 		}
-		if woke := s.p.Woke(); time.Since(woke) > 500*time.Millisecond || !drain(s.p.Changed()) {
+		if woke := s.p.ResumedAt(); time.Since(woke) > 500*time.Millisecond || !drain(s.p.Changed()) {
 			t.Errorf("woke %v ago", time.Since(woke))
 		}
 		for i := range s.targets {
@@ -140,13 +140,13 @@ func TestProofHoldsAlsoAfterSleep(t *testing.T) {
 func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now())
-		w.judge.verdict, w.judge.silent, w.judge.enough = Good, silentAfter, silentAfter
-		w.inquiry = &inquiry{cancel: func() {}, about: pinged, since: time.Now()}
-		s.pass(2 * beatLate)
+		w.detector.verdict, w.detector.timeouts, w.detector.timeoutsNeeded = Good, timeoutThreshold, timeoutThreshold
+		w.inquiry = &inquiry{cancel: func() {}, kind: eventPingResult, since: time.Now()}
+		s.pass(2 * pauseThreshold)
 		s.sleep()
-		w.handle(event{kind: pinged, inquiry: w.inquiry, said: noAnswer})
-		if w.judge.verdict != Good || w.inquiry != nil {
-			t.Errorf("%q", w.judge.verdict)
+		w.handle(event{kind: eventPingResult, inquiry: w.inquiry, result: resultNoAnswer})
+		if w.detector.verdict != Good || w.inquiry != nil {
+			t.Errorf("%q", w.detector.verdict)
 		}
 	})
 }
@@ -154,20 +154,20 @@ func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
 func TestTimerThatIsLateCountsForNothing(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
 		s.port(0).set(func(h *host) { h.dark = true })
-		go s.p.pulse.run(t.Context(), func() {})
+		go s.p.pauses.run(t.Context(), func() {})
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now().Add(time.Hour))
 		w.probe(time.Now())
 		for range 10 {
-			s.pass(DefaultTimeout + timerLate + 1)
-			w.onTime(time.Now())
+			s.pass(DefaultTimeout + maxTimerDelay + 1)
+			w.onTimer(time.Now())
 		}
-		if w.judge.silent > 0 || w.tried {
-			t.Errorf("%d time-outs", w.judge.silent)
+		if w.detector.timeouts > 0 || w.probed {
+			t.Errorf("%d time-outs", w.detector.timeouts)
 		}
-		s.pass(DefaultTimeout + timerLate)
-		w.onTime(time.Now())
-		if w.judge.silent != 1 {
-			t.Errorf("%d time-outs, want 1", w.judge.silent)
+		s.pass(DefaultTimeout + maxTimerDelay)
+		w.onTimer(time.Now())
+		if w.detector.timeouts != 1 {
+			t.Errorf("%d time-outs, want 1", w.detector.timeouts)
 		}
 	})
 }

@@ -5,8 +5,8 @@ package probe
 import "net"
 
 // poller is only implemented on Linux. Elsewhere, each connection has its own reader goroutine.
-type sockets struct{}
+type poller struct{}
 
-func (*sockets) close() {}
+func (*poller) close() {}
 
-func (*loop) follow(net.Conn, hearing, func(error)) wire { return nil }
+func (*loop) addToPoller(net.Conn, responseFunc, func(error)) requestWriter { return nil }

@@ -31,7 +31,7 @@ type heard struct {
 }
 
 func hear(b []byte) (all []heard) {
-	readAnswers(bytes.NewReader(b), func(good bool, id uuid.UUID, whole bool) bool {
+	readResponses(bytes.NewReader(b), func(good bool, id uuid.UUID, whole bool) bool {
 		if whole {
 			all = append(all, heard{good, id})
 		}
@@ -42,7 +42,7 @@ func hear(b []byte) (all []heard) {
 
 func TestPlainAnswersAreReadWithoutHTTPs(t *testing.T) {
 	for text, want := range sentAnswers {
-		if _, _, ok := readPlain([]byte(text)); ok != want {
+		if _, _, ok := parseSimpleResponse([]byte(text)); ok != want {
 			t.Errorf("%q: %t", text, ok)
 		}
 	}
@@ -54,7 +54,7 @@ func FuzzAnswersAreReadAsHTTPDoes(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		status, id, plain := readPlain(b)
+		status, id, plain := parseSimpleResponse(b)
 		if !plain {
 			return // net/http reads it
 		}

@@ -14,40 +14,40 @@ import (
 
 // poller reads the responses on all persistent connections from one goroutine, using epoll. A goroutine per connection
 // would add 5 KB to each endpoint, which would double its cost.
-type sockets struct {
-	epoll  int
-	queue  *os.File // The epoll descriptor as a file, so that Go's network poller can wait on it.
-	buffer [4 << 10]byte
-	wg     sync.WaitGroup
+type poller struct {
+	epoll     int
+	epollFile *os.File // The epoll descriptor as a file, so that Go's network poller can wait on it.
+	buffer    [4 << 10]byte
+	wg        sync.WaitGroup
 
-	mu  sync.Mutex
-	all map[int32]*socket // Keyed by file descriptor.
+	mu      sync.Mutex
+	sockets map[int32]*socket // Keyed by file descriptor.
 }
 
 // socket is a connection that has been moved from Go's network poller to a poller.
 type socket struct {
-	in    *sockets
-	fd    int32
-	owner io.Closer // The original connection. Closing it updates the count of descriptors in use.
-	yield hearing
-	broke func(error)
-	other *os.File // Owns fd once a response has needed the full HTTP parser. Guarded by poller.mu.
+	poller   *poller
+	fd       int32
+	owner    io.Closer // The original connection. Closing it updates the count of descriptors in use.
+	yield    responseFunc
+	onBroken func(error)
+	fallback *os.File // Owns fd once a response has needed the full HTTP parser. Guarded by poller.mu.
 }
 
 // detacher is a connection that can hand over its file descriptor. It must still be closed afterwards.
 type detacher interface{ Detach() (fd int, err error) }
 
-func newSockets() (*sockets, error) {
+func newPoller() (*poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
-	return socketsOn(fd)
+	return newPollerFromFD(fd)
 }
 
 // newPollerFromFD takes ownership of an epoll descriptor. It fails if Go's network poller cannot register the
 // descriptor, because no response would ever be read.
-func socketsOn(epoll int) (*sockets, error) {
+func newPollerFromFD(epoll int) (*poller, error) {
 	if err := unix.SetNonblock(epoll, true); err != nil { // Go only polls non-blocking descriptors.
 		_ = unix.Close(epoll)
 		return nil, os.NewSyscallError("fcntl", err)
@@ -57,52 +57,52 @@ func socketsOn(epoll int) (*sockets, error) {
 		_ = queue.Close()
 		return nil, err
 	}
-	s := &sockets{epoll: epoll, queue: queue, all: make(map[int32]*socket)}
+	s := &poller{epoll: epoll, epollFile: queue, sockets: make(map[int32]*socket)}
 	s.wg.Go(s.run)
 	return s, nil
 }
 
 // close stops all of the poller's goroutines. The sockets must already be closed.
-func (s *sockets) close() {
+func (s *poller) close() {
 	if s == nil {
 		return
 	}
-	_ = s.queue.Close()
+	_ = s.epollFile.Close()
 	s.wg.Wait()
 }
 
 // addToPoller moves conn to the poller. The poller calls yield for each response, and onBroken when the connection
 // ends, with the same errors as readResponses. It returns the replacement for conn, or nil if conn cannot be moved.
-func (l *loop) follow(conn net.Conn, yield hearing, broke func(error)) wire {
+func (l *loop) addToPoller(conn net.Conn, yield responseFunc, onBroken func(error)) requestWriter {
 	d, ok := conn.(detacher)
 	if !ok {
 		return nil
 	}
-	if l.sockets == nil {
-		s, err := newSockets()
+	if l.poller == nil {
+		s, err := newPoller()
 		if err != nil {
 			return nil
 		}
-		l.sockets = s
+		l.poller = s
 	}
-	s := l.sockets
+	s := l.poller
 	fd, err := d.Detach()
 	if err != nil {
 		return nil
 	}
-	k := &socket{in: s, fd: int32(fd), owner: conn, yield: yield, broke: broke}
+	k := &socket{poller: s, fd: int32(fd), owner: conn, yield: yield, onBroken: onBroken}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all[k.fd] = k
+	s.sockets[k.fd] = k
 	if err := unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: k.fd}); err != nil {
-		s.readUnusual(k, nil) // The kernel limits the number of epoll watches.
+		s.startFallbackReader(k, nil) // The kernel limits the number of epoll watches.
 	}
 	return k
 }
 
 // run reads responses until the epoll descriptor is closed.
-func (s *sockets) run() {
-	queue, err := s.queue.SyscallConn()
+func (s *poller) run() {
+	queue, err := s.epollFile.SyscallConn()
 	if err != nil {
 		return // The descriptor is already closed.
 	}
@@ -122,10 +122,10 @@ func (s *sockets) run() {
 
 // read handles the data that one socket has received. The socket may have been closed and its descriptor reused. That
 // is harmless: either there is nothing to read yet, or the data belongs to the new socket.
-func (s *sockets) read(fd int32) {
+func (s *poller) read(fd int32) {
 	s.mu.Lock()
-	k := s.all[fd]
-	if k == nil || k.other != nil {
+	k := s.sockets[fd]
+	if k == nil || k.fallback != nil {
 		s.mu.Unlock()
 		return
 	}
@@ -134,38 +134,38 @@ func (s *sockets) read(fd int32) {
 		s.mu.Unlock()
 		return
 	}
-	status, id, plain := readPlain(s.buffer[:max(n, 0)])
-	if !plain {
+	status, id, simple := parseSimpleResponse(s.buffer[:max(n, 0)])
+	if !simple {
 		_ = unix.EpollCtl(s.epoll, unix.EPOLL_CTL_DEL, int(fd), nil)
 		if n > 0 {
-			s.readUnusual(k, bytes.Clone(s.buffer[:n]))
+			s.startFallbackReader(k, bytes.Clone(s.buffer[:n]))
 		}
 	}
 	s.mu.Unlock()
 	switch {
-	case plain:
+	case simple:
 		k.yield(status < 300, id, true)
 	case n == 0:
-		k.broke(io.EOF)
+		k.onBroken(io.EOF)
 	case n < 0:
-		k.broke(err)
+		k.onBroken(err)
 	}
 }
 
 // startFallbackReader hands k to its own goroutine, which uses the full HTTP parser. It does not allocate another
 // descriptor, because running out of them must not count against the endpoint. The caller must hold s.mu.
-func (s *sockets) readUnusual(k *socket, first []byte) {
-	k.other = os.NewFile(uintptr(k.fd), "probe")
+func (s *poller) startFallbackReader(k *socket, first []byte) {
+	k.fallback = os.NewFile(uintptr(k.fd), "probe")
 	s.wg.Go(func() {
-		k.broke(readAnswers(io.MultiReader(bytes.NewReader(first), k.other), k.yield))
+		k.onBroken(readResponses(io.MultiReader(bytes.NewReader(first), k.fallback), k.yield))
 	})
 }
 
 // Write implements [requestWriter]. It does not block.
 func (k *socket) Write(b []byte) (int, error) {
-	k.in.mu.Lock()
-	defer k.in.mu.Unlock()
-	if k.in.all[k.fd] != k {
+	k.poller.mu.Lock()
+	defer k.poller.mu.Unlock()
+	if k.poller.sockets[k.fd] != k {
 		return 0, net.ErrClosed
 	}
 	n, err := unix.SendmsgN(int(k.fd), b, nil, nil, unix.MSG_NOSIGNAL)
@@ -177,14 +177,14 @@ func (k *socket) Write(b []byte) (int, error) {
 
 // Close implements [requestWriter].
 func (k *socket) Close() error {
-	k.in.mu.Lock()
-	defer k.in.mu.Unlock()
-	if k.in.all[k.fd] != k {
+	k.poller.mu.Lock()
+	defer k.poller.mu.Unlock()
+	if k.poller.sockets[k.fd] != k {
 		return net.ErrClosed
 	}
-	delete(k.in.all, k.fd)
-	if k.other != nil {
-		return errors.Join(k.other.Close(), k.owner.Close())
+	delete(k.poller.sockets, k.fd)
+	if k.fallback != nil {
+		return errors.Join(k.fallback.Close(), k.owner.Close())
 	}
 	return errors.Join(unix.Close(int(k.fd)), k.owner.Close())
 }

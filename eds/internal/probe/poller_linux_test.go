@@ -64,7 +64,7 @@ func TestSocketsNeedGosPoller(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := socketsOn(fd); err == nil {
+	if _, err := newPollerFromFD(fd); err == nil {
 		t.Error("they are used")
 	}
 }

@@ -109,47 +109,47 @@ func TestJudge(t *testing.T) {
 		{"both bad bad", Failing},
 		{"good bad late bad", Good}, // not two bad answers in a row
 	} {
-		j := &judge{expect: me}
+		j := &detector{expectedID: me}
 		for event := range strings.FieldsSeq(tt.script) {
 			name, arg, _ := strings.Cut(event, "/")
 			share, _ := strconv.ParseFloat(arg, 64)
 			switch name {
 			case "good":
-				j.answer(true, me)
+				j.onResponse(true, me)
 			case "bad":
-				j.answer(false, me)
+				j.onResponse(false, me)
 			case "other":
-				j.answer(true, another)
+				j.onResponse(true, another)
 			case "anon":
-				j.answer(true, uuid.Nil)
+				j.onResponse(true, uuid.Nil)
 			case "anonbad":
-				j.answer(false, uuid.Nil)
+				j.onResponse(false, uuid.Nil)
 			case "late":
-				j.timeout(share)
+				j.onTimeout(share)
 			case "ping":
-				j.pinged(answers)
+				j.onPingResult(resultAnswered)
 			case "noAnswer":
-				j.pinged(noAnswer)
+				j.onPingResult(resultNoAnswer)
 			case "else":
-				j.pinged(vouched)
+				j.onPingResult(resultNetworkFault)
 			case "alone":
-				j.pinged(noWitness)
+				j.onPingResult(resultNoWitness)
 			case "both":
-				j.refused(testimony{tcp: refuses, udp: refuses, challenge: noAnswer})
+				j.onRefused(refusalEvidence{tcp: resultRefused, udp: resultRefused, challenge: resultNoAnswer})
 			case "contra":
-				j.refused(testimony{tcp: refuses, challenge: answers})
+				j.onRefused(refusalEvidence{tcp: resultRefused, challenge: resultAnswered})
 			case "hup":
-				j.hungUp(arg == "asked")
+				j.onPeerClosed(arg == "asked")
 			case "conn":
-				j.accepted()
+				j.onAccepted()
 			case "overdue":
-				j.refused(testimony{overdue: true})
+				j.onRefused(refusalEvidence{overdue: true})
 			case "none":
-				j.refused(testimony{tcp: noWitness})
+				j.onRefused(refusalEvidence{tcp: resultNoWitness})
 			case "open":
-				j.refused(testimony{tcp: answers})
+				j.onRefused(refusalEvidence{tcp: resultAnswered})
 			case "deaf":
-				j.refused(testimony{tcp: noAnswer, challenge: noAnswer})
+				j.onRefused(refusalEvidence{tcp: resultNoAnswer, challenge: resultNoAnswer})
 			default:
 				t.Fatalf("no event %q", name)
 			}
@@ -163,28 +163,28 @@ func TestJudge(t *testing.T) {
 // What is known after the serving port refused, and the verdict on it.
 func TestWitnessesToARefusal(t *testing.T) {
 	for _, tt := range []struct {
-		known         testimony
+		known         refusalEvidence
 		want, patient Verdict // for an endpoint that was found contradicted before
 	}{
-		{testimony{}, Unknown, Unknown},
-		{testimony{overdue: true}, Unknown, Unknown},
-		{testimony{udp: refuses, overdue: true}, Unknown, Unknown},
-		{testimony{challenge: answers}, Unknown, Unknown},
-		{testimony{tcp: noWitness}, Dead, Dead},
-		{testimony{tcp: answers}, Refused, Refused},
-		{testimony{tcp: answers, challenge: answers}, Refused, Refused},
-		{testimony{tcp: noAnswer}, Unknown, Unknown},
-		{testimony{tcp: noAnswer, udp: refuses, overdue: true}, Unknown, Unknown},
-		{testimony{tcp: noAnswer, challenge: noAnswer}, Refused, Refused},
-		{testimony{tcp: noAnswer, challenge: answers}, Contradicted, Contradicted},
-		{testimony{tcp: refuses}, Unknown, Unknown},
-		{testimony{tcp: refuses, udp: noAnswer}, Unknown, Unknown},
-		{testimony{tcp: refuses, udp: refuses}, Dead, Unknown},
-		{testimony{tcp: refuses, overdue: true}, Dead, Unknown},
-		{testimony{tcp: refuses, udp: refuses, overdue: true}, Dead, Unknown},
-		{testimony{tcp: refuses, challenge: noAnswer}, Dead, Dead},
-		{testimony{tcp: refuses, challenge: answers}, Contradicted, Contradicted},
-		{testimony{tcp: refuses, udp: refuses, challenge: answers, overdue: true}, Contradicted, Contradicted},
+		{refusalEvidence{}, Unknown, Unknown},
+		{refusalEvidence{overdue: true}, Unknown, Unknown},
+		{refusalEvidence{udp: resultRefused, overdue: true}, Unknown, Unknown},
+		{refusalEvidence{challenge: resultAnswered}, Unknown, Unknown},
+		{refusalEvidence{tcp: resultNoWitness}, Dead, Dead},
+		{refusalEvidence{tcp: resultAnswered}, Refused, Refused},
+		{refusalEvidence{tcp: resultAnswered, challenge: resultAnswered}, Refused, Refused},
+		{refusalEvidence{tcp: resultNoAnswer}, Unknown, Unknown},
+		{refusalEvidence{tcp: resultNoAnswer, udp: resultRefused, overdue: true}, Unknown, Unknown},
+		{refusalEvidence{tcp: resultNoAnswer, challenge: resultNoAnswer}, Refused, Refused},
+		{refusalEvidence{tcp: resultNoAnswer, challenge: resultAnswered}, Contradicted, Contradicted},
+		{refusalEvidence{tcp: resultRefused}, Unknown, Unknown},
+		{refusalEvidence{tcp: resultRefused, udp: resultNoAnswer}, Unknown, Unknown},
+		{refusalEvidence{tcp: resultRefused, udp: resultRefused}, Dead, Unknown},
+		{refusalEvidence{tcp: resultRefused, overdue: true}, Dead, Unknown},
+		{refusalEvidence{tcp: resultRefused, udp: resultRefused, overdue: true}, Dead, Unknown},
+		{refusalEvidence{tcp: resultRefused, challenge: resultNoAnswer}, Dead, Dead},
+		{refusalEvidence{tcp: resultRefused, challenge: resultAnswered}, Contradicted, Contradicted},
+		{refusalEvidence{tcp: resultRefused, udp: resultRefused, challenge: resultAnswered, overdue: true}, Contradicted, Contradicted},
 	} {
 		if got, patient := tt.known.verdict(false), tt.known.verdict(true); got != tt.want || patient != tt.patient {
 			t.Errorf("%+v: %q, with patience %q, want %q and %q", tt.known, got, patient, tt.want, tt.patient)
@@ -195,14 +195,14 @@ func TestWitnessesToARefusal(t *testing.T) {
 func TestSharedSilenceTakesLonger(t *testing.T) {
 	before := 0
 	for _, share := range []float64{0, 0.1, 0.35, 0.5, 1} {
-		var j judge
+		var j detector
 		n := 0
 		for ; j.verdict != Silent; n++ {
-			if j.timeout(share) {
-				j.pinged(noAnswer)
+			if j.onTimeout(share) {
+				j.onPingResult(resultNoAnswer)
 			}
 		}
-		if n < before || (share == 0 && n != silentAfter) || (share == 1 && n != silentAfter+silentMore) {
+		if n < before || (share == 0 && n != timeoutThreshold) || (share == 1 && n != timeoutThreshold+maxExtraTimeouts) {
 			t.Errorf("with a share of %v it takes %d time-outs", share, n)
 		}
 		before = n
@@ -210,12 +210,12 @@ func TestSharedSilenceTakesLonger(t *testing.T) {
 }
 
 func TestGossipIsAskedOnceForASilence(t *testing.T) {
-	var j judge
+	var j detector
 	var asked []int
 	for i := range 9 {
-		if j.timeout(0) {
+		if j.onTimeout(0) {
 			asked = append(asked, i)
-			j.pinged(answers)
+			j.onPingResult(resultAnswered)
 		}
 	}
 	if want := []int{1, 4, 7}; !slices.Equal(asked, want) {
@@ -224,8 +224,8 @@ func TestGossipIsAskedOnceForASilence(t *testing.T) {
 }
 
 func TestAnswerWithoutAnIDIsBelieved(t *testing.T) {
-	j := &judge{expect: me}
-	if j.answer(true, uuid.Nil); j.verdict != Good {
+	j := &detector{expectedID: me}
+	if j.onResponse(true, uuid.Nil); j.verdict != Good {
 		t.Errorf("%q", j.verdict)
 	}
 }

@@ -112,7 +112,7 @@ func TestRulesOfStreams(t *testing.T) {
 type stuckStream struct{ *memStream }
 
 func (s stuckStream) Ask() error {
-	time.Sleep(writeLimit)
+	time.Sleep(writeTimeout)
 	return context.DeadlineExceeded
 }
 
