@@ -1,6 +1,6 @@
-// Package descriptors shares the file descriptors of an EDS server: probes have a
-// bound, so that the ports, gossip and the database always find some, and the log
-// says when they run short.
+// Package descriptors budgets the file descriptors of an EDS server. It limits how many the probes may use, so that the
+// listeners, gossip and the database always find some, and it logs a warning when they run short. Package eds routes
+// the prober's connections and its listeners through it.
 package descriptors
 
 import (
@@ -19,36 +19,36 @@ import (
 )
 
 const (
-	reserveLeast = 256 // for everything but probes; half of the limit if that is less
-	reserveShare = 10  // or one part in so many
-	spareShare   = 4   // one part in so many of what probes may have is for what is not needed
-	fullEnough   = 0.8 // share of the limit in use that is warned of
+	reserveLeast = 256 // Reserved for everything except probes, but never more than half of the limit.
+	reserveShare = 10  // The reserve is the limit divided by this, if that is more than minReserve.
+	spareShare   = 4   // Optional connections may use the probes' budget divided by this.
+	fullEnough   = 0.8 // The fraction of the limit in use at which a warning is logged.
 
 	lookEvery = 15 * time.Second
-	warnEvery = time.Minute // about the same thing
-	unlimited = 1 << 20     // stands for a limit beyond the practical
+	warnEvery = time.Minute // The shortest time between two identical warnings.
+	unlimited = 1 << 20     // Stands in for a limit that is too high to matter.
 )
 
-// Options say how many there are.
+// Options configures a Budget.
 type Options struct {
-	Limit  int // of open files; 0 stands for this process's
+	Limit  int // The limit on open files. Zero means this process's limit.
 	Logger *slog.Logger
 }
 
-// Descriptors is the account of them. Any goroutine may call its methods.
+// Budget counts the file descriptors that probes use. It is safe for concurrent use.
 type Descriptors struct {
-	limit, most int // most for probes
+	limit, most int // The process's limit, and the part of it that probes may use.
 	logger      *slog.Logger
 
-	used    atomic.Int64 // by probes and spare ones
+	used    atomic.Int64 // Descriptors in use by probes and optional connections.
 	spare   atomic.Int64
-	refused atomic.Int64 // probes
+	refused atomic.Int64 // Number of probe connections that were denied.
 
 	mu     sync.Mutex
-	warned map[string]time.Time // by message
+	warned map[string]time.Time // When each message was last logged.
 }
 
-// New returns an account in which nothing is used.
+// New returns a Budget with no descriptors in use.
 func New(opts Options) *Descriptors {
 	d := &Descriptors{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
 	if d.limit == 0 {
@@ -58,7 +58,7 @@ func New(opts Options) *Descriptors {
 	return d
 }
 
-// processLimit is the soft limit, which Go has raised to the hard one.
+// processLimit returns the soft limit on open files, which the Go runtime has raised to the hard limit.
 func processLimit() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -67,17 +67,17 @@ func processLimit() int {
 	return int(min(limit.Cur, unlimited))
 }
 
-// Most is how many connections probes may have.
+// Max returns how many connections the probes may have.
 func (d *Descriptors) Most() int { return d.most }
 
-// Used is how many they have.
+// Used returns how many connections the probes have.
 func (d *Descriptors) Used() int { return int(d.used.Load()) }
 
-// Refused is how many they were refused, since the start.
+// Refused returns how many probe connections have been denied since the start.
 func (d *Descriptors) Refused() int { return int(d.refused.Load()) }
 
-// Dial makes a connection for a probe. At the bound it fails as it would if there
-// were no descriptors at all, which proves nothing about an endpoint.
+// Dial opens a connection for a probe. When the budget is used up, it fails with EMFILE, which the prober does not hold
+// against the endpoint.
 func (d *Descriptors) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	give, err := d.Take()
 	if err != nil {
@@ -91,8 +91,8 @@ func (d *Descriptors) Dial(ctx context.Context, network, address string) (net.Co
 	return &counted{Conn: conn, leave: give}, nil
 }
 
-// Take takes a descriptor for a connection that a probe needs, or fails as Dial does.
-// give returns it, once.
+// Acquire reserves a descriptor for a probe's connection, or fails as Dial does. Calling release more than once is
+// harmless.
 func (d *Descriptors) Take() (give func(), err error) {
 	if d.used.Add(1) > int64(d.most) {
 		d.used.Add(-1)
@@ -104,8 +104,8 @@ func (d *Descriptors) Take() (give func(), err error) {
 	return sync.OnceFunc(func() { d.used.Add(-1) }), nil
 }
 
-// TakeSpare takes a descriptor for a connection to a member that this server can do
-// without, from a small part of what probes may have. give returns it, once.
+// AcquireOptional reserves a descriptor for a connection to a member that this server can do without. Such connections
+// may only use a small part of the budget. Calling release more than once is harmless.
 func (d *Descriptors) TakeSpare() (give func(), err error) {
 	give = sync.OnceFunc(func() {
 		d.used.Add(-1)
@@ -118,7 +118,7 @@ func (d *Descriptors) TakeSpare() (give func(), err error) {
 	return give, nil
 }
 
-// counted is a connection that is in the account until it is closed.
+// countedConn is a connection that counts against the budget until it is closed.
 type counted struct {
 	net.Conn
 	leave func()
@@ -127,14 +127,14 @@ type counted struct {
 // Close implements net.Conn.
 func (c *counted) Close() error {
 	defer c.leave()
-	if err := c.Conn.Close(); !errors.Is(err, net.ErrClosed) { // by Detach
+	if err := c.Conn.Close(); !errors.Is(err, net.ErrClosed) { // Detach may have closed it already.
 		return err
 	}
 	return nil
 }
 
-// Detach returns the connection's descriptor, which no longer has a place in Go's network
-// poller. The caller closes it, and then c.
+// Detach returns a duplicate of the connection's descriptor that is not registered with Go's network poller, and closes
+// the original. The caller must close the descriptor and then c.
 func (c *counted) Detach() (fd int, err error) {
 	conn, ok := c.Conn.(syscall.Conn)
 	if !ok {
@@ -153,8 +153,8 @@ func (c *counted) Detach() (fd int, err error) {
 	return fd, err
 }
 
-// Listener returns lis; the log says when it cannot accept for lack of descriptors,
-// which those who call Accept try again in silence.
+// Listener wraps lis so that it logs a warning when Accept fails for lack of descriptors. Servers usually retry such
+// errors silently.
 func (d *Descriptors) Listener(lis net.Listener) net.Listener { return listener{lis, d} }
 
 type listener struct {
@@ -172,8 +172,7 @@ func (l listener) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-// lacking reports whether err says that this process, or its machine, has not what
-// it takes for a connection.
+// isResourceError reports whether err means that this process or its machine lacks the resources for a connection.
 func lacking(err error) bool {
 	for _, own := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
 		if errors.Is(err, own) {
@@ -183,7 +182,7 @@ func lacking(err error) bool {
 	return false
 }
 
-// Run warns while most of the limit is used, until ctx ends.
+// Run periodically logs a warning while most of the limit is in use, until ctx is done.
 func (d *Descriptors) Run(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -197,8 +196,8 @@ func (d *Descriptors) Run(ctx context.Context) {
 	}
 }
 
-// open counts the open files of this process. Where there is none left to count
-// them with, or no folder of them, it returns the error.
+// countOpenFiles counts the open files of this process. It fails if there is no descriptor left to count them with, or
+// if /dev/fd does not exist.
 func open() (int, error) {
 	folder, err := os.Open("/dev/fd")
 	if err != nil {
@@ -218,7 +217,7 @@ func (d *Descriptors) look(used int, err error) {
 	}
 }
 
-// warn logs, but not the same message again within warnEvery.
+// warn logs a message at most once per warnInterval.
 func (d *Descriptors) warn(message string, attrs ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
