@@ -29,14 +29,14 @@ import (
 // descriptors.
 type reach struct {
 	pool   *gossip.Pool
-	files  *descriptors.Descriptors
+	files  *descriptors.Budget
 	relays *relays
 
 	// hears reports whether the program of an endpoint that was registered by a request is heard otherwise.
 	hears func(ctx context.Context, endpoint probe.Key) bool
 }
 
-func newReach(pool *gossip.Pool, files *descriptors.Descriptors) reach {
+func newReach(pool *gossip.Pool, files *descriptors.Budget) reach {
 	return reach{pool: pool, files: files, relays: newRelays(pool.Self().Gossip.Addr(), pool.Members)}
 }
 
@@ -134,7 +134,7 @@ func (r reach) report(ctx context.Context, t probe.Target) (probe.Stream, error)
 	if t.ID == uuid.Nil {
 		return nil, probe.ErrNoStream
 	}
-	give, err := r.files.Take()
+	give, err := r.files.Acquire()
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (r *reports) Close() error {
 
 // link opens a stream to a member if enough file descriptors are left.
 func (r reach) link(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
-	give, err := r.files.TakeSpare()
+	give, err := r.files.AcquireOptional()
 	if err != nil {
 		return nil, err
 	}

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	reserveLeast = 256 // Reserved for everything except probes, but never more than half of the limit.
-	reserveShare = 10  // The reserve is the limit divided by this, if that is more than minReserve.
-	spareShare   = 4   // Optional connections may use the probes' budget divided by this.
-	fullEnough   = 0.8 // The fraction of the limit in use at which a warning is logged.
+	minReserve      = 256 // Reserved for everything except probes, but never more than half of the limit.
+	reserveDivisor  = 10  // The reserve is the limit divided by this, if that is more than minReserve.
+	optionalDivisor = 4   // Optional connections may use the probes' budget divided by this.
+	warnThreshold   = 0.8 // The fraction of the limit in use at which a warning is logged.
 
-	lookEvery = 15 * time.Second
-	warnEvery = time.Minute // The shortest time between two identical warnings.
-	unlimited = 1 << 20     // Stands in for a limit that is too high to matter.
+	checkInterval = 15 * time.Second
+	warnInterval  = time.Minute // The shortest time between two identical warnings.
+	unlimited     = 1 << 20     // Stands in for a limit that is too high to matter.
 )
 
 // Options configures a Budget.
@@ -36,25 +36,25 @@ type Options struct {
 }
 
 // Budget counts the file descriptors that probes use. It is safe for concurrent use.
-type Descriptors struct {
-	limit, most int // The process's limit, and the part of it that probes may use.
-	logger      *slog.Logger
+type Budget struct {
+	limit, maxProbes int // The process's limit, and the part of it that probes may use.
+	logger           *slog.Logger
 
-	used    atomic.Int64 // Descriptors in use by probes and optional connections.
-	spare   atomic.Int64
-	refused atomic.Int64 // Number of probe connections that were denied.
+	used     atomic.Int64 // Descriptors in use by probes and optional connections.
+	optional atomic.Int64
+	refused  atomic.Int64 // Number of probe connections that were denied.
 
 	mu     sync.Mutex
 	warned map[string]time.Time // When each message was last logged.
 }
 
 // New returns a Budget with no descriptors in use.
-func New(opts Options) *Descriptors {
-	d := &Descriptors{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
+func New(opts Options) *Budget {
+	d := &Budget{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
 	if d.limit == 0 {
 		d.limit = processLimit()
 	}
-	d.most = d.limit - min(max(reserveLeast, d.limit/reserveShare), d.limit/2)
+	d.maxProbes = d.limit - min(max(minReserve, d.limit/reserveDivisor), d.limit/2)
 	return d
 }
 
@@ -68,65 +68,65 @@ func processLimit() int {
 }
 
 // Max returns how many connections the probes may have.
-func (d *Descriptors) Most() int { return d.most }
+func (d *Budget) Max() int { return d.maxProbes }
 
 // Used returns how many connections the probes have.
-func (d *Descriptors) Used() int { return int(d.used.Load()) }
+func (d *Budget) Used() int { return int(d.used.Load()) }
 
 // Refused returns how many probe connections have been denied since the start.
-func (d *Descriptors) Refused() int { return int(d.refused.Load()) }
+func (d *Budget) Refused() int { return int(d.refused.Load()) }
 
 // Dial opens a connection for a probe. When the budget is used up, it fails with EMFILE, which the prober does not hold
 // against the endpoint.
-func (d *Descriptors) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	give, err := d.Take()
+func (d *Budget) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	release, err := d.Acquire()
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", address, err)
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
-		give()
+		release()
 		return nil, err
 	}
-	return &counted{Conn: conn, leave: give}, nil
+	return &countedConn{Conn: conn, release: release}, nil
 }
 
 // Acquire reserves a descriptor for a probe's connection, or fails as Dial does. Calling release more than once is
 // harmless.
-func (d *Descriptors) Take() (give func(), err error) {
-	if d.used.Add(1) > int64(d.most) {
+func (d *Budget) Acquire() (release func(), err error) {
+	if d.used.Add(1) > int64(d.maxProbes) {
 		d.used.Add(-1)
 		d.refused.Add(1)
 		d.warn("probes use up their share of file descriptors: some endpoints are not probed and stay as they are; raise the limit of open files (ulimit -n, LimitNOFILE)",
-			"probe_connections", d.most, "limit", d.limit)
-		return nil, fmt.Errorf("%d probe connections: %w", d.most, syscall.EMFILE)
+			"probe_connections", d.maxProbes, "limit", d.limit)
+		return nil, fmt.Errorf("%d probe connections: %w", d.maxProbes, syscall.EMFILE)
 	}
 	return sync.OnceFunc(func() { d.used.Add(-1) }), nil
 }
 
 // AcquireOptional reserves a descriptor for a connection to a member that this server can do without. Such connections
 // may only use a small part of the budget. Calling release more than once is harmless.
-func (d *Descriptors) TakeSpare() (give func(), err error) {
-	give = sync.OnceFunc(func() {
+func (d *Budget) AcquireOptional() (release func(), err error) {
+	release = sync.OnceFunc(func() {
 		d.used.Add(-1)
-		d.spare.Add(-1)
+		d.optional.Add(-1)
 	})
-	if used, spare := d.used.Add(1), d.spare.Add(1); used > int64(d.most) || spare > int64(d.most/spareShare) {
-		give()
-		return nil, fmt.Errorf("%d spare connections at most: %w", d.most/spareShare, syscall.EMFILE)
+	if used, optional := d.used.Add(1), d.optional.Add(1); used > int64(d.maxProbes) || optional > int64(d.maxProbes/optionalDivisor) {
+		release()
+		return nil, fmt.Errorf("%d spare connections at most: %w", d.maxProbes/optionalDivisor, syscall.EMFILE)
 	}
-	return give, nil
+	return release, nil
 }
 
 // countedConn is a connection that counts against the budget until it is closed.
-type counted struct {
+type countedConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 // Close implements net.Conn.
-func (c *counted) Close() error {
-	defer c.leave()
+func (c *countedConn) Close() error {
+	defer c.release()
 	if err := c.Conn.Close(); !errors.Is(err, net.ErrClosed) { // Detach may have closed it already.
 		return err
 	}
@@ -135,7 +135,7 @@ func (c *counted) Close() error {
 
 // Detach returns a duplicate of the connection's descriptor that is not registered with Go's network poller, and closes
 // the original. The caller must close the descriptor and then c.
-func (c *counted) Detach() (fd int, err error) {
+func (c *countedConn) Detach() (fd int, err error) {
 	conn, ok := c.Conn.(syscall.Conn)
 	if !ok {
 		return 0, errors.ErrUnsupported
@@ -144,8 +144,8 @@ func (c *counted) Detach() (fd int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if controlled := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) }); controlled != nil {
-		return 0, controlled
+	if controlErr := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) }); controlErr != nil {
+		return 0, controlErr
 	}
 	if err == nil {
 		_ = c.Conn.Close()
@@ -155,17 +155,17 @@ func (c *counted) Detach() (fd int, err error) {
 
 // Listener wraps lis so that it logs a warning when Accept fails for lack of descriptors. Servers usually retry such
 // errors silently.
-func (d *Descriptors) Listener(lis net.Listener) net.Listener { return listener{lis, d} }
+func (d *Budget) Listener(lis net.Listener) net.Listener { return listener{lis, d} }
 
 type listener struct {
 	net.Listener
-	d *Descriptors
+	d *Budget
 }
 
 // Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	if lacking(err) {
+	if isResourceError(err) {
 		l.d.warn("a connection cannot be accepted for lack of resources: raise the limit of open files (ulimit -n, LimitNOFILE)",
 			"address", l.Addr(), "limit", l.d.limit, "err", err)
 	}
@@ -173,9 +173,9 @@ func (l listener) Accept() (net.Conn, error) {
 }
 
 // isResourceError reports whether err means that this process or its machine lacks the resources for a connection.
-func lacking(err error) bool {
-	for _, own := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
-		if errors.Is(err, own) {
+func isResourceError(err error) bool {
+	for _, target := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
+		if errors.Is(err, target) {
 			return true
 		}
 	}
@@ -183,11 +183,11 @@ func lacking(err error) bool {
 }
 
 // Run periodically logs a warning while most of the limit is in use, until ctx is done.
-func (d *Descriptors) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+func (d *Budget) Run(ctx context.Context) {
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
-		d.look(open())
+		d.checkUsage(countOpenFiles())
 		select {
 		case <-ctx.Done():
 			return
@@ -198,30 +198,30 @@ func (d *Descriptors) Run(ctx context.Context) {
 
 // countOpenFiles counts the open files of this process. It fails if there is no descriptor left to count them with, or
 // if /dev/fd does not exist.
-func open() (int, error) {
-	folder, err := os.Open("/dev/fd")
+func countOpenFiles() (int, error) {
+	dir, err := os.Open("/dev/fd")
 	if err != nil {
 		return 0, err
 	}
-	defer folder.Close()
-	names, err := folder.Readdirnames(-1)
+	defer dir.Close()
+	names, err := dir.Readdirnames(-1)
 	return len(names), err
 }
 
-func (d *Descriptors) look(used int, err error) {
-	if lacking(err) {
+func (d *Budget) checkUsage(used int, err error) {
+	if isResourceError(err) {
 		used, err = d.limit, nil
 	}
-	if err == nil && float64(used) >= fullEnough*float64(d.limit) {
+	if err == nil && float64(used) >= warnThreshold*float64(d.limit) {
 		d.warn("most file descriptors are in use: raise the limit of open files (ulimit -n, LimitNOFILE)", "used", used, "limit", d.limit)
 	}
 }
 
 // warn logs a message at most once per warnInterval.
-func (d *Descriptors) warn(message string, attrs ...any) {
+func (d *Budget) warn(message string, attrs ...any) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if last, before := d.warned[message]; before && time.Since(last) < warnEvery {
+	if last, before := d.warned[message]; before && time.Since(last) < warnInterval {
 		return
 	}
 	d.warned[message] = time.Now()

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-func account(limit int) (*Descriptors, *bytes.Buffer) {
+func account(limit int) (*Budget, *bytes.Buffer) {
 	log := new(bytes.Buffer)
 	return New(Options{Limit: limit, Logger: slog.New(slog.NewTextHandler(log, nil))}), log
 }
 
 func TestReserveFollowsTheLimit(t *testing.T) {
 	for limit, want := range map[int]int{64: 32, 512: 256, 1024: 768, 100_000: 90_000} {
-		if d, _ := account(limit); d.Most() != want {
-			t.Errorf("with a limit of %d probes have %d, want %d", limit, d.Most(), want)
+		if d, _ := account(limit); d.Max() != want {
+			t.Errorf("with a limit of %d probes have %d, want %d", limit, d.Max(), want)
 		}
 	}
 	if d := New(Options{}); d.limit < 64 {
@@ -46,7 +46,7 @@ func TestProbesAreRefusedAtTheirBound(t *testing.T) {
 		conns = append(conns, conn)
 	}
 	for range 3 {
-		if _, err := dial(); !errors.Is(err, syscall.EMFILE) || !lacking(err) {
+		if _, err := dial(); !errors.Is(err, syscall.EMFILE) || !isResourceError(err) {
 			t.Errorf("beyond the bound: %v", err)
 		}
 	}
@@ -62,7 +62,7 @@ func TestProbesAreRefusedAtTheirBound(t *testing.T) {
 		_ = c.Close()
 	}
 	lis.Close()
-	if _, err := dial(); err == nil || lacking(err) || d.Used() != 0 {
+	if _, err := dial(); err == nil || isResourceError(err) || d.Used() != 0 {
 		t.Errorf("a refused connection: %v, used %d", err, d.Used())
 	}
 }
@@ -71,13 +71,13 @@ func TestSpareConnectionsLeaveMostToProbes(t *testing.T) {
 	d, _ := account(24) // 12 for probes, 3 of them spare
 	var gives []func()
 	for range 3 {
-		give, err := d.TakeSpare()
+		give, err := d.AcquireOptional()
 		if err != nil {
 			t.Fatal(err)
 		}
 		gives = append(gives, give)
 	}
-	if _, err := d.TakeSpare(); !lacking(err) {
+	if _, err := d.AcquireOptional(); !isResourceError(err) {
 		t.Errorf("a fourth: %v", err)
 	}
 	gives[0]()
@@ -85,7 +85,7 @@ func TestSpareConnectionsLeaveMostToProbes(t *testing.T) {
 	if d.Used() != 2 {
 		t.Errorf("used %d", d.Used())
 	}
-	if _, err := d.TakeSpare(); err != nil {
+	if _, err := d.AcquireOptional(); err != nil {
 		t.Error(err)
 	}
 }
@@ -93,19 +93,19 @@ func TestSpareConnectionsLeaveMostToProbes(t *testing.T) {
 func TestFewDescriptorsLeftAreWarnedOfOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, log := account(100)
-		d.look(79, nil)
-		d.look(0, os.ErrNotExist) // a system without that folder
+		d.checkUsage(79, nil)
+		d.checkUsage(0, os.ErrNotExist) // a system without that folder
 		if log.Len() > 0 {
 			t.Errorf("79 of 100: %s", log)
 		}
-		d.look(80, nil)
-		d.look(100, nil)
-		d.look(0, syscall.EMFILE)
+		d.checkUsage(80, nil)
+		d.checkUsage(100, nil)
+		d.checkUsage(0, syscall.EMFILE)
 		if strings.Count(log.String(), "level=WARN") != 1 || !strings.Contains(log.String(), "used=80") {
 			t.Errorf("the log is %s", log)
 		}
-		time.Sleep(warnEvery)
-		d.look(0, syscall.EMFILE)
+		time.Sleep(warnInterval)
+		d.checkUsage(0, syscall.EMFILE)
 		if !strings.Contains(log.String(), "used=100") {
 			t.Errorf("a minute later the log is %s", log)
 		}
@@ -113,7 +113,7 @@ func TestFewDescriptorsLeftAreWarnedOfOnceAMinute(t *testing.T) {
 }
 
 func TestOpenFilesAreCounted(t *testing.T) {
-	before, err := open()
+	before, err := countOpenFiles()
 	if err != nil {
 		t.Skip("this system has no folder of open files: ", err)
 	}
@@ -122,7 +122,7 @@ func TestOpenFilesAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if n, _ := open(); n != before+1 {
+	if n, _ := countOpenFiles(); n != before+1 {
 		t.Errorf("%d files are open, there were %d", n, before)
 	}
 }
