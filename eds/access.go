@@ -25,25 +25,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// entrance has the contents of the files in Access, read and checked.
+// accessControl holds the TLS configuration, authentication and xDS policy that were loaded from the files in Access.
 type entrance struct {
-	httpTLS, xdsTLS *tls.Config // nil: none
+	httpTLS, xdsTLS *tls.Config // Nil if the port does not use TLS.
 	files           Access
-	gate            *joinserver.Gate   // nil: machines cannot join
-	edges           *certreports.Table // what Envoys report of the certificates at their own ports
+	gate            *joinserver.Gate   // Verifies the certificates of joined machines. Nil if machines cannot join.
+	edges           *certreports.Table // What Envoys report about the certificates on their own listeners.
 	auth            *auth.Authenticator
-	policy          func() xds.Policy // nil: every Envoy may read every service
+	policy          func() xds.Policy // Nil if every client may read every service.
 	refused         metric.Counts
 }
 
-// Mistake is an error in the contents of a file that Options name.
+// Mistake is an error in the contents of a file that Options refers to.
 type Mistake struct{ error }
 
 // Unwrap returns the cause.
 func (m Mistake) Unwrap() error { return m.error }
 
-// open reads the files, which files follows. Its error is a Mistake that names each file that cannot be used.
-// With a gate the ports show the fleet's own certificate, and machines that have joined have their roles.
+// load reads the files and registers them with files for reloading. Its error is a Mistake that lists every unusable
+// file. If verifier is not nil, the ports use certificates from the fleet's own CA, and joined machines get their
+// roles.
 func (a Access) open(files *reload.Follower, gate *joinserver.Gate) (e entrance, err error) {
 	e.files, e.gate, e.edges = a, gate, new(certreports.Table)
 	e.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
@@ -54,7 +55,7 @@ func (a Access) open(files *reload.Follower, gate *joinserver.Gate) (e entrance,
 		e.httpTLS, e.xdsTLS, machine = gate.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), gate.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}
 	if a.HTTP.Given() {
-		// Probes and browsers that open the console have no client certificate.
+		// The client certificate is optional, because readiness probes and browsers have none.
 		e.httpTLS, noHTTP = certs.Server(a.HTTP, tls.VerifyClientCertIfGiven, files, "h2", "http/1.1")
 	}
 	if a.XDS.Given() {
@@ -74,7 +75,7 @@ func (a Access) open(files *reload.Follower, gate *joinserver.Gate) (e entrance,
 	return e, nil
 }
 
-// shown returns the certificates of the ports that have one.
+// certificates returns the server certificates that were loaded from files.
 func (e entrance) shown() (list []status.Certificate) {
 	for _, port := range []struct {
 		flag, file string
@@ -88,7 +89,7 @@ func (e entrance) shown() (list []status.Certificate) {
 	return list
 }
 
-// succession returns that of the fleet's own CA, if it has one.
+// caSuccession returns the expiry and planned replacement of the fleet's own CA, if it has one.
 func (e entrance) succession(now time.Time) (s status.Succession) {
 	if e.gate != nil {
 		s.Ends, s.Next = e.gate.Authority.Succession(now)
@@ -98,7 +99,7 @@ func (e entrance) succession(now time.Time) (s status.Succession) {
 
 func (e entrance) count(reason string) { e.refused.Add(reason) }
 
-// limit limits the connections of one IP address to a port.
+// limitListener limits the connections that one IP address may have to a port.
 func (e entrance) limit(lis net.Listener, a Access, reason string) net.Listener {
 	lis = middleware.LimitConnections(lis, a.Connections, func() { e.count(reason) })
 	if e.gate != nil {
@@ -107,7 +108,8 @@ func (e entrance) limit(lis net.Listener, a Access, reason string) net.Listener 
 	return lis
 }
 
-// guard adds the checks of a in front of next. Bodies take their room from room.
+// withMiddleware puts authentication, rate limits and size limits in front of next. Request bodies are charged to
+// bodyBudget.
 func (e entrance) guard(next http.Handler, a Access, listen netip.Addr, room *fairsem.Budget, catcher panics.Catcher) http.Handler {
 	return middleware.New(next, middleware.Options{
 		Auth: e.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,

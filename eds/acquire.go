@@ -19,24 +19,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// How long to wait for the database, which a previous process may still be closing. A process
-// that still has one of the addresses is not about to end, so that there is no wait then.
+// dbLockTimeout is how long to wait for the database, which a previous process may still be closing. If one of the
+// ports is in use too, the other process is not about to exit, so the short timeout applies.
 const (
 	lockWait = 5 * time.Second
 	lockLook = 10 * time.Millisecond
 )
 
-// acquired has the resources that only one EDS server can use at a time.
+// exclusiveResources holds the database and the ports, which only one EDS server can use at a time.
 type acquired struct {
 	db        *database.DB
 	http, xds net.Listener
-	dnsUDP    *net.UDPConn // nil: no port for resolvers
+	dnsUDP    *net.UDPConn // Nil if DNS is disabled.
 	dnsTCP    net.Listener
-	consul    net.Listener // nil: Consul's API is at the HTTP port alone
+	consul    net.Listener // Nil unless Consul's API has a port of its own.
 }
 
-// acquire opens all of them, and adds to stops how to release them. The error names everything
-// that is in use, so that a second server on this machine can be configured in one step.
+// acquire opens the exclusive resources, and registers their release with stops. Its error lists everything that is in
+// use, so that a second server on the same machine can be configured in one step.
 func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a acquired, err error) {
 	var errs [6]error
 	if a.http, errs[0] = listen("HTTP", opts.HTTP); errs[0] == nil {
@@ -83,8 +83,8 @@ func listen(name string, addr netip.AddrPort) (net.Listener, error) {
 	return lis, nil
 }
 
-// free returns an error if addr is in use, for UDP or TCP. Gossip opens it later, since it needs
-// the members stored in the database.
+// checkPortFree returns an error if addr is in use for UDP or TCP. The gossip port is only opened later, because gossip
+// needs the members that are stored in the database.
 func free(name string, addr netip.AddrPort) error {
 	lis, err := listen(name, addr)
 	if err != nil {
@@ -97,7 +97,7 @@ func free(name string, addr netip.AddrPort) error {
 	return errors.Join(udp.Close(), lis.Close())
 }
 
-// closing closes a port that its server may already have closed.
+// closeFunc returns a function that closes lis, and ignores the error if its server has closed it already.
 func closing(lis io.Closer) func() error {
 	return func() error {
 		if err := lis.Close(); err != nil && !errors.Is(err, net.ErrClosed) {

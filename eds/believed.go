@@ -6,13 +6,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 )
 
-// besideAnother is for how long clients are believed that know more than a server that has just started beside
-// one that knows the fleet. Envoy waits for 15 s for the endpoints of a cluster that is new.
+// trustClientsWithPeer is how long clients are trusted if another EDS server already knows the fleet. It is below the
+// 15 s for which Envoy waits for the endpoints of a new cluster.
 const besideAnother = 10 * time.Second
 
-// believed returns until when clients are believed that know more than a server that has started at start. Alone, it
-// knows what registers by requests only once each program has had the time to send another one: as many as have done so
-// by now say how long that is.
+// trustClientsUntil returns a function that says until when a newly started server assumes that a client with more
+// endpoints is right, and so holds back its own shorter list. Without an older peer, the server only knows all HTTP
+// registrations once every application has had time to renew its lease. The length of the lease depends on the number
+// of registrations, so it is evaluated on each call.
 func believed(start time.Time, terms func() regstore.Terms, ranBefore func(time.Time) bool) func() time.Time {
 	return func() time.Time {
 		term := terms().Expires

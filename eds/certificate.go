@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	certificatesEvery = time.Minute    // between two looks at the certificates
-	remindEvery       = 24 * time.Hour // of one that has not been renewed
+	certificatesEvery = time.Minute    // How often the certificates are checked.
+	remindEvery       = 24 * time.Hour // How often the warning is repeated until the certificate is renewed.
 )
 
-// warnOfCertificates logs which certificates of this server end soon, or have ended, until ctx ends.
+// warnAboutCertificates logs a warning for each of this server's certificates that is about to expire or has expired.
+// It runs until ctx is done.
 func warnOfCertificates(ctx context.Context, shown func() []status.Certificate, logger *slog.Logger) {
 	type line struct {
 		kind  status.Kind
 		until time.Time
 	}
-	last, at := make(map[string]line), make(map[string]time.Time) // by flag
+	last, at := make(map[string]line), make(map[string]time.Time) // Both maps are keyed by flag name.
 	tick := time.NewTicker(certificatesEvery)
 	defer tick.Stop()
 	for {

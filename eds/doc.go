@@ -1,59 +1,70 @@
-// Package eds runs an EDS server: a member of the gossip pool that turns the other members and
-// the operators' overrides into endpoints, and serves them to Envoys.
+// Package eds runs an EDS server, rollcall's control plane. The server is a member of the gossip pool. It collects
+// registrations, checks the health of endpoints, applies operators' overrides, and serves the result to Envoy and gRPC
+// clients over xDS.
 //
-// Import it to run an EDS server inside your own program; `rollcall eds` is [Run] with flags.
+// Import it to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options from its
+// flags.
 //
-// # Bounds
+// # Limits
 //
-// All that a client can use up has a bound. They are named here by the flags of `rollcall eds`, which set [Access], [Trust] and
-// [DNS]. A /64 of IPv6 counts as one address, and so does all of loopback, which has no share at the gossip port.
+// Every resource that a client can consume has a limit. The lists below give the flags of `rollcall eds`, which
+// correspond to fields of [Access], [Trust] and [DNS]. An IPv6 /64 counts as one address. So do all loopback addresses
+// together, except at the gossip port, where they have no per-address limit.
 //
-// At both ports:
-//   - Connections of an address: --max-connections at each port. Further ones are closed.
-//   - Bytes of requests that are being read: --max-request-bytes (256 MiB), a quarter for one address. Requests wait for 5 s;
-//     then a gRPC connection is closed, and HTTP answers 503. An Envoy without ADS sends its node, 50 KB at most, for each of
-//     its clusters when it reconnects.
-//   - Streams and polling clients: --xds-max-clients; half of it for the streams of one address, a tenth for its polling
-//     clients. Then RESOURCE_EXHAUSTED or 503.
-//   - Lines of the log for the requests of one client: 10 a second; 50 for one address, and 2,000 at once. Further ones are
-//     counted.
+// On the HTTP and gRPC ports:
+//   - One address may have --max-connections connections to each port. Further ones are closed.
+//   - Requests that are being read may use --max-request-bytes (256 MiB) in total, and one address a quarter of that. A
+//     request waits up to 5 s for room. After that, a gRPC connection is closed and an HTTP request gets a 503. An
+//     Envoy without ADS sends its node, of up to 50 KB, for each of its clusters when it reconnects.
+//   - There may be --xds-max-clients streams and polling clients. One address may use half of that for streams and 10%
+//     for polling clients. Further ones get RESOURCE_EXHAUSTED or a 503.
+//   - The requests of one client cause at most 10 log lines per second, and those of one address 50, with a burst of
+//     2,000. Further lines are only counted.
 //
 // Over gRPC:
-//   - Streams of a connection: --xds-max-streams. Further ones wait.
-//   - Streams of health and reflection: 1,000; of load reports: as many as --xds-max-clients. One address has a quarter of
-//     each. Then RESOURCE_EXHAUSTED.
-//   - Names of a subscription, or that one request lets go of: --xds-max-names, and --xds-max-name-bytes (1 MiB). Then
-//     INVALID_ARGUMENT.
-//   - Bytes of a request: 1 MiB, twice --xds-max-name-bytes, and 96 for each of --xds-max-names, which is 4.1 MB by default.
-//     Then RESOURCE_EXHAUSTED. A compressed request is refused: no decompressor is linked in.
-//   - Headers of a stream: 64 KiB; a type URL: 256 bytes. Then the stream ends. Header fields beyond 2 KiB of all open streams:
-//     64 MiB, a quarter for one address. Then a stream is refused.
-//   - Load reports of a client: 10 a second; further ones wait. They may name 50,000 endpoints each, and 1,000,000 of all
-//     clients, of which those on one machine have as many as are left for the others; the rest is left out. Clients on one
-//     machine report from 4 zones; further ones count as clients without a zone.
+//   - A connection may have --xds-max-streams streams. Further ones wait.
+//   - There may be 1,000 health and reflection streams, and --xds-max-clients load report streams. One address may use
+//     a quarter of each. Further ones get RESOURCE_EXHAUSTED.
+//   - A subscription, or a request that unsubscribes, may have --xds-max-names names with a total of
+//     --xds-max-name-bytes (1 MiB). A larger one gets INVALID_ARGUMENT.
+//   - The size limit of a request is 1 MiB, plus twice --xds-max-name-bytes, plus 96 bytes for each of --xds-max-names,
+//     which is 4.1 MB by default. A larger one gets RESOURCE_EXHAUSTED. Compressed requests are rejected, because no
+//     decompressor is linked in.
+//   - A stream may have 64 KiB of headers and a type URL of 256 bytes, or it is closed. Headers beyond 2 KiB may use 64
+//     MiB across all open streams, and one address a quarter of that. Further streams are rejected.
+//   - A client may send 10 load reports per second, and further ones wait. A report may list 50,000 endpoints, and all
+//     clients together 1,000,000. The clients on one machine may only use as many of those as remain for the others,
+//     and the rest is ignored. The clients on one machine may report from 4 zones, and further ones are treated as
+//     having no zone.
 //
 // Over HTTP:
-//   - Requests of an address: --http-rate a second, for discovery --http-discovery-rate. Then 429.
-//   - A body: 1 MiB, then 413; that of a poll has 5 s, then 408. Headers: 64 KiB, 200 fields and 5 s.
-//   - A poll: 100 services, whose names have 32 KiB, then 400; 16 MiB of names for one address, then 503.
-//   - Polls of an address that wait for news, and its held registrations: half of --max-connections. Further ones are answered
-//     at once.
-//   - Answers of the API that are being made: 16, and 4 for one address; further ones wait for 5 s, then 429. Of queries of
-//     Consul's API with tags: 4, and one for an address; they wait for 30 s.
-//   - Answers above 64 KiB that clients are still reading: 256 MiB, a quarter for one address. Then 429.
-//   - Envoys that report problems of their certificates: 1,000, and 20 at one address, with 10 problems each. Then 507.
-//   - Readers of GET /events: --max-event-readers. Then 503.
-//   - Overrides in force: --max-overrides. Then 507. As many that have ended are remembered.
+//   - One address may send --http-rate requests per second, and --http-discovery-rate discovery requests. Further ones
+//     get a 429.
+//   - A body over 1 MiB gets a 413, and a poll whose body takes more than 5 s gets a 408. Headers are limited to 64
+//     KiB, 200 fields and 5 s.
+//   - A poll for more than 100 services or 32 KiB of names gets a 400. Beyond 16 MiB of names from one address, polls
+//     get a 503.
+//   - One address may use half of --max-connections for long polls and for registration requests that stay open.
+//     Further ones are answered at once.
+//   - The API builds 16 responses at a time, and 4 for one address. Further requests wait up to 5 s and then get a 429.
+//     For queries with tags to Consul's API, the limits are 4 in total and 1 per address, with a wait of 30 s.
+//   - Responses over 64 KiB that clients are still reading may use 256 MiB, and one address a quarter of that. Further
+//     requests get a 429.
+//   - 1,000 Envoys, and 20 at one address, may each report 10 certificate problems. Further reports get a 507.
+//   - GET /events may have --max-event-readers readers. Further ones get a 503.
+//   - There may be --max-overrides active overrides, and further ones get a 507. The same number of ended overrides is
+//     remembered.
 //
-// In the pool, where who has a place keeps it:
-//   - Members: --max-members (10,000, also of new ones in a minute), and --max-members-per-address (1,000).
-//   - Services and endpoints that members bring: --max-services and --max-endpoints; of one agent --max-agent-endpoints.
-//     Further ones are not served, and their member logs it.
-//   - Connections to the gossip port, and bytes of messages that are read there: --max-gossip-connections (512) and
-//     --max-gossip-bytes (64 MiB), a quarter for one address. They wait in turns for 10 s, and are closed then.
+// In the gossip pool, where a newcomer never displaces an existing member:
+//   - There may be --max-members members (10,000), and as many may join per minute. One address may have
+//     --max-members-per-address (1,000).
+//   - Members may register --max-services services with --max-endpoints endpoints each, and one agent
+//     --max-agent-endpoints endpoints. Further ones are not served, and their member logs the reason.
+//   - The gossip port handles --max-gossip-connections connections (512) and --max-gossip-bytes of messages (64 MiB) at
+//     a time, and one address may use a quarter. Further connections queue for up to 10 s and are then closed.
 //
-// At the port of DNS:
-//   - Answers: --dns-rate a second (10,000). Past it those to a network over UDP are empty, so that resolvers ask over TCP;
-//     there an address waits.
-//   - Connections: 1,000, and further ones wait; 100 of one address, and further ones are closed.
+// On the DNS port:
+//   - The server sends --dns-rate answers per second (10,000). Beyond that, a network gets empty answers over UDP so
+//     that its resolvers retry over TCP, where an address has to wait.
+//   - There may be 1,000 connections, and further ones wait. One address may have 100, and further ones are closed.
 package eds

@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
-// openFigures makes the part that keeps the last hour of each service, and the one that writes outages to disk.
+// openTimeSeries creates the component that keeps the last hour of statistics for each service, and the one that writes
+// outages to disk.
 func openFigures(opts Options, db database.Transactor, unreadable func(kind string), reports *loadstats.Table, others *peers.Peers, pool *gossip.Pool) (*timeseries.Figures, []part, error) {
 	outages := checkpoint.NewOutages(db, unreadable, opts.Logger)
 	past, err := outages.Recall()

@@ -5,7 +5,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// unfollowed returns the files that have changed and cannot be used. The pool follows its key file itself.
+// reloadProblems returns the files that have changed but could not be reloaded. The gossip pool reloads its key file
+// itself, so it is asked separately.
 func unfollowed(files *reload.Follower, pool *gossip.Pool, keyFile string) []reload.Problem {
 	problems := files.Problems()
 	if text := pool.KeyFileProblem(); text != "" {

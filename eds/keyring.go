@@ -15,17 +15,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// keysWait limits how long members may take to answer about their keys.
+// keyQueryTimeout limits how long members may take to answer a query about their keys.
 const keysWait = 5 * time.Second
 
-// keyMembers is the part of the pool that a keyring uses.
+// keyringPool is the part of the gossip pool that a keyring uses.
 type keyMembers interface {
 	AskKeys(ctx context.Context, q gossip.KeyQuery) []gossip.KeyAnswer
 	Members() []*fleet.Member
 }
 
-// keyring lists and changes the pool's gossip keys, without locking out a member unless the
-// operator allows it.
+// keyring lists and changes the gossip keys of all members. It never locks a member out unless the operator allows
+// that.
 type keyring struct{ pool keyMembers }
 
 // List implements api.Keyring.
@@ -33,7 +33,7 @@ func (k keyring) List(ctx context.Context) (client.Keys, error) {
 	return k.ask(ctx, gossip.KeyQuery{Op: gossip.ListKeys}), nil
 }
 
-// Use implements api.Keyring. Every member must have the key: one without it could not read
+// Use implements api.Keyring. Every member must already have the key, because a member without it could not decrypt any
 // messages.
 func (k keyring) Use(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
 	found, have, err := k.find(ctx, fingerprint, without)
@@ -48,7 +48,7 @@ func (k keyring) Use(ctx context.Context, fingerprint string, without []string) 
 	return k.change(ctx, gossip.UseKey, found)
 }
 
-// Remove implements api.Keyring. No member may still encrypt with the key.
+// Remove implements api.Keyring. It fails if any member still encrypts with the key.
 func (k keyring) Remove(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
 	found, have, err := k.find(ctx, fingerprint, without)
 	if err != nil {
@@ -70,9 +70,8 @@ func (k keyring) change(ctx context.Context, op gossip.KeyOp, fingerprint string
 	return fingerprint, k.ask(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}), nil
 }
 
-// find returns the only key whose fingerprint begins with this text. All members must have
-// answered, except those that the operator allows to be locked out: the keys of a member that did
-// not answer are unknown.
+// findKey returns the one fingerprint that starts with prefix, and the members' keys. Every member must answer, except
+// those in without, which the operator allows to be locked out. The keys of a member that did not answer are unknown.
 func (k keyring) find(ctx context.Context, prefix string, without []string) (string, client.Keys, error) {
 	have, _ := k.List(ctx)
 	if err := k.leave(&have, without); err != nil {
@@ -101,8 +100,8 @@ func (k keyring) find(ctx context.Context, prefix string, without []string) (str
 	}
 }
 
-// leave takes the members that the operator allows to be locked out from those that count. An EDS server that answers
-// is refused: its Envoys would no longer receive changes.
+// excludeMembers removes the members that the operator allows to be locked out from keys. It fails for an EDS server
+// that still answers, because that server's Envoys would stop receiving updates.
 func (k keyring) leave(have *client.Keys, without []string) error {
 	for _, id := range without {
 		m := k.named(id)
@@ -122,7 +121,7 @@ func (k keyring) leave(have *client.Keys, without []string) error {
 	return nil
 }
 
-// named returns the member with an id, which may be dead.
+// findMember returns the member with the given ID, which may be dead, or nil.
 func (k keyring) named(id string) *fleet.Member {
 	for _, m := range k.pool.Members() {
 		if m.ID.String() == id {
@@ -132,7 +131,7 @@ func (k keyring) named(id string) *fleet.Member {
 	return nil
 }
 
-// ask sends q to all members and combines their answers.
+// query sends q to all members and combines their answers.
 func (k keyring) ask(ctx context.Context, q gossip.KeyQuery) client.Keys {
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
@@ -167,7 +166,7 @@ func (k keyring) ask(ctx context.Context, q gossip.KeyQuery) client.Keys {
 	return keys
 }
 
-// keyOf returns the key with a fingerprint, and adds it to keys if it is new.
+// findOrAddKey returns the entry for a fingerprint, and adds it to keys if it is new.
 func keyOf(keys *client.Keys, fingerprint string) *client.Key {
 	i := slices.IndexFunc(keys.Keys, func(k client.Key) bool { return k.Fingerprint == fingerprint })
 	if i < 0 {

@@ -12,11 +12,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// lost remembers who was in service a minute ago, for the status, and after a restart what services had lost before.
+// lossTracker tracks which endpoints each service has recently lost, for the status report. It stores the losses on
+// disk, so that they survive a restart.
 type lost struct {
 	latest latest.Value[*registry.Snapshot]
 	seen   atomic.Pointer[status.Losses]
-	memory status.Memory // owned by run
+	memory status.Memory // Owned by run.
 	kept   *checkpoint.Kept[*status.Loss]
 }
 
@@ -31,7 +32,7 @@ func openLost(opts Options, db database.Transactor, unreadable func(kind string)
 	return l, nil
 }
 
-// parts are those that follow Snapshots, and write to disk.
+// components returns the components that process Snapshots and write the losses to disk.
 func (l *lost) parts() []part {
 	return []part{{name: "losses", run: l.run, follow: l.latest.Put}, {name: "losses on disk", run: l.kept.Run}}
 }
@@ -42,7 +43,8 @@ func (l *lost) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-l.latest:
-			if seen := l.memory.See(time.Now(), snap); !seen.Began.IsZero() { // else the fleet is not known yet
+			// A zero time means that the fleet is not known yet.
+			if seen := l.memory.See(time.Now(), snap); !seen.Began.IsZero() {
 				l.seen.Store(&seen)
 				l.kept.Update(seen.Of)
 			}

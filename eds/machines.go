@@ -29,29 +29,32 @@ import (
 
 // Machines configures a fleet whose machines join by invitation.
 type Machines struct {
-	// Join gives the fleet a CA of its own, which is kept in DataDir. Its certificates lock the HTTP port and the gRPC port. The gossip key
-	// and the key of the EDS servers are made, too, where none is given.
+	// Join gives the fleet its own CA, which is stored in DataDir. The HTTP and gRPC ports are then secured with its
+	// certificates. A gossip key and a signing key for the EDS servers are generated too, unless they are configured.
 	Join bool
 
-	// Here is called once the ports are open, with the address of the HTTP port and the token of an invitation for this machine, so that its
-	// commands need no flags either. It ends with ctx. Nil: the machine has joined, or is not to.
+	// Here lets this server's own machine join, so that commands on it need no flags. It is called once the ports are
+	// open, with the address of the HTTP port and an invitation token, and must return when ctx is done. Leave it nil
+	// if the machine has already joined or should not.
 	Here func(ctx context.Context, server, token string)
 
-	Hosts []string // further IP addresses and names at which machines reach this server
+	Hosts []string // Additional IP addresses and host names at which machines reach this server.
 
-	// What another EDS server has given to this one when it joined, for its first start: nil where there is none.
+	// Authority and Keys are what this server received from another EDS server when it joined. They are only used on
+	// its first start, and may be nil.
 	Authority []byte
-	Keys      []byte // a file of gossip keys
+	Keys      []byte // The contents of a gossip key file.
 
-	// Known are the APIs of EDS servers that this machine knew last, ip:port. They are asked for newer gossip keys when gossip does not show
-	// them: this server may have been off while the pool got another one.
+	// Known lists the HTTP addresses (ip:port) of the EDS servers that this machine last knew. If they do not appear in
+	// gossip, this server asks them for newer gossip keys, because the key may have been rotated while it was down.
 	Known []string
 }
 
-// keyFileName is that of the gossip key in DataDir, where none is given.
+// keyFileName is the name of the gossip key file in DataDir, which is used if no key is configured.
 const keyFileName = "gossip.key"
 
-// openGate makes what is missing, and completes the options. It returns nil where machines do not join.
+// openCertVerifier opens the fleet's CA and the store of joined machines. It generates any missing keys and adds them
+// to opts. It returns nil if machines do not join by invitation.
 func openGate(opts *Options, db database.Transactor, self uuid.UUID, unreadable func(kind string)) (*joinserver.Gate, error) {
 	if !opts.Machines.Join {
 		return nil, nil
@@ -79,7 +82,7 @@ func openGate(opts *Options, db database.Transactor, self uuid.UUID, unreadable 
 	return &joinserver.Gate{Authority: authority, Store: store}, nil
 }
 
-// hostsOf returns the addresses and names at which machines may reach an EDS server, for its certificate.
+// certificateHosts returns the addresses and host names that an EDS server's certificate must cover.
 func hostsOf(o Options) []string {
 	hosts := slices.DeleteFunc(slices.Concat(o.Machines.Hosts, o.Access.Hosts), func(name string) bool { return name == "*" })
 	for _, addr := range []netip.AddrPort{o.HTTP, o.XDS, o.Gossip, o.Advertise} {
@@ -91,7 +94,7 @@ func hostsOf(o Options) []string {
 			hosts = append(hosts, ip.String())
 			continue
 		}
-		all, _ := net.InterfaceAddrs() // or none
+		all, _ := net.InterfaceAddrs() // On an error, no interface addresses are added.
 		for _, a := range all {
 			if own, ok := a.(*net.IPNet); ok {
 				hosts = append(hosts, own.IP.String())
@@ -102,7 +105,7 @@ func hostsOf(o Options) []string {
 	return slices.Compact(hosts)
 }
 
-// makeKeyFile writes the keys that this server was given, or a new one, unless it has a file already.
+// makeKeyFile writes the given gossip keys to path, or a new key if given is nil. It does nothing if the file exists.
 func makeKeyFile(path string, given []byte) error {
 	if given == nil {
 		key, err := gossip.NewKey()
@@ -125,8 +128,8 @@ func makeKeyFile(path string, given []byte) error {
 	return nil
 }
 
-// openDoor returns where machines join, what runs for that, and what takes messages about machines from other servers. Without a gate there
-// is nothing.
+// openJoinHandler returns the handler through which machines join, its background components, and the receiver for
+// other servers' messages about machines. If verifier is nil, the handler is nil and the receiver does nothing.
 func openDoor(opts Options, gate *joinserver.Gate, here joinclient.Server, others *peers.Peers, pool *gossip.Pool) (*joinserver.Door, []part, func(from *fleet.Member, b []byte)) {
 	if gate == nil {
 		return nil, nil, func(*fleet.Member, []byte) {}
@@ -143,20 +146,22 @@ func openDoor(opts Options, gate *joinserver.Gate, here joinclient.Server, other
 		What: "machines", Self: gate.Store.Server(), Store: gate.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Beside(antientropy.Beside(pool.Share)), Logger: opts.Logger,
 	})
 	return door, []part{
-		{name: "this machine", run: func(ctx context.Context) { inviteItself(ctx, opts, door) }}, // which waits until the port answers
+		// It waits until the HTTP port is serving.
+		{name: "this machine", run: func(ctx context.Context) { inviteItself(ctx, opts, door) }},
 		{name: "machines", run: door.Run},
 		{name: "revoked machines", run: gate.Run},
 		{name: "sharing machines", run: sharer.Run, follow: func(snap *registry.Snapshot) { sharer.Members(snap.Members) }},
 	}, sharer.Receive
 }
 
-// inviteItself lets the machine of this server join.
+// inviteOwnMachine creates an invitation for this server's own machine and passes it to Machines.Here.
 func inviteItself(ctx context.Context, opts Options, door *joinserver.Door) {
 	if opts.Machines.Here == nil {
 		return
 	}
 	server := door.Servers()[0].HTTP
-	at, _ := netip.ParseAddrPort(server) // none: no other machine reaches it, and Invite says so
+	// If there is no address, other machines cannot reach this server, which Invite reports.
+	at, _ := netip.ParseAddrPort(server)
 	token, _, err := door.Invite(joinserver.Invitation{Role: joinclient.EDS, By: override.Itself, Most: 1, From: at.Addr()}, joinserver.EDSFor)
 	if err != nil {
 		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
@@ -165,7 +170,7 @@ func inviteItself(ctx context.Context, opts Options, door *joinserver.Door) {
 	opts.Machines.Here(ctx, server, token)
 }
 
-// gossipKeys are those in the file that this member of the pool follows.
+// gossipKeys implements joinserver.Keys on the key file that this server's gossip pool reloads.
 type gossipKeys struct{ file string }
 
 // List implements joinserver.Keys.
@@ -194,7 +199,8 @@ func (k gossipKeys) Replace(keys ...string) error {
 	for i, text := range keys {
 		var err error
 		if list[i], err = base64.StdEncoding.DecodeString(text); err != nil {
-			return errors.New("a gossip key of another EDS server is not in base64") // without the key
+			// The error must not contain the key.
+			return errors.New("a gossip key of another EDS server is not in base64")
 		}
 	}
 	if len(list) == 0 {

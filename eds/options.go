@@ -31,120 +31,133 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// Options configure an EDS server. A zero value means the default that DefaultOptions
-// shows; a negative Guard, Rate or DiscoveryRate means none.
+// Options configures an EDS server. A zero value selects the default, which DefaultOptions shows. A negative Guard,
+// Access.Rate or Access.DiscoveryRate turns that feature off.
 type Options struct {
-	HTTP      netip.AddrPort // API, console, REST discovery
-	XDS       netip.AddrPort // gRPC discovery
+	HTTP      netip.AddrPort // Listen address for the API, the console and xDS over REST.
+	XDS       netip.AddrPort // Listen address for xDS over gRPC.
 	Gossip    netip.AddrPort
-	Advertise netip.AddrPort // gossip address that other members use; zero: Gossip
-	Seeds     []string       // gossip addresses of members to join, HOST:PORT
-	Fleet     string         // name of the pool
-	Keys      [][]byte       // gossip keys; the first one encrypts. None, and no KeyFile: gossip is not encrypted
-	KeyFile   string         // file of Keys, read without them; followed, and written when keys are rotated
-	Profile   gossip.Profile
-	Trust     Trust
-	DataDir   string // folder of the database, made if it is missing
-	Recover   bool   // move a damaged database aside and start with a new one
-	Access    Access
-	Machines  Machines
-	Debug     netip.AddrPort // loopback address of profiles and channelz; zero: none
-	DNS       DNS
+	Advertise netip.AddrPort // The gossip address that other members use. The default is Gossip.
+	Seeds     []string       // Gossip addresses (HOST:PORT) of members to join.
+	Fleet     string         // The name of the fleet.
+	// Gossip keys, of which the first encrypts. Without Keys or KeyFile, gossip is not encrypted.
+	Keys [][]byte
+	// A file of gossip keys, used if Keys is empty. It is reloaded when it changes, and rewritten when keys are
+	// rotated.
+	KeyFile  string
+	Profile  gossip.Profile
+	Trust    Trust
+	DataDir  string // The directory of the database. It is created if it is missing.
+	Recover  bool   // Move a damaged database aside and start with a new one.
+	Access   Access
+	Machines Machines
+	Debug    netip.AddrPort // Loopback address for pprof and channelz. The zero value disables them.
+	DNS      DNS
 
-	ProbeInterval time.Duration // between two probes of an endpoint: 100 ms to 1 minute
-	Guard         float64       // share of a service that may stop answering at once, up to 1; negative: no guard
-	GuardHold     time.Duration // the longest that the guard keeps endpoints in service
+	ProbeInterval time.Duration // The time between two probes of an endpoint, from 100 ms to 1 minute.
+	// If more than this share (up to 1) of a service stops answering at once, the guard keeps those endpoints in
+	// service. Negative disables the guard.
+	Guard     float64
+	GuardHold time.Duration // The longest time for which the guard keeps endpoints in service.
 
-	// Forget is for how long a service whose last member has left or died is known: its
-	// callers receive 503 until then. At least 1 s.
+	// Forget is how long a service stays known after its last member has left or died. Its callers get a 503 during
+	// that time. The minimum is 1 s.
 	Forget time.Duration
 
-	// Subsets are sets of tags by which requests may choose among the endpoints of a service
-	// (Envoy's lb_subset_config); at most 16.
+	// Subsets lists up to 16 sets of tags by which requests can select among a service's endpoints (Envoy's
+	// lb_subset_config).
 	Subsets [][]string
 
-	// LeanEndpoints sends endpoints without metadata, but for the tags in Subsets, to Envoys that do not say what they use of it.
+	// LeanEndpoints omits endpoint metadata, except for the tags in Subsets, for Envoys that do not declare which
+	// metadata they use.
 	LeanEndpoints bool
 
-	// Aperture is how many endpoints of a larger service each Envoy and gRPC program has, at least 3; 0 for all. An
-	// operator may set another one for a service.
+	// Aperture limits how many of a service's endpoints each client receives. It must be at least 3, or 0 for all
+	// endpoints. An operator can override it for a service.
 	Aperture int
 
-	// Near is which endpoints a client prefers, by the locality of its node: "zone" for those of its
-	// zone and then of its region, "region", or "off".
+	// Near sets which endpoints a client prefers, based on the locality of its node. With "zone", it prefers its own
+	// zone and then its region. With "region", it prefers its region. With "off", it has no preference.
 	Near string
 
-	// BelieveEnvoys takes an endpoint out of service when the requests of all Envoys to it fail, although its
-	// health check passes.
+	// BelieveEnvoys enables outlier ejection: an endpoint is taken out of service if the requests of all Envoys to it
+	// fail, even though its health check passes.
 	BelieveEnvoys bool
 
-	// MaxFailed is the share of a service's requests from which operators are told that they fail, of at least 50 within 10 s;
-	// 0 stands for 0.1, a negative one for none.
+	// MaxFailed is the share of failed requests at which a service is reported as a problem, given at least 50 requests
+	// within 10 s. The default is 0.1, and a negative value disables the report.
 	MaxFailed float64
 
-	Consul     bool           // answer Consul's API at the HTTP port: to programs that find services there, or register
-	ConsulHTTP netip.AddrPort // Consul's own port, which turns Consul on; zero: none
+	// Serve Consul's API on the HTTP port, for applications that use it for discovery or registration.
+	Consul     bool
+	ConsulHTTP netip.AddrPort // An additional port for Consul's API. Setting it implies Consul.
 
-	ShutdownTimeout time.Duration // for all of a stop
+	ShutdownTimeout time.Duration // The time limit for the whole shutdown.
 
-	// Traces is the URL of an OpenTelemetry collector (OTLP over HTTP, without /v1/traces) that
-	// receives a trace of each change; "": none.
+	// Traces is the base URL, without /v1/traces, of an OpenTelemetry collector that receives a trace of each change
+	// through OTLP over HTTP. If it is empty, no traces are sent.
 	Traces string
 
-	// Collector says how Traces are sent. Its URL, if it has one, is used as it is, in place of Traces.
+	// Collector configures how traces are sent. If its URL is set, it is used unchanged instead of Traces.
 	Collector Collector
 
-	Version string // of the program, for operators
+	Version string // The version of the program, as shown to operators.
 
-	Notifications string // YAML file of where problems that last are reported, docs/notify.md; "": nowhere
+	// A YAML file that says where to report lasting problems (see docs/notify.md). May be empty.
+	Notifications string
 
-	Notify bool // tell the service manager of this process how far the server is: sd_notify(3)
+	Notify bool // Report readiness and status to the service manager with sd_notify(3).
 
 	Logger *slog.Logger
 }
 
-// TLSFiles are the PEM files of one port. They are read again when they change.
+// TLSFiles holds the paths of one port's PEM files. They are reloaded when they change.
 type TLSFiles = certs.Files
 
 // Access configures who may use the ports of an EDS server, and how much each client may ask for.
 type Access struct {
 	HTTP, XDS TLSFiles
 
-	Tokens             string   // file of bearer tokens; "": none
-	Viewers, Operators []string // client certificates at the HTTP port, by SPIFFE id or common name
-	Registrars         []string // client certificates that may register endpoints, and do nothing else
-	Hosts              []string // further values of the Host header that the HTTP port answers; "*": any
-	Policy             string   // file that names the services each Envoy may read; "": each may read all
+	Tokens string // A file of bearer tokens. May be empty.
+	// Client certificates with these roles on the HTTP port, by SPIFFE ID or common name.
+	Viewers, Operators []string
+	Registrars         []string // Client certificates that may only register endpoints.
+	Hosts              []string // Additional values of the Host header that the HTTP port accepts. "*" accepts any.
+	// A file that lists the services that each client may read. If it is empty, all may read all.
+	Policy string
 
-	Rate          int // HTTP requests per second and address, without discovery; negative: no limit
-	DiscoveryRate int // discovery requests over REST per second and address; negative: no limit
-	Connections   int // of one address at each port
+	Rate          int // HTTP requests per second per address, excluding discovery. Negative means no limit.
+	DiscoveryRate int // REST discovery requests per second per address. Negative means no limit.
+	Connections   int // Limit on the connections of one address to each port.
 
-	Clients      int   // streams and polling clients together
-	Streams      int   // of one connection
-	Names        int   // of services in one subscription
-	NameBytes    int   // of these names
-	RequestBytes int64 // of all requests being read
-	CutExpired   bool  // end streams of clients whose certificate has expired
+	Clients      int   // Limit on xDS streams and polling clients together.
+	Streams      int   // Limit on the streams of one connection.
+	Names        int   // Limit on the service names in one subscription.
+	NameBytes    int   // Limit on the total size of the names in one subscription.
+	RequestBytes int64 // Limit on the total size of the requests that are being read.
+	CutExpired   bool  // Close the streams of clients whose certificates have expired.
 
-	Overrides int // overrides in force
-	Readers   int // of events
-	Blocking  int // queries of Consul's API that wait for a change
-	Held      int // requests that registered programs keep open
+	Overrides int // Limit on active overrides.
+	Readers   int // Limit on the readers of the event stream.
+	Blocking  int // Limit on blocking queries to Consul's API.
+	Held      int // Limit on the registration requests that applications keep open.
 }
 
-// Trust configures which members an EDS server believes, and the limits of what they announce.
+// Trust configures which members an EDS server trusts, and limits what they may register.
 type Trust struct {
-	AllowAddresses []netip.Prefix      // networks in which endpoints registered by another machine are allowed
-	AgentEndpoints int                 // that the agent of one machine may bring; default 1000
-	ServiceKeys    string              // file of the keys of services; "": any member may serve any service
-	RoutePolicy    string              // file that names the hosts that services may claim; "": those without a key may claim none, except on loopback
-	EDSKey         ed25519.PrivateKey  // nil: EDS servers need no proof
-	EDSPublic      []ed25519.PublicKey // further keys of EDS servers, while one replaces another
-	Bounds         gossip.Bounds       // of the pool
-	Reserved       []string            // names of static clusters of Envoys, which no service may have
-	MaxServices    int                 // that members may bring
-	MaxEndpoints   int                 // of one service
+	AllowAddresses []netip.Prefix // Networks whose addresses may be registered from another machine.
+	AgentEndpoints int            // Limit on the endpoints of one agent. The default is 1000.
+	ServiceKeys    string         // A file of service keys. If it is empty, any member may serve any service.
+	// A file that lists the host names that services may claim. If it is empty, services without a key may claim none,
+	// except on loopback.
+	RoutePolicy string
+	// The key with which EDS servers prove their role. If it is nil, they need no proof.
+	EDSKey       ed25519.PrivateKey
+	EDSPublic    []ed25519.PublicKey // Additional public keys of EDS servers, for use during a key rotation.
+	Bounds       gossip.Bounds       // Limits of the gossip pool.
+	Reserved     []string            // Names of Envoy's static clusters, which no service may use.
+	MaxServices  int                 // Limit on the services that members may register.
+	MaxEndpoints int                 // Limit on the endpoints of one service.
 }
 
 // edsKeys returns all keys with which an EDS server may prove its role.
@@ -174,7 +187,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFailed = cmp.Or(o.MaxFailed, status.DefaultMaxFailed)
 	o.Forget = cmp.Or(o.Forget, gossip.DefaultForget)
 	o.Near = cmp.Or(o.Near, string(zoneaware.Off))
-	o.ShutdownTimeout = cmp.Or(o.ShutdownTimeout, 25*time.Second) // Kubernetes waits for 30 s
+	o.ShutdownTimeout = cmp.Or(o.ShutdownTimeout, 25*time.Second) // Kubernetes waits for 30 s.
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -198,7 +211,7 @@ func (a Access) withDefaults() Access {
 	return a
 }
 
-// or returns def if addr is not set.
+// addrOrDefault returns addr, or def if addr is not set.
 func or(addr netip.AddrPort, def string) netip.AddrPort {
 	if addr.IsValid() {
 		return addr
@@ -206,7 +219,7 @@ func or(addr netip.AddrPort, def string) netip.AddrPort {
 	return netip.MustParseAddrPort(def)
 }
 
-// Check returns an error that names every invalid option.
+// Check returns an error that lists every invalid option.
 func (o Options) Check() error {
 	o = o.withDefaults()
 	var errs []error
@@ -225,7 +238,8 @@ func (o Options) Check() error {
 	if o.ProbeInterval < 100*time.Millisecond || o.ProbeInterval > time.Minute {
 		errs = append(errs, opterr.Errorf("%s is %s: want 100ms to 1m", opterr.Name("ProbeInterval"), o.ProbeInterval))
 	}
-	if o.Machines.Join && (o.Access.HTTP.Given() || o.Access.XDS.Given()) { // whose CA could sign what looks like a machine's certificate
+	// Their CA could sign a certificate that passes for a machine's.
+	if o.Machines.Join && (o.Access.HTTP.Given() || o.Access.XDS.Given()) {
 		errs = append(errs, opterr.Errorf("%s has certificates of its own for all ports: leave out those of %s", opterr.Name("Machines"), opterr.Name("Access")))
 	}
 	if o.Forget < time.Second {
@@ -240,8 +254,8 @@ func (o Options) Check() error {
 	return errors.Join(append(errs, checkSubsets(o.Subsets), checkNear(o.Near), checkTraces(o), o.DNS.check())...)
 }
 
-// CheckFiles returns an error that says what of the files that o names Run would refuse, and which
-// certificates have ended, of which Run only warns. It starts nothing, and does not look at the database.
+// CheckFiles validates the files that o refers to. Its error lists everything that Run would reject, and also expired
+// certificates, about which Run only warns. It starts nothing and does not open the database.
 func (o Options) CheckFiles() error {
 	o = o.withDefaults()
 	enter, err := o.Access.open(&reload.Follower{Strict: true}, nil)
@@ -261,8 +275,8 @@ func (o Options) CheckFiles() error {
 	return nil
 }
 
-// NamedFiles returns the files that the one of Notifications names, unless CheckFiles refuses it. The secrets are
-// for the user of the EDS server alone.
+// NamedFiles returns the files that the Notifications file refers to, provided that it is valid. The secrets should
+// only be readable by the user that runs the EDS server.
 func (o Options) NamedFiles() (secrets, others []string) {
 	if o.Notifications != "" {
 		secrets, others, _ = notify.Files(o.Notifications)
@@ -277,7 +291,7 @@ func checkNear(scope string) error {
 	return nil
 }
 
-// maxSubsets bounds what each Envoy has to sort endpoints by.
+// maxSubsets limits the number of subset selectors, because each Envoy has to index endpoints by all of them.
 const maxSubsets = 16
 
 func checkSubsets(sets [][]string) error {

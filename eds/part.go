@@ -10,17 +10,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// part is how a part of an EDS server meets the others. What it has no need for is nil.
+// component describes how one part of an EDS server is wired to the rest. Hooks that it does not need are nil.
 type part struct {
 	name    string
-	follow  func(*registry.Snapshot) // receives each Snapshot, in the order of the parts; must not block
-	run     func(context.Context)    // until its context ends; stopped in the reverse order
-	answer  answerer                 // what another EDS server asks
-	close   func()                   // ends what waits for an answer over HTTP, at a stop
+	follow  func(*registry.Snapshot) // Receives each Snapshot, in the order of the components. It must not block.
+	run     func(context.Context)    // Runs until its context is done. Components are stopped in reverse order.
+	answer  answerer                 // Answers queries from other EDS servers.
+	close   func()                   // Ends the component's long-running HTTP requests at shutdown.
 	metrics []prometheus.Collector
 }
 
-// connect has the parts follow the Snapshots, and end what waits at a port when that closes.
+// wireComponents subscribes the components to the Snapshots, and registers their shutdown hooks with the HTTP servers.
 func connect(parts []part, feed *decide.Feed, ports []port) {
 	for _, p := range parts {
 		if p.follow != nil {
@@ -34,7 +34,7 @@ func connect(parts []part, feed *decide.Feed, ports []port) {
 	}
 }
 
-// runAll starts the parts that run.
+// startComponents starts each component that has a run function.
 func runAll(parts []part, stops *stopper) {
 	for _, p := range parts {
 		if p.run != nil {
@@ -43,10 +43,11 @@ func runAll(parts []part, stops *stopper) {
 	}
 }
 
-// answerer answers another EDS server, and reports whether the question was for it.
+// peerQueryHandler answers a query from another EDS server, and reports whether the query was meant for it.
 type answerer func(ctx context.Context, question []byte) (answer []byte, mine bool)
 
-// answerers returns what answers other EDS servers: the first part that the question is for.
+// routePeerQueries returns a function that passes each query from another EDS server to the first component that
+// handles it.
 func answerers(parts []part, catcher panics.Catcher) func(context.Context, []byte) []byte {
 	return func(ctx context.Context, question []byte) []byte {
 		defer catcher.Catch(panics.Gossip, nil)

@@ -25,14 +25,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
-// reach is how this server finds out whether members and endpoints are there, within its share of file
-// descriptors.
+// reachChecker performs the network checks that find out whether members and endpoints are reachable. Its connections
+// count against the budget of file descriptors.
 type reach struct {
 	pool   *gossip.Pool
 	files  *descriptors.Budget
 	relays *relays
 
-	// hears reports whether the program of an endpoint that was registered by a request is heard otherwise.
+	// isRegisteredAlive reports whether there is other evidence that an application that registered over HTTP is alive.
 	hears func(ctx context.Context, endpoint probe.Key) bool
 }
 
@@ -40,17 +40,17 @@ func newReach(pool *gossip.Pool, files *descriptors.Budget) reach {
 	return reach{pool: pool, files: files, relays: newRelays(pool.Self().Gossip.Addr(), pool.Members)}
 }
 
-// ping asks the process at t's gossip address whether it is there.
+// ping reports whether the process at t's gossip address answers a ping.
 func (r reach) ping(ctx context.Context, t probe.Target) bool {
 	return t.Gossip.IsValid() && r.pool.Ping(ctx, t.ID, t.Gossip)
 }
 
-// challenge asks the process at t's gossip address to prove that it is the member.
+// challenge asks the process at t's gossip address to prove that it is the member with t's ID.
 func (r reach) challenge(ctx context.Context, t probe.Target) bool {
 	return t.ID != uuid.Nil && t.Gossip.IsValid() && r.pool.Vouch(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 }
 
-// elsewhere asks other members to challenge the member at t's gossip address.
+// challengeIndirectly asks other members to challenge the member at t's gossip address.
 func (r reach) elsewhere(ctx context.Context, t probe.Target) bool {
 	if t.Registered {
 		return r.hears(ctx, t.Key)
@@ -67,9 +67,10 @@ func (r reach) elsewhere(ctx context.Context, t probe.Target) bool {
 	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr()))
 }
 
-// hears reports whether the program of a registered endpoint lives although its port refuses connections from here: a firewall may
-// do so in its place, unless it is on this machine. Another EDS server may reach it. Where there is none, the request that
-// the program keeps open says so.
+// isRegisteredAlive reports whether the application of a registered endpoint is alive although its port refuses
+// connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
+// application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
+// registration request open.
 func hears(ctx context.Context, endpoint probe.Key, registered *regstore.Store, others *peers.Peers) bool {
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
@@ -79,8 +80,8 @@ func hears(ctx context.Context, endpoint probe.Key, registered *regstore.Store, 
 	return reached || !tried && held
 }
 
-// there reports whether anything is heard of the machine of an agent: its kernel, at the port where the agent gossips or at one of ports,
-// its process, or that by way of others.
+// isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
+// gossip port or one of the given ports is enough, as is an answer from the agent to this server or to other members.
 func (r reach) there(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
 	var signs []func() bool
 	members := r.pool.Members()
@@ -98,7 +99,7 @@ func (r reach) there(ctx context.Context, agent uuid.UUID, ports []netip.AddrPor
 			return err == nil || errors.Is(err, syscall.ECONNREFUSED)
 		})
 	}
-	said := make(chan bool, len(signs)) // each is bounded by ctx
+	said := make(chan bool, len(signs)) // Each check returns when ctx is done.
 	for _, sign := range signs {
 		go func() { said <- sign() }()
 	}
@@ -110,7 +111,7 @@ func (r reach) there(ctx context.Context, agent uuid.UUID, ports []netip.AddrPor
 	return false
 }
 
-// connect opens a connection to addr, and closes it.
+// connect opens a connection to addr and closes it again.
 func (r reach) connect(ctx context.Context, addr netip.AddrPort) error {
 	conn, err := r.files.Dial(ctx, "tcp", addr.String())
 	if err == nil {
@@ -119,17 +120,17 @@ func (r reach) connect(ctx context.Context, addr netip.AddrPort) error {
 	return err
 }
 
-// accepts reports whether a connection to addr is.
+// accepts reports whether addr accepts a connection.
 func (r reach) accepts(ctx context.Context, addr netip.AddrPort) bool {
 	return r.connect(ctx, addr) == nil
 }
 
-// refuses reports whether a connection to addr is refused.
+// refuses reports whether addr refuses a connection.
 func (r reach) refuses(ctx context.Context, addr netip.AddrPort) bool {
 	return errors.Is(r.connect(ctx, addr), syscall.ECONNREFUSED)
 }
 
-// report opens a stream to the member of a target, which reports the state of its endpoint.
+// openHealthStream opens a stream on which the target's member reports the health of its endpoint.
 func (r reach) report(ctx context.Context, t probe.Target) (probe.Stream, error) {
 	if t.ID == uuid.Nil {
 		return nil, probe.ErrNoStream
@@ -150,17 +151,17 @@ func (r reach) report(ctx context.Context, t probe.Target) (probe.Stream, error)
 	return &reports{link: l, first: true, give: give}, nil
 }
 
-// reports is a stream on which a member reports the state of its endpoint.
+// healthStream adapts a gossip link to probe.Stream.
 type reports struct {
 	link  *gossip.Link
-	first bool // before the first report
+	first bool // The next Read returns the report that arrived when the link was opened.
 	give  func()
 }
 
 // Ask implements probe.Stream.
 func (r *reports) Ask() error { return r.link.Ask() }
 
-// Read implements probe.Stream. An endpoint that drains still answers.
+// Read implements probe.Stream. A draining endpoint counts as healthy, because it still answers.
 func (r *reports) Read() (healthy bool, err error) {
 	report := r.link.First
 	if !r.first {
@@ -176,7 +177,7 @@ func (r *reports) Close() error {
 	return r.link.Close()
 }
 
-// link opens a stream to a member if enough file descriptors are left.
+// openOptionalStream opens a stream to a member if enough file descriptors are left.
 func (r reach) link(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
 	give, err := r.files.AcquireOptional()
 	if err != nil {
@@ -190,7 +191,7 @@ func (r reach) link(ctx context.Context, m *fleet.Member) (membersync.Stream, er
 	return sparing{l, give}, nil
 }
 
-// sparing is a stream that releases its file descriptor when closed.
+// budgetedStream is a stream that returns its file descriptor to the budget when it is closed.
 type sparing struct {
 	membersync.Stream
 	give func()
@@ -202,7 +203,7 @@ func (s sparing) Close() error {
 	return s.Stream.Close()
 }
 
-// try makes one health check of an endpoint that is not watched yet.
+// checkOnce performs one health check of an endpoint that the prober does not watch yet.
 func (r reach) try(ctx context.Context, m fleet.Member) error {
 	if m.Probe.Kind == fleet.ProbeNone {
 		return nil
@@ -221,16 +222,16 @@ func (r reach) try(ctx context.Context, m fleet.Member) error {
 	}
 	defer conn.Close()
 	if end, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(end) // of an open connection
+		_ = conn.SetDeadline(end) // This cannot fail on an open connection.
 	}
 	return askHealth(conn, addr, m.Probe.Path)
 }
 
-// maxHealthAnswer is how many bytes of the answer to a health check are read.
+// maxHealthResponseSize limits how many bytes of a health check's response are read.
 const maxHealthAnswer = 128 << 10
 
-// askHealth asks for a health page. Viewers read its error, which so has no word of the program, and not the query: that may
-// have a secret.
+// checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
+// contains neither text from the application nor the query string, which may hold a secret.
 func askHealth(conn io.ReadWriter, addr, path string) error {
 	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
 	if err := request.Write(conn); err != nil {

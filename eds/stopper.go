@@ -9,17 +9,18 @@ import (
 	"time"
 )
 
-// How long one part may take to stop. Leaving the pool may take leaveStop of it.
+// stopTimeout is how long one component may take to stop. Each gets at least minStopTimeout, even after the overall
+// deadline.
 const (
 	stopStep  = 5 * time.Second
 	stopLeast = 100 * time.Millisecond
 )
 
-// stopper stops parts in reverse order, and joins their errors. A part that does not stop in time
-// is left running, with an error that names it. It is used from one goroutine.
+// stopper stops components in the reverse of the order in which they were added, and joins their errors. A component
+// that does not stop in time is left running and reported in the error. It is not safe for concurrent use.
 type stopper struct {
-	logger *slog.Logger  // nil: none
-	total  time.Duration // for all parts
+	logger *slog.Logger  // May be nil.
+	total  time.Duration // The time limit for stopping all components.
 	steps  []step
 }
 
@@ -29,15 +30,15 @@ type step struct {
 	stop func() error
 }
 
-// add adds a part that stops within stopStep.
+// add adds a component that stops within stopTimeout.
 func (s *stopper) add(name string, stop func() error) { s.addSlow(name, stopStep, stop) }
 
-// addSlow adds a part that may take longer.
+// addWithTimeout adds a component that has its own time limit for stopping.
 func (s *stopper) addSlow(name string, most time.Duration, stop func() error) {
 	s.steps = append(s.steps, step{name, most, stop})
 }
 
-// goRun starts run. To stop it, the context is cancelled and run must return.
+// goRun starts run in a goroutine. At shutdown, its context is cancelled and run must return.
 func (s *stopper) goRun(name string, run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -45,15 +46,16 @@ func (s *stopper) goRun(name string, run func(context.Context)) {
 		defer close(done)
 		run(ctx)
 	}()
-	s.addSlow(name, stopStep+time.Second, func() error { // parts that serve have their own limit
+	// The extra second lets a server's own shutdown timeout fire first.
+	s.addSlow(name, stopStep+time.Second, func() error {
 		cancel()
 		<-done
 		return nil
 	})
 }
 
-// goServe is goRun for a function that can fail. Its error is sent to failed, which must have room
-// for it; it is not an error of the stop.
+// goServe is like goRun for a function that can fail. Its error is sent to failed, which must have room for it, and is
+// not returned by stop.
 func (s *stopper) goServe(name string, failed chan<- error, serve func(context.Context) error) {
 	s.goRun(name, func(ctx context.Context) {
 		if err := serve(ctx); err != nil {
@@ -62,7 +64,7 @@ func (s *stopper) goServe(name string, failed chan<- error, serve func(context.C
 	})
 }
 
-// stop stops everything, within total.
+// stop stops all components within the total time limit.
 func (s *stopper) stop() error {
 	deadline := time.Now().Add(s.total)
 	var errs []error
@@ -73,10 +75,10 @@ func (s *stopper) stop() error {
 	return errors.Join(errs...)
 }
 
-// stopPart waits for a part to stop, at most for the given time.
+// stopComponent stops one component, and waits for it for at most timeout.
 func (s *stopper) stopPart(p step, most time.Duration) error {
 	done := make(chan error, 1)
-	go func() { done <- p.stop() }() // this goroutine stays until the process ends if the part hangs
+	go func() { done <- p.stop() }() // If the component hangs, this goroutine leaks until the process exits.
 	timer := time.NewTimer(most)
 	defer timer.Stop()
 	select {

@@ -10,21 +10,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
-// unread logs HTTP connections that ended without a valid request. net/http answers these with 400
-// before a handler runs, and logs nothing: an Envoy that polls would get no endpoints, and the log
-// would not say why.
+// badRequestLogger logs HTTP connections that ended without a valid request. net/http answers these with a 400 before
+// any handler runs, and logs nothing. A polling Envoy would then get no endpoints, and the log would not say why.
 type unread struct {
 	logger *slog.Logger
 
 	mu     sync.Mutex
-	open   map[net.Conn]struct{} // connections that sent data without a request that a handler received
+	open   map[net.Conn]struct{} // Connections that have sent data, but whose request has not reached a handler.
 	logged time.Time
 }
 
-// unreadEvery limits how often it logs, since any client can send such requests.
+// badRequestLogInterval limits how often the warning is logged, because any client can send such requests.
 const unreadEvery = time.Minute
 
-// watch attaches u to the connections and requests of web.
+// attach hooks u into the connections and requests of srv.
 func (u *unread) watch(web *http.Server) {
 	next := web.Handler
 	u.open = make(map[net.Conn]struct{})
@@ -38,15 +37,15 @@ func (u *unread) watch(web *http.Server) {
 	})
 }
 
-// read records that a handler received a request on c.
+// markHandled records that a handler received a request on c.
 func (u *unread) read(c net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.open, c)
 }
 
-// state is net/http's hook. A connection becomes active with the first bytes of a request, valid
-// or not.
+// onConnState is the http.Server's ConnState hook. A connection becomes active with the first bytes of a request,
+// whether it is valid or not.
 func (u *unread) state(c net.Conn, s http.ConnState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

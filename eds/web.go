@@ -16,15 +16,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// port is a port that answers over HTTP.
+// httpPort is an HTTP server together with its listener.
 type port struct {
 	name string
 	web  *http.Server
 	lis  net.Listener
 }
 
-// newConsulWeb creates the server of Consul's own port. On loopback it has no TLS: clients without any configuration
-// find it there. The certificates of machines count for nothing then, and where no file has tokens the port has no lock.
+// newConsulServer creates the server for the separate port of Consul's API. On loopback it has no TLS, so that
+// unconfigured Consul clients can use it. Machine certificates cannot be checked then, so the port requires no
+// authentication unless a token file is configured.
 func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
 	opts.HTTP = opts.ConsulHTTP
 	if opts.ConsulHTTP.Addr().Unmap().IsLoopback() {
@@ -36,22 +37,23 @@ func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *fair
 	return newWeb(opts, enter, handler, room, catcher)
 }
 
-// newWeb creates the server of the HTTP port.
+// newHTTPServer creates the server for the HTTP port.
 func newWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
 	web := &http.Server{
 		Handler:           enter.guard(handler, opts.Access, opts.HTTP.Addr(), room, catcher),
 		TLSConfig:         enter.httpTLS,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10}, // before a body has its room
+		// This limits what is buffered before a body is charged to the budget.
+		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10},
 		ErrorLog: newWebLog(opts.Logger, enter.count),
 	}
 	(&unread{logger: opts.Logger}).watch(web)
 	return web
 }
 
-// newTunnelWeb creates the server of what agents of machines ask through tunnels. They are members of the pool, and speak for
-// their machine: what its programs send is passed on by them, and needs no token, as on loopback.
+// newTunnelServer creates the server for the requests that agents send through gossip tunnels. An agent is a member of
+// the gossip pool and acts for its machine, so the registrations that it forwards need no token, as on loopback.
 func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catcher panics.Catcher) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+agentproto.Path, agents)
@@ -61,7 +63,8 @@ func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catc
 	})
 	passedOn := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if enter.auth != nil {
-			r.Header.Del(fleet.ActorHeader) // where names are proven, none counts that is only claimed
+			// With authentication enabled, an unverified actor name must not be accepted.
+			r.Header.Del(fleet.ActorHeader)
 		}
 		shown.ServeHTTP(w, r)
 	})
@@ -78,12 +81,12 @@ func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catc
 }
 
 const (
-	agentSilent    = 400 * time.Millisecond // after which an agent is asked whether it is there
-	agentGone      = 15 * time.Second       // after which its tunnel ends
-	tunnelRequests = 1000                   // at a time, of one machine
+	agentSilent    = 400 * time.Millisecond // Idle time after which an agent is pinged.
+	agentGone      = 15 * time.Second       // An agent's tunnel is closed if a ping is unanswered for this long.
+	tunnelRequests = 1000                   // Limit on the concurrent requests of one agent.
 )
 
-// apiOf returns where other machines reach the API of a server that listens at http; "" where they cannot.
+// advertisedAddr returns the address at which other machines reach a listener, or "" if they cannot.
 func apiOf(http net.Addr, gossip netip.AddrPort) string {
 	addr, err := netip.ParseAddrPort(http.String())
 	switch {

@@ -8,10 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// refusedTLS is the reason under which failed handshakes of the HTTP port are counted.
+// refusedTLS is the metric label for failed TLS handshakes on the HTTP port.
 const refusedTLS = "http_tls"
 
-// webLog receives what net/http logs: failed handshakes, and the normal course of things.
+// httpErrorLog receives the log output of net/http. It counts and reports failed TLS handshakes, and logs everything
+// else at debug level.
 type webLog struct {
 	logger   *slog.Logger
 	failures *certs.Failures
@@ -21,7 +22,7 @@ func newWebLog(logger *slog.Logger, refused func(reason string)) *log.Logger {
 	return log.New(webLog{logger, certs.NewFailures("http", logger, func() { refused(refusedTLS) })}, "", 0)
 }
 
-// Write receives one line.
+// Write handles one log line.
 func (w webLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if failed, ok := strings.CutPrefix(text, "http: TLS handshake error from "); ok {
