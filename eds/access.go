@@ -26,11 +26,11 @@ import (
 )
 
 // accessControl holds the TLS configuration, authentication and xDS policy that were loaded from the files in Access.
-type entrance struct {
+type accessControl struct {
 	httpTLS, xdsTLS *tls.Config // Nil if the port does not use TLS.
 	files           Access
-	gate            *joinserver.Gate   // Verifies the certificates of joined machines. Nil if machines cannot join.
-	edges           *certreports.Table // What Envoys report about the certificates on their own listeners.
+	verifier        *joinserver.Gate   // Verifies the certificates of joined machines. Nil if machines cannot join.
+	edgeCerts       *certreports.Table // What Envoys report about the certificates on their own listeners.
 	auth            *auth.Authenticator
 	policy          func() xds.Policy // Nil if every client may read every service.
 	refused         metric.Counts
@@ -45,42 +45,42 @@ func (m Mistake) Unwrap() error { return m.error }
 // load reads the files and registers them with files for reloading. Its error is a Mistake that lists every unusable
 // file. If verifier is not nil, the ports use certificates from the fleet's own CA, and joined machines get their
 // roles.
-func (a Access) open(files *reload.Follower, gate *joinserver.Gate) (e entrance, err error) {
-	e.files, e.gate, e.edges = a, gate, new(certreports.Table)
-	e.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
+func (a Access) load(files *reload.Follower, verifier *joinserver.Gate) (ac accessControl, err error) {
+	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
+	ac.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
 		slices.Concat(api.Refusals, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
-	var noHTTP, noXDS, noPolicy, noAuth error
+	var httpErr, xdsErr, policyErr, authErr error
 	var machine func(id string) (auth.Identity, bool)
-	if gate != nil {
-		e.httpTLS, e.xdsTLS, machine = gate.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), gate.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
+	if verifier != nil {
+		ac.httpTLS, ac.xdsTLS, machine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), verifier.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}
 	if a.HTTP.Given() {
 		// The client certificate is optional, because readiness probes and browsers have none.
-		e.httpTLS, noHTTP = certs.Server(a.HTTP, tls.VerifyClientCertIfGiven, files, "h2", "http/1.1")
+		ac.httpTLS, httpErr = certs.Server(a.HTTP, tls.VerifyClientCertIfGiven, files, "h2", "http/1.1")
 	}
 	if a.XDS.Given() {
-		e.xdsTLS, noXDS = certs.Server(a.XDS, tls.RequireAndVerifyClientCert, files, "h2")
+		ac.xdsTLS, xdsErr = certs.Server(a.XDS, tls.RequireAndVerifyClientCert, files, "h2")
 	}
 	if a.Policy != "" {
 		var policy func() *auth.Policy
-		policy, noPolicy = auth.FollowPolicy(a.Policy, files)
-		e.policy = func() xds.Policy { return policy() }
+		policy, policyErr = auth.FollowPolicy(a.Policy, files)
+		ac.policy = func() xds.Policy { return policy() }
 	}
-	e.auth, noAuth = auth.New(auth.Options{
-		TokenFile: a.Tokens, ClientCA: a.HTTP.PeerCA != "" || gate != nil, Machine: machine, Viewers: a.Viewers, Operators: a.Operators, Registrars: a.Registrars, Files: files,
+	ac.auth, authErr = auth.New(auth.Options{
+		TokenFile: a.Tokens, ClientCA: a.HTTP.PeerCA != "" || verifier != nil, Machine: machine, Viewers: a.Viewers, Operators: a.Operators, Registrars: a.Registrars, Files: files,
 	})
-	if err := errors.Join(noHTTP, noXDS, noPolicy, noAuth); err != nil {
-		return e, Mistake{err}
+	if err := errors.Join(httpErr, xdsErr, policyErr, authErr); err != nil {
+		return ac, Mistake{err}
 	}
-	return e, nil
+	return ac, nil
 }
 
 // certificates returns the server certificates that were loaded from files.
-func (e entrance) shown() (list []status.Certificate) {
+func (ac accessControl) certificates() (list []status.Certificate) {
 	for _, port := range []struct {
 		flag, file string
 		tls        *tls.Config
-	}{{"--xds-cert", e.files.XDS.Cert, e.xdsTLS}, {"--http-cert", e.files.HTTP.Cert, e.httpTLS}} {
+	}{{"--xds-cert", ac.files.XDS.Cert, ac.xdsTLS}, {"--http-cert", ac.files.HTTP.Cert, ac.httpTLS}} {
 		if port.tls != nil && port.file != "" {
 			from, until := certs.Life(port.tls)
 			list = append(list, status.Certificate{Flag: port.flag, File: port.file, From: from, Until: until})
@@ -90,29 +90,29 @@ func (e entrance) shown() (list []status.Certificate) {
 }
 
 // caSuccession returns the expiry and planned replacement of the fleet's own CA, if it has one.
-func (e entrance) succession(now time.Time) (s status.Succession) {
-	if e.gate != nil {
-		s.Ends, s.Next = e.gate.Authority.Succession(now)
+func (ac accessControl) caSuccession(now time.Time) (s status.Succession) {
+	if ac.verifier != nil {
+		s.Ends, s.Next = ac.verifier.Authority.Succession(now)
 	}
 	return s
 }
 
-func (e entrance) count(reason string) { e.refused.Add(reason) }
+func (ac accessControl) countRefusal(reason string) { ac.refused.Add(reason) }
 
 // limitListener limits the connections that one IP address may have to a port.
-func (e entrance) limit(lis net.Listener, a Access, reason string) net.Listener {
-	lis = middleware.LimitConnections(lis, a.Connections, func() { e.count(reason) })
-	if e.gate != nil {
-		lis = e.gate.Listener(lis)
+func (ac accessControl) limitListener(lis net.Listener, a Access, reason string) net.Listener {
+	lis = middleware.LimitConnections(lis, a.Connections, func() { ac.countRefusal(reason) })
+	if ac.verifier != nil {
+		lis = ac.verifier.Listener(lis)
 	}
 	return lis
 }
 
 // withMiddleware puts authentication, rate limits and size limits in front of next. Request bodies are charged to
 // bodyBudget.
-func (e entrance) guard(next http.Handler, a Access, listen netip.Addr, room *fairsem.Budget, catcher panics.Catcher) http.Handler {
+func (ac accessControl) withMiddleware(next http.Handler, a Access, listen netip.Addr, bodyBudget *fairsem.Budget, catcher panics.Catcher) http.Handler {
 	return middleware.New(next, middleware.Options{
-		Auth: e.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
-		MaxBody: middleware.DefaultMaxBody, Room: room, Refused: e.count, Logger: catcher.Logger, Panics: catcher,
+		Auth: ac.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
+		MaxBody: middleware.DefaultMaxBody, Room: bodyBudget, Refused: ac.countRefusal, Logger: catcher.Logger, Panics: catcher,
 	})
 }

@@ -22,12 +22,12 @@ import (
 // dbLockTimeout is how long to wait for the database, which a previous process may still be closing. If one of the
 // ports is in use too, the other process is not about to exit, so the short timeout applies.
 const (
-	lockWait = 5 * time.Second
-	lockLook = 10 * time.Millisecond
+	dbLockTimeout      = 5 * time.Second
+	shortDBLockTimeout = 10 * time.Millisecond
 )
 
 // exclusiveResources holds the database and the ports, which only one EDS server can use at a time.
-type acquired struct {
+type exclusiveResources struct {
 	db        *database.DB
 	http, xds net.Listener
 	dnsUDP    *net.UDPConn // Nil if DNS is disabled.
@@ -37,26 +37,26 @@ type acquired struct {
 
 // acquire opens the exclusive resources, and registers their release with stops. Its error lists everything that is in
 // use, so that a second server on the same machine can be configured in one step.
-func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a acquired, err error) {
+func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a exclusiveResources, err error) {
 	var errs [6]error
 	if a.http, errs[0] = listen("HTTP", opts.HTTP); errs[0] == nil {
-		stops.add("http port", closing(a.http))
+		stops.add("http port", closeFunc(a.http))
 	}
 	if a.xds, errs[1] = listen("XDS", opts.XDS); errs[1] == nil {
-		stops.add("xds port", closing(a.xds))
+		stops.add("xds port", closeFunc(a.xds))
 	}
 	if a.dnsUDP, a.dnsTCP, errs[2] = listenDNS(opts.DNS.Address); a.dnsTCP != nil {
-		stops.add("dns port", func() error { return errors.Join(closing(a.dnsUDP)(), closing(a.dnsTCP)()) })
+		stops.add("dns port", func() error { return errors.Join(closeFunc(a.dnsUDP)(), closeFunc(a.dnsTCP)()) })
 	}
 	if opts.ConsulHTTP.IsValid() {
 		if a.consul, errs[3] = listen("ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
-			stops.add("consul's port", closing(a.consul))
+			stops.add("consul's port", closeFunc(a.consul))
 		}
 	}
-	errs[4] = free("Gossip", opts.Gossip)
-	wait := lockWait
+	errs[4] = checkPortFree("Gossip", opts.Gossip)
+	wait := dbLockTimeout
 	if errors.Join(errs[:5]...) != nil {
-		wait = lockLook
+		wait = shortDBLockTimeout
 	}
 	if a.db, errs[5] = openDB(opts, wait, catcher); errs[5] == nil {
 		stops.add("database", a.db.Close)
@@ -85,7 +85,7 @@ func listen(name string, addr netip.AddrPort) (net.Listener, error) {
 
 // checkPortFree returns an error if addr is in use for UDP or TCP. The gossip port is only opened later, because gossip
 // needs the members that are stored in the database.
-func free(name string, addr netip.AddrPort) error {
+func checkPortFree(name string, addr netip.AddrPort) error {
 	lis, err := listen(name, addr)
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func free(name string, addr netip.AddrPort) error {
 }
 
 // closeFunc returns a function that closes lis, and ignores the error if its server has closed it already.
-func closing(lis io.Closer) func() error {
+func closeFunc(lis io.Closer) func() error {
 	return func() error {
 		if err := lis.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 			return err

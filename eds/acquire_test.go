@@ -36,7 +36,7 @@ func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
 			t.Errorf("the error does not name %s: %v", want, err)
 		}
 	}
-	if took := time.Since(began); took >= lockWait {
+	if took := time.Since(began); took >= dbLockTimeout {
 		t.Errorf("it waited for %s", took)
 	}
 	if err := first.stop(); err != nil {

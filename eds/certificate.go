@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	certificatesEvery = time.Minute    // How often the certificates are checked.
-	remindEvery       = 24 * time.Hour // How often the warning is repeated until the certificate is renewed.
+	certCheckInterval    = time.Minute    // How often the certificates are checked.
+	certReminderInterval = 24 * time.Hour // How often the warning is repeated until the certificate is renewed.
 )
 
 // warnAboutCertificates logs a warning for each of this server's certificates that is about to expire or has expired.
 // It runs until ctx is done.
-func warnOfCertificates(ctx context.Context, shown func() []status.Certificate, logger *slog.Logger) {
+func warnAboutCertificates(ctx context.Context, certificates func() []status.Certificate, logger *slog.Logger) {
 	type line struct {
 		kind  status.Kind
 		until time.Time
 	}
-	last, at := make(map[string]line), make(map[string]time.Time) // Both maps are keyed by flag name.
-	tick := time.NewTicker(certificatesEvery)
+	last, loggedAt := make(map[string]line), make(map[string]time.Time) // Both maps are keyed by flag name.
+	tick := time.NewTicker(certCheckInterval)
 	defer tick.Stop()
 	for {
-		for _, c := range shown() {
+		for _, c := range certificates() {
 			now := time.Now()
 			next := line{c.Kind(now), c.Until}
-			if next == last[c.Flag] && now.Sub(at[c.Flag]) < remindEvery {
+			if next == last[c.Flag] && now.Sub(loggedAt[c.Flag]) < certReminderInterval {
 				continue
 			}
-			last[c.Flag], at[c.Flag] = next, now
+			last[c.Flag], loggedAt[c.Flag] = next, now
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.Until.UTC().Format(time.RFC3339))
 			switch next.kind {
 			case status.Expired:

@@ -84,7 +84,7 @@ func TestTheEndOfACertificateIsLoggedDaily(t *testing.T) {
 		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 9*day)
 		defer cancel()
-		warnOfCertificates(ctx, shown, slog.New(handler))
+		warnAboutCertificates(ctx, shown, slog.New(handler))
 		const soon, ended = " certificate of this server ends soon", " certificate of this server has ended"
 		if want := []string{"0s" + soon, "24h0m0s" + soon, "36h0m0s" + ended, "60h0m0s" + ended}; !slices.Equal(logged, want) {
 			t.Errorf("it logs %q, want %q", logged, want)

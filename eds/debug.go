@@ -14,7 +14,7 @@ func serveDebug(stops *stopper, failed chan<- error, opts Options, catcher panic
 	if err != nil {
 		return err
 	}
-	stops.add("debug port", closing(lis))
+	stops.add("debug port", closeFunc(lis))
 	server := debug.NewServer(middleware.Options{Listen: opts.Debug.Addr(), Logger: opts.Logger, Panics: catcher})
 	stops.goServe("debug server", failed, func(ctx context.Context) error { return serveHTTP(ctx, server, lis) })
 	opts.Logger.Info("debug port is open to this machine", "address", lis.Addr())

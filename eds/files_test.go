@@ -18,7 +18,7 @@ import (
 // problems returns what a server reports in its status, but that it has just started.
 func problems(t *testing.T, s *server) []client.Finding {
 	t.Helper()
-	resp, err := http.Get("http://" + s.has.http.Addr().String() + "/status")
+	resp, err := http.Get("http://" + s.resources.http.Addr().String() + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,33 +16,33 @@ import (
 )
 
 // keyQueryTimeout limits how long members may take to answer a query about their keys.
-const keysWait = 5 * time.Second
+const keyQueryTimeout = 5 * time.Second
 
 // keyringPool is the part of the gossip pool that a keyring uses.
-type keyMembers interface {
+type keyringPool interface {
 	AskKeys(ctx context.Context, q gossip.KeyQuery) []gossip.KeyAnswer
 	Members() []*fleet.Member
 }
 
 // keyring lists and changes the gossip keys of all members. It never locks a member out unless the operator allows
 // that.
-type keyring struct{ pool keyMembers }
+type keyring struct{ pool keyringPool }
 
 // List implements api.Keyring.
 func (k keyring) List(ctx context.Context) (client.Keys, error) {
-	return k.ask(ctx, gossip.KeyQuery{Op: gossip.ListKeys}), nil
+	return k.query(ctx, gossip.KeyQuery{Op: gossip.ListKeys}), nil
 }
 
 // Use implements api.Keyring. Every member must already have the key, because a member without it could not decrypt any
 // messages.
 func (k keyring) Use(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
-	found, have, err := k.find(ctx, fingerprint, without)
+	found, current, err := k.findKey(ctx, fingerprint, without)
 	if err != nil {
-		return "", have, err
+		return "", current, err
 	}
-	for _, h := range have.Holders {
+	for _, h := range current.Holders {
 		if !slices.Contains(h.Keys, found) {
-			return "", have, api.KeyRefused(fmt.Sprintf("%d of %d members have key %s, and %s, for one, has not: add it to its --gossip-key-file, or go on without it", keyOf(&have, found).Members, have.Members, found, h.Member))
+			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members have key %s, and %s, for one, has not: add it to its --gossip-key-file, or go on without it", findOrAddKey(&current, found).Members, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.UseKey, found)
@@ -50,13 +50,13 @@ func (k keyring) Use(ctx context.Context, fingerprint string, without []string) 
 
 // Remove implements api.Keyring. It fails if any member still encrypts with the key.
 func (k keyring) Remove(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
-	found, have, err := k.find(ctx, fingerprint, without)
+	found, current, err := k.findKey(ctx, fingerprint, without)
 	if err != nil {
-		return "", have, err
+		return "", current, err
 	}
-	for _, h := range have.Holders {
+	for _, h := range current.Holders {
 		if len(h.Keys) > 0 && h.Keys[0] == found {
-			return "", have, api.KeyRefused(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: let them use another one first", keyOf(&have, found).Primary, have.Members, found, h.Member))
+			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: let them use another one first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.RemoveKey, found)
@@ -67,62 +67,62 @@ func (k keyring) change(ctx context.Context, op gossip.KeyOp, fingerprint string
 	if err != nil {
 		return "", client.Keys{}, err
 	}
-	return fingerprint, k.ask(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}), nil
+	return fingerprint, k.query(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}), nil
 }
 
 // findKey returns the one fingerprint that starts with prefix, and the members' keys. Every member must answer, except
 // those in without, which the operator allows to be locked out. The keys of a member that did not answer are unknown.
-func (k keyring) find(ctx context.Context, prefix string, without []string) (string, client.Keys, error) {
-	have, _ := k.List(ctx)
-	if err := k.leave(&have, without); err != nil {
-		return "", have, err
+func (k keyring) findKey(ctx context.Context, prefix string, without []string) (string, client.Keys, error) {
+	keys, _ := k.List(ctx)
+	if err := k.excludeMembers(&keys, without); err != nil {
+		return "", keys, err
 	}
-	if len(have.Silent) > 0 {
-		return "", have, api.KeyRefused(fmt.Sprintf("%d of %d members did not say which keys they have, such as %s: if it is to be locked out, go on without it", len(have.Silent), have.Members, have.Silent[0]))
+	if len(keys.Silent) > 0 {
+		return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members did not say which keys they have, such as %s: if it is to be locked out, go on without it", len(keys.Silent), keys.Members, keys.Silent[0]))
 	}
 	var found []string
-	for _, key := range have.Keys {
+	for _, key := range keys.Keys {
 		if prefix != "" && strings.HasPrefix(key.Fingerprint, prefix) {
 			found = append(found, key.Fingerprint)
 		}
 	}
 	switch len(found) {
 	case 0:
-		if len(have.Keys) == 0 && len(have.Problems) > 0 {
-			p := have.Problems[0]
-			return "", have, api.KeyRefused(fmt.Sprintf("%d of %d members have no key, such as %s: %s", len(have.Problems), have.Members, p.Member, p.Problem))
+		if len(keys.Keys) == 0 && len(keys.Problems) > 0 {
+			p := keys.Problems[0]
+			return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members have no key, such as %s: %s", len(keys.Problems), keys.Members, p.Member, p.Problem))
 		}
-		return "", have, api.KeyUnknown(fmt.Sprintf("no key has a fingerprint that begins with %q", prefix))
+		return "", keys, api.KeyUnknown(fmt.Sprintf("no key has a fingerprint that begins with %q", prefix))
 	case 1:
-		return found[0], have, nil
+		return found[0], keys, nil
 	default:
-		return "", have, api.KeyAmbiguous(fmt.Sprintf("%d keys have a fingerprint that begins with %q, give more of it", len(found), prefix))
+		return "", keys, api.KeyAmbiguous(fmt.Sprintf("%d keys have a fingerprint that begins with %q, give more of it", len(found), prefix))
 	}
 }
 
 // excludeMembers removes the members that the operator allows to be locked out from keys. It fails for an EDS server
 // that still answers, because that server's Envoys would stop receiving updates.
-func (k keyring) leave(have *client.Keys, without []string) error {
+func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
 	for _, id := range without {
-		m := k.named(id)
+		m := k.findMember(id)
 		if m == nil {
 			return api.KeyUnknown(fmt.Sprintf("%q is the id of no member", id))
 		}
-		i := slices.IndexFunc(have.Holders, func(h client.KeyHolder) bool { return h.Member == id })
+		i := slices.IndexFunc(keys.Holders, func(h client.KeyHolder) bool { return h.Member == id })
 		switch {
 		case i < 0:
-			have.Silent = slices.DeleteFunc(have.Silent, func(s string) bool { return s == id })
+			keys.Silent = slices.DeleteFunc(keys.Silent, func(s string) bool { return s == id })
 		case m.Role == fleet.RoleEDS:
 			return api.KeyRefused(fmt.Sprintf("member %s is an EDS server and answers: Envoys may follow it, so stop it first", id))
 		default:
-			have.Holders = slices.Delete(have.Holders, i, i+1)
+			keys.Holders = slices.Delete(keys.Holders, i, i+1)
 		}
 	}
 	return nil
 }
 
 // findMember returns the member with the given ID, which may be dead, or nil.
-func (k keyring) named(id string) *fleet.Member {
+func (k keyring) findMember(id string) *fleet.Member {
 	for _, m := range k.pool.Members() {
 		if m.ID.String() == id {
 			return m
@@ -132,8 +132,8 @@ func (k keyring) named(id string) *fleet.Member {
 }
 
 // query sends q to all members and combines their answers.
-func (k keyring) ask(ctx context.Context, q gossip.KeyQuery) client.Keys {
-	ctx, cancel := context.WithTimeout(ctx, keysWait)
+func (k keyring) query(ctx context.Context, q gossip.KeyQuery) client.Keys {
+	ctx, cancel := context.WithTimeout(ctx, keyQueryTimeout)
 	defer cancel()
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range k.pool.Members() {
@@ -147,7 +147,7 @@ func (k keyring) ask(ctx context.Context, q gossip.KeyQuery) client.Keys {
 		delete(alive, a.Member)
 		holder := client.KeyHolder{Member: a.Member.String()}
 		for i, f := range a.Keys {
-			key := keyOf(&keys, f.String())
+			key := findOrAddKey(&keys, f.String())
 			if key.Members++; i == 0 {
 				key.Primary++
 			}
@@ -167,7 +167,7 @@ func (k keyring) ask(ctx context.Context, q gossip.KeyQuery) client.Keys {
 }
 
 // findOrAddKey returns the entry for a fingerprint, and adds it to keys if it is new.
-func keyOf(keys *client.Keys, fingerprint string) *client.Key {
+func findOrAddKey(keys *client.Keys, fingerprint string) *client.Key {
 	i := slices.IndexFunc(keys.Keys, func(k client.Key) bool { return k.Fingerprint == fingerprint })
 	if i < 0 {
 		i = len(keys.Keys)

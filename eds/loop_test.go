@@ -132,7 +132,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	opts.Remembered = addresses(remembered)
+	opts.Remembered = gossipAddresses(remembered)
 	s := &node{}
 	sharer := antientropy.New(antientropy.Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode,
 		Self: self.ID, Store: overrides, Logger: slog.New(slog.DiscardHandler),

@@ -55,18 +55,18 @@ const keyFileName = "gossip.key"
 
 // openCertVerifier opens the fleet's CA and the store of joined machines. It generates any missing keys and adds them
 // to opts. It returns nil if machines do not join by invitation.
-func openGate(opts *Options, db database.Transactor, self uuid.UUID, unreadable func(kind string)) (*joinserver.Gate, error) {
+func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onUnreadable func(kind string)) (*joinserver.Gate, error) {
 	if !opts.Machines.Join {
 		return nil, nil
 	}
-	authority, err := joinserver.OpenAuthority(db, opts.Machines.Authority, hostsOf(*opts))
+	authority, err := joinserver.OpenAuthority(db, opts.Machines.Authority, certificateHosts(*opts))
 	if errors.Is(err, joinserver.ErrOtherFleet) {
 		err = fmt.Errorf("%s is from another time: %w: name another folder, or move this one away", opterr.Name("DataDir"), err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	store, err := joinserver.NewStore(db, self, unreadable, opts.Logger)
+	store, err := joinserver.NewStore(db, self, onUnreadable, opts.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func openGate(opts *Options, db database.Transactor, self uuid.UUID, unreadable 
 }
 
 // certificateHosts returns the addresses and host names that an EDS server's certificate must cover.
-func hostsOf(o Options) []string {
+func certificateHosts(o Options) []string {
 	hosts := slices.DeleteFunc(slices.Concat(o.Machines.Hosts, o.Access.Hosts), func(name string) bool { return name == "*" })
 	for _, addr := range []netip.AddrPort{o.HTTP, o.XDS, o.Gossip, o.Advertise} {
 		ip := addr.Addr().Unmap().WithZone("")
@@ -96,8 +96,8 @@ func hostsOf(o Options) []string {
 		}
 		all, _ := net.InterfaceAddrs() // On an error, no interface addresses are added.
 		for _, a := range all {
-			if own, ok := a.(*net.IPNet); ok {
-				hosts = append(hosts, own.IP.String())
+			if ipNet, ok := a.(*net.IPNet); ok {
+				hosts = append(hosts, ipNet.IP.String())
 			}
 		}
 	}
@@ -130,39 +130,39 @@ func makeKeyFile(path string, given []byte) error {
 
 // openJoinHandler returns the handler through which machines join, its background components, and the receiver for
 // other servers' messages about machines. If verifier is nil, the handler is nil and the receiver does nothing.
-func openDoor(opts Options, gate *joinserver.Gate, here joinclient.Server, others *peers.Peers, pool *gossip.Pool) (*joinserver.Door, []part, func(from *fleet.Member, b []byte)) {
-	if gate == nil {
+func openJoinHandler(opts Options, verifier *joinserver.Gate, selfAddrs joinclient.Server, otherServers *peers.Peers, pool *gossip.Pool) (*joinserver.Door, []component, func(from *fleet.Member, b []byte)) {
+	if verifier == nil {
 		return nil, nil, func(*fleet.Member, []byte) {}
 	}
 	var public []string
 	for _, key := range opts.Trust.edsKeys() {
 		public = append(public, keyfile.EDSPublicLine(key))
 	}
-	door := joinserver.NewDoor(joinserver.Options{
-		Gate: gate, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, Known: opts.Machines.Known, Logger: opts.Logger,
-		Servers: func() []joinclient.Server { return append([]joinclient.Server{here}, others.Reachable()...) },
+	joinHandler := joinserver.NewDoor(joinserver.Options{
+		Gate: verifier, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, Known: opts.Machines.Known, Logger: opts.Logger,
+		Servers: func() []joinclient.Server { return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...) },
 	})
-	sharer := antientropy.New(antientropy.Options[joinserver.Machine]{
-		What: "machines", Self: gate.Store.Server(), Store: gate.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Beside(antientropy.Beside(pool.Share)), Logger: opts.Logger,
+	replicator := antientropy.New(antientropy.Options[joinserver.Machine]{
+		What: "machines", Self: verifier.Store.Server(), Store: verifier.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Beside(antientropy.Beside(pool.Share)), Logger: opts.Logger,
 	})
-	return door, []part{
+	return joinHandler, []component{
 		// It waits until the HTTP port is serving.
-		{name: "this machine", run: func(ctx context.Context) { inviteItself(ctx, opts, door) }},
-		{name: "machines", run: door.Run},
-		{name: "revoked machines", run: gate.Run},
-		{name: "sharing machines", run: sharer.Run, follow: func(snap *registry.Snapshot) { sharer.Members(snap.Members) }},
-	}, sharer.Receive
+		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
+		{name: "machines", run: joinHandler.Run},
+		{name: "revoked machines", run: verifier.Run},
+		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) { replicator.Members(snap.Members) }},
+	}, replicator.Receive
 }
 
 // inviteOwnMachine creates an invitation for this server's own machine and passes it to Machines.Here.
-func inviteItself(ctx context.Context, opts Options, door *joinserver.Door) {
+func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver.Door) {
 	if opts.Machines.Here == nil {
 		return
 	}
-	server := door.Servers()[0].HTTP
+	server := joinHandler.Servers()[0].HTTP
 	// If there is no address, other machines cannot reach this server, which Invite reports.
-	at, _ := netip.ParseAddrPort(server)
-	token, _, err := door.Invite(joinserver.Invitation{Role: joinclient.EDS, By: override.Itself, Most: 1, From: at.Addr()}, joinserver.EDSFor)
+	addr, _ := netip.ParseAddrPort(server)
+	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, By: override.Itself, Most: 1, From: addr.Addr()}, joinserver.EDSFor)
 	if err != nil {
 		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
 		return

@@ -54,7 +54,7 @@ func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 		t.Fatal(err)
 	}
 	var err error
-	if f.api, err = client.New(client.Options{Servers: []string{"https://" + f.has.http.Addr().String()}, TLS: trust(t, f.machine)}); err != nil {
+	if f.api, err = client.New(client.Options{Servers: []string{"https://" + f.resources.http.Addr().String()}, TLS: trust(t, f.machine)}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(f.api.Close)
@@ -110,8 +110,8 @@ func TestRevokedMachineIsCutOffAtEachPortOfEachServer(t *testing.T) {
 	})
 	const greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // of HTTP/2, RFC 9113, section 3.4
 	ports := map[string]string{
-		first.has.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n", second.has.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n",
-		first.has.xds.Addr().String(): greeting, second.has.xds.Addr().String(): greeting,
+		first.resources.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n", second.resources.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		first.resources.xds.Addr().String(): greeting, second.resources.xds.Addr().String(): greeting,
 	}
 	config := trust(t, machine)
 	connect := func(addr, hello string) (*tls.Conn, error) {
@@ -182,7 +182,7 @@ func TestEachRoleOfAMachineMayDoSoMuch(t *testing.T) {
 		machine := s.joins(t, role)
 		web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust(t, machine)}, Timeout: 20 * time.Second}
 		for _, r := range requests {
-			req, _ := http.NewRequestWithContext(t.Context(), r.method, "https://"+s.has.http.Addr().String()+r.path, strings.NewReader(r.body))
+			req, _ := http.NewRequestWithContext(t.Context(), r.method, "https://"+s.resources.http.Addr().String()+r.path, strings.NewReader(r.body))
 			req.Header.Set("Content-Type", "application/json")
 			resp, err := web.Do(req)
 			if err != nil {
@@ -211,7 +211,7 @@ func TestProgramsOfAnEDSServersMachineFindConsulsPortOpen(t *testing.T) {
 	}
 	for file, want := range map[string]int{"": http.StatusOK, tokens: http.StatusForbidden} {
 		s := lets(t, Options{ConsulHTTP: netip.MustParseAddrPort("127.0.0.1:0"), Access: Access{Tokens: file}}, nil)
-		resp, err := http.Get("http://" + s.has.consul.Addr().String() + "/v1/agent/services")
+		resp, err := http.Get("http://" + s.resources.consul.Addr().String() + "/v1/agent/services")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,7 +223,7 @@ func TestProgramsOfAnEDSServersMachineFindConsulsPortOpen(t *testing.T) {
 }
 
 func TestCertificateCountsWhereverMachinesReachTheServer(t *testing.T) {
-	hosts := hostsOf(Options{
+	hosts := certificateHosts(Options{
 		HTTP: netip.MustParseAddrPort("0.0.0.0:8080"), XDS: netip.MustParseAddrPort("[fd00::5%eth0]:18000"),
 		Access: Access{Hosts: []string{"eds.example.org", "*"}}, Machines: Machines{Hosts: []string{"198.51.100.7"}},
 	})
@@ -298,7 +298,7 @@ func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	machine := joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
-	if _, err := machine.Join(t.Context(), joinclient.Options{Server: tap(t, s.has.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
+	if _, err := machine.Join(t.Context(), joinclient.Options{Server: tap(t, s.resources.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
 		t.Fatal(err)
 	}
 	invitation, _ := joinclient.ParseInvitation(made.Value.Token)

@@ -9,7 +9,7 @@ import (
 // A rule for an alert counts from the first value that it has seen.
 func TestMetricsThatAlertsNeedExistFromTheStart(t *testing.T) {
 	s := begin(t, Options{Version: "v1.2.3"})
-	resp, err := http.Get("http://" + s.has.http.Addr().String() + "/metrics")
+	resp, err := http.Get("http://" + s.resources.http.Addr().String() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -172,9 +172,9 @@ func (t Trust) edsKeys() []ed25519.PublicKey {
 func DefaultOptions() Options { return Options{}.withDefaults() }
 
 func (o Options) withDefaults() Options {
-	o.HTTP = or(o.HTTP, "127.0.0.1:8080")
-	o.XDS = or(o.XDS, "127.0.0.1:18000")
-	o.Gossip = or(o.Gossip, "127.0.0.1:7946")
+	o.HTTP = addrOrDefault(o.HTTP, "127.0.0.1:8080")
+	o.XDS = addrOrDefault(o.XDS, "127.0.0.1:18000")
+	o.Gossip = addrOrDefault(o.Gossip, "127.0.0.1:7946")
 	o.Fleet = cmp.Or(o.Fleet, gossip.DefaultFleet)
 	o.Trust.Bounds = o.Trust.Bounds.WithDefaults()
 	o.Trust.MaxServices = cmp.Or(o.Trust.MaxServices, admit.DefaultMaxServices)
@@ -212,7 +212,7 @@ func (a Access) withDefaults() Access {
 }
 
 // addrOrDefault returns addr, or def if addr is not set.
-func or(addr netip.AddrPort, def string) netip.AddrPort {
+func addrOrDefault(addr netip.AddrPort, def string) netip.AddrPort {
 	if addr.IsValid() {
 		return addr
 	}
@@ -258,16 +258,16 @@ func (o Options) Check() error {
 // certificates, about which Run only warns. It starts nothing and does not open the database.
 func (o Options) CheckFiles() error {
 	o = o.withDefaults()
-	enter, err := o.Access.open(&reload.Follower{Strict: true}, nil)
-	for _, c := range enter.shown() {
+	access, err := o.Access.load(&reload.Follower{Strict: true}, nil)
+	for _, c := range access.certificates() {
 		if c.Kind(time.Now()) == status.Expired {
 			err = errors.Join(err, fmt.Errorf("%s %s ended on %s, and clients cannot connect: put a new certificate into it", c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))
 		}
 	}
 	err = errors.Join(err, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
 	if o.Notifications != "" {
-		_, _, wrong := notify.Files(o.Notifications)
-		err = errors.Join(err, wrong)
+		_, _, checkErr := notify.Files(o.Notifications)
+		err = errors.Join(err, checkErr)
 	}
 	if err != nil {
 		return Mistake{err}

@@ -27,43 +27,43 @@ import (
 
 // reachChecker performs the network checks that find out whether members and endpoints are reachable. Its connections
 // count against the budget of file descriptors.
-type reach struct {
-	pool   *gossip.Pool
-	files  *descriptors.Budget
-	relays *relays
+type reachChecker struct {
+	pool     *gossip.Pool
+	fdBudget *descriptors.Budget
+	relays   *relayPicker
 
 	// isRegisteredAlive reports whether there is other evidence that an application that registered over HTTP is alive.
-	hears func(ctx context.Context, endpoint probe.Key) bool
+	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool
 }
 
-func newReach(pool *gossip.Pool, files *descriptors.Budget) reach {
-	return reach{pool: pool, files: files, relays: newRelays(pool.Self().Gossip.Addr(), pool.Members)}
+func newReachChecker(pool *gossip.Pool, fdBudget *descriptors.Budget) reachChecker {
+	return reachChecker{pool: pool, fdBudget: fdBudget, relays: newRelayPicker(pool.Self().Gossip.Addr(), pool.Members)}
 }
 
 // ping reports whether the process at t's gossip address answers a ping.
-func (r reach) ping(ctx context.Context, t probe.Target) bool {
+func (r reachChecker) ping(ctx context.Context, t probe.Target) bool {
 	return t.Gossip.IsValid() && r.pool.Ping(ctx, t.ID, t.Gossip)
 }
 
 // challenge asks the process at t's gossip address to prove that it is the member with t's ID.
-func (r reach) challenge(ctx context.Context, t probe.Target) bool {
+func (r reachChecker) challenge(ctx context.Context, t probe.Target) bool {
 	return t.ID != uuid.Nil && t.Gossip.IsValid() && r.pool.Vouch(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 }
 
 // challengeIndirectly asks other members to challenge the member at t's gossip address.
-func (r reach) elsewhere(ctx context.Context, t probe.Target) bool {
+func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target) bool {
 	if t.Registered {
-		return r.hears(ctx, t.Key)
+		return r.isRegisteredAlive(ctx, t.Key)
 	}
 	if t.ID == uuid.Nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, questionWait)
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
-	if r.relays.asking.Acquire(ctx, 1) != nil {
+	if r.relays.inFlight.Acquire(ctx, 1) != nil {
 		return false
 	}
-	defer r.relays.asking.Release(1)
+	defer r.relays.inFlight.Release(1)
 	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr()))
 }
 
@@ -71,40 +71,40 @@ func (r reach) elsewhere(ctx context.Context, t probe.Target) bool {
 // connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
 // application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
 // registration request open.
-func hears(ctx context.Context, endpoint probe.Key, registered *regstore.Store, others *peers.Peers) bool {
+func isRegisteredAlive(ctx context.Context, endpoint probe.Key, registered *regstore.Store, otherServers *peers.Peers) bool {
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
-	reached, tried := others.Reaches(ctx, endpoint)
+	reached, tried := otherServers.Reaches(ctx, endpoint)
 	_, held := registered.Known(endpoint)
 	return reached || !tried && held
 }
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
 // gossip port or one of the given ports is enough, as is an answer from the agent to this server or to other members.
-func (r reach) there(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
-	var signs []func() bool
+func (r reachChecker) isMachineUp(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
+	var checks []func() bool
 	members := r.pool.Members()
 	if i, known := fleet.FindMember(members, agent); known && members[i].Gossip.IsValid() {
 		m := members[i]
 		ports = append(ports, m.Gossip)
-		signs = append(signs,
+		checks = append(checks,
 			func() bool { return r.pool.Ping(ctx, m.ID, m.Gossip) },
 			func() bool { return r.pool.Elsewhere(ctx, m, r.relays.choose(m.Gossip.Addr())) },
 		)
 	}
 	for _, port := range ports {
-		signs = append(signs, func() bool {
+		checks = append(checks, func() bool {
 			err := r.connect(ctx, port)
 			return err == nil || errors.Is(err, syscall.ECONNREFUSED)
 		})
 	}
-	said := make(chan bool, len(signs)) // Each check returns when ctx is done.
-	for _, sign := range signs {
-		go func() { said <- sign() }()
+	results := make(chan bool, len(checks)) // Each check returns when ctx is done.
+	for _, check := range checks {
+		go func() { results <- check() }()
 	}
-	for range signs {
-		if <-said {
+	for range checks {
+		if <-results {
 			return true
 		}
 	}
@@ -112,8 +112,8 @@ func (r reach) there(ctx context.Context, agent uuid.UUID, ports []netip.AddrPor
 }
 
 // connect opens a connection to addr and closes it again.
-func (r reach) connect(ctx context.Context, addr netip.AddrPort) error {
-	conn, err := r.files.Dial(ctx, "tcp", addr.String())
+func (r reachChecker) connect(ctx context.Context, addr netip.AddrPort) error {
+	conn, err := r.fdBudget.Dial(ctx, "tcp", addr.String())
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -121,48 +121,48 @@ func (r reach) connect(ctx context.Context, addr netip.AddrPort) error {
 }
 
 // accepts reports whether addr accepts a connection.
-func (r reach) accepts(ctx context.Context, addr netip.AddrPort) bool {
+func (r reachChecker) accepts(ctx context.Context, addr netip.AddrPort) bool {
 	return r.connect(ctx, addr) == nil
 }
 
 // refuses reports whether addr refuses a connection.
-func (r reach) refuses(ctx context.Context, addr netip.AddrPort) bool {
+func (r reachChecker) refuses(ctx context.Context, addr netip.AddrPort) bool {
 	return errors.Is(r.connect(ctx, addr), syscall.ECONNREFUSED)
 }
 
 // openHealthStream opens a stream on which the target's member reports the health of its endpoint.
-func (r reach) report(ctx context.Context, t probe.Target) (probe.Stream, error) {
+func (r reachChecker) openHealthStream(ctx context.Context, t probe.Target) (probe.Stream, error) {
 	if t.ID == uuid.Nil {
 		return nil, probe.ErrNoStream
 	}
-	give, err := r.files.Acquire()
+	release, err := r.fdBudget.Acquire()
 	if err != nil {
 		return nil, err
 	}
 	l, err := r.pool.Link(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 	switch {
 	case errors.Is(err, gossip.ErrNoLink):
-		give()
+		release()
 		return nil, probe.ErrNoStream
 	case err != nil:
-		give()
+		release()
 		return nil, err
 	}
-	return &reports{link: l, first: true, give: give}, nil
+	return &healthStream{link: l, first: true, release: release}, nil
 }
 
 // healthStream adapts a gossip link to probe.Stream.
-type reports struct {
-	link  *gossip.Link
-	first bool // The next Read returns the report that arrived when the link was opened.
-	give  func()
+type healthStream struct {
+	link    *gossip.Link
+	first   bool // The next Read returns the report that arrived when the link was opened.
+	release func()
 }
 
 // Ask implements probe.Stream.
-func (r *reports) Ask() error { return r.link.Ask() }
+func (r *healthStream) Ask() error { return r.link.Ask() }
 
 // Read implements probe.Stream. A draining endpoint counts as healthy, because it still answers.
-func (r *reports) Read() (healthy bool, err error) {
+func (r *healthStream) Read() (healthy bool, err error) {
 	report := r.link.First
 	if !r.first {
 		report, err = r.link.Read()
@@ -172,44 +172,44 @@ func (r *reports) Read() (healthy bool, err error) {
 }
 
 // Close implements probe.Stream.
-func (r *reports) Close() error {
-	defer r.give()
+func (r *healthStream) Close() error {
+	defer r.release()
 	return r.link.Close()
 }
 
 // openOptionalStream opens a stream to a member if enough file descriptors are left.
-func (r reach) link(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
-	give, err := r.files.AcquireOptional()
+func (r reachChecker) openOptionalStream(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
+	release, err := r.fdBudget.AcquireOptional()
 	if err != nil {
 		return nil, err
 	}
 	l, err := r.pool.Link(ctx, m)
 	if err != nil {
-		give()
+		release()
 		return nil, err
 	}
-	return sparing{l, give}, nil
+	return budgetedStream{l, release}, nil
 }
 
 // budgetedStream is a stream that returns its file descriptor to the budget when it is closed.
-type sparing struct {
+type budgetedStream struct {
 	membersync.Stream
-	give func()
+	release func()
 }
 
 // Close implements membersync.Stream.
-func (s sparing) Close() error {
-	defer s.give()
+func (s budgetedStream) Close() error {
+	defer s.release()
 	return s.Stream.Close()
 }
 
 // checkOnce performs one health check of an endpoint that the prober does not watch yet.
-func (r reach) try(ctx context.Context, m fleet.Member) error {
+func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
 	if m.Probe.Kind == fleet.ProbeNone {
 		return nil
 	}
 	addr := m.Endpoint.Addr.String()
-	conn, err := r.files.Dial(ctx, "tcp", addr)
+	conn, err := r.fdBudget.Dial(ctx, "tcp", addr)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED) && !m.Endpoint.Addr.Addr().IsLoopback():
 		return fmt.Errorf("%s refuses connections: the program has to listen at this address, or at all of its machine, not at 127.0.0.1 alone", addr)
@@ -224,27 +224,27 @@ func (r reach) try(ctx context.Context, m fleet.Member) error {
 	if end, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(end) // This cannot fail on an open connection.
 	}
-	return askHealth(conn, addr, m.Probe.Path)
+	return checkHTTPHealth(conn, addr, m.Probe.Path)
 }
 
 // maxHealthResponseSize limits how many bytes of a health check's response are read.
-const maxHealthAnswer = 128 << 10
+const maxHealthResponseSize = 128 << 10
 
 // checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
 // contains neither text from the application nor the query string, which may hold a secret.
-func askHealth(conn io.ReadWriter, addr, path string) error {
+func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
 	if err := request.Write(conn); err != nil {
 		return fmt.Errorf("%s takes no request", addr)
 	}
-	shown, _, _ := strings.Cut(path, "?")
-	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHealthAnswer)), request)
+	safePath, _, _ := strings.Cut(path, "?")
+	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHealthResponseSize)), request)
 	if err != nil {
-		return fmt.Errorf("GET http://%s%s has no answer in time", addr, shown)
+		return fmt.Errorf("GET http://%s%s has no answer in time", addr, safePath)
 	}
-	defer healthcheck.Finish(answer)
-	if !healthcheck.Healthy(answer) {
-		return fmt.Errorf("GET http://%s%s answers %s", addr, shown, strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode))))
+	defer healthcheck.Finish(resp)
+	if !healthcheck.Healthy(resp) {
+		return fmt.Errorf("GET http://%s%s answers %s", addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
 	}
 	return nil
 }

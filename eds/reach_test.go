@@ -9,15 +9,15 @@ import (
 func TestFailureOfAFirstHealthCheckIsShortAndHasNoSecret(t *testing.T) {
 	const asked = "GET http://10.0.0.7:80/healthz "
 	for answer, want := range map[string]string{
-		"HTTP/1.1 503 a word of the program\r\n\r\n":                        "answers 503 Service Unavailable",
-		"HTTP/1.1 599 another\r\n\r\n":                                      "answers 599",
-		"HTTP/1.1 200 " + strings.Repeat("x", maxHealthAnswer) + "\r\n\r\n": "has no answer in time",
+		"HTTP/1.1 503 a word of the program\r\n\r\n":                              "answers 503 Service Unavailable",
+		"HTTP/1.1 599 another\r\n\r\n":                                            "answers 599",
+		"HTTP/1.1 200 " + strings.Repeat("x", maxHealthResponseSize) + "\r\n\r\n": "has no answer in time",
 	} {
 		conn := struct {
 			io.Reader
 			io.Writer
 		}{strings.NewReader(answer), io.Discard}
-		if err := askHealth(conn, "10.0.0.7:80", "/healthz?key=secret"); err == nil || err.Error() != asked+want {
+		if err := checkHTTPHealth(conn, "10.0.0.7:80", "/healthz?key=secret"); err == nil || err.Error() != asked+want {
 			t.Errorf("after %.30q: %.100v, want %q", answer, err, asked+want)
 		}
 	}

@@ -148,7 +148,7 @@ func TestRegisteredProgramWhosePortRefusesHasASecondWitness(t *testing.T) {
 		if tt.held {
 			release = store.Hold(endpoint)
 		}
-		if lives := hears(t.Context(), endpoint, store, others); lives != tt.lives {
+		if lives := isRegisteredAlive(t.Context(), endpoint, store, others); lives != tt.lives {
 			t.Errorf("%+v: it lives: %t", tt, lives)
 		}
 		release()

@@ -22,7 +22,7 @@ func begin(t *testing.T, opts Options) *server {
 	opts.Profile, opts.Logger = gossip.LAN, cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	s := newServer(opts)
 	t.Cleanup(func() { _ = s.stops.stop() })
-	if err := s.begin(); err != nil {
+	if err := s.start(); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -32,7 +32,7 @@ func begin(t *testing.T, opts Options) *server {
 func TestStoppingServerAnswersOpenPolls(t *testing.T) {
 	s := begin(t, Options{})
 	poll := func(version string) (status int, body string) {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.has.http.Addr().String()+"/v3/discovery:endpoints",
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.resources.http.Addr().String()+"/v3/discovery:endpoints",
 			strings.NewReader(fmt.Sprintf(`{"node":{"id":"a"},"resource_names":["web"],"version_info":%q}`, version)))
 		if err != nil {
 			t.Error(err)

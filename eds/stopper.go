@@ -12,8 +12,8 @@ import (
 // stopTimeout is how long one component may take to stop. Each gets at least minStopTimeout, even after the overall
 // deadline.
 const (
-	stopStep  = 5 * time.Second
-	stopLeast = 100 * time.Millisecond
+	stopTimeout    = 5 * time.Second
+	minStopTimeout = 100 * time.Millisecond
 )
 
 // stopper stops components in the reverse of the order in which they were added, and joins their errors. A component
@@ -21,21 +21,21 @@ const (
 type stopper struct {
 	logger *slog.Logger  // May be nil.
 	total  time.Duration // The time limit for stopping all components.
-	steps  []step
+	steps  []stopStep
 }
 
-type step struct {
-	name string
-	most time.Duration
-	stop func() error
+type stopStep struct {
+	name    string
+	timeout time.Duration
+	stop    func() error
 }
 
 // add adds a component that stops within stopTimeout.
-func (s *stopper) add(name string, stop func() error) { s.addSlow(name, stopStep, stop) }
+func (s *stopper) add(name string, stop func() error) { s.addWithTimeout(name, stopTimeout, stop) }
 
 // addWithTimeout adds a component that has its own time limit for stopping.
-func (s *stopper) addSlow(name string, most time.Duration, stop func() error) {
-	s.steps = append(s.steps, step{name, most, stop})
+func (s *stopper) addWithTimeout(name string, timeout time.Duration, stop func() error) {
+	s.steps = append(s.steps, stopStep{name, timeout, stop})
 }
 
 // goRun starts run in a goroutine. At shutdown, its context is cancelled and run must return.
@@ -47,7 +47,7 @@ func (s *stopper) goRun(name string, run func(context.Context)) {
 		run(ctx)
 	}()
 	// The extra second lets a server's own shutdown timeout fire first.
-	s.addSlow(name, stopStep+time.Second, func() error {
+	s.addWithTimeout(name, stopTimeout+time.Second, func() error {
 		cancel()
 		<-done
 		return nil
@@ -69,25 +69,25 @@ func (s *stopper) stop() error {
 	deadline := time.Now().Add(s.total)
 	var errs []error
 	for _, p := range slices.Backward(s.steps) {
-		errs = append(errs, s.stopPart(p, max(min(p.most, time.Until(deadline)), stopLeast)))
+		errs = append(errs, s.stopComponent(p, max(min(p.timeout, time.Until(deadline)), minStopTimeout)))
 	}
 	s.steps = nil
 	return errors.Join(errs...)
 }
 
 // stopComponent stops one component, and waits for it for at most timeout.
-func (s *stopper) stopPart(p step, most time.Duration) error {
+func (s *stopper) stopComponent(p stopStep, timeout time.Duration) error {
 	done := make(chan error, 1)
 	go func() { done <- p.stop() }() // If the component hangs, this goroutine leaks until the process exits.
-	timer := time.NewTimer(most)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-timer.C:
 		if s.logger != nil {
-			s.logger.Warn("part of the server did not stop in time; continuing without it", "part", p.name, "after", most)
+			s.logger.Warn("part of the server did not stop in time; continuing without it", "part", p.name, "after", timeout)
 		}
-		return fmt.Errorf("%s did not stop within %s", p.name, most.Round(time.Millisecond))
+		return fmt.Errorf("%s did not stop within %s", p.name, timeout.Round(time.Millisecond))
 	}
 }

@@ -33,14 +33,14 @@ func TestPartThatHangsHoldsUpTheOthersForABoundedTime(t *testing.T) {
 		s := stopper{total: DefaultOptions().ShutdownTimeout}
 		closed := false
 		s.add("files", func() error { closed = true; return nil })
-		s.addSlow("pool", leaveStop, hang)
+		s.addWithTimeout("pool", leaveTimeout, hang)
 		for range 6 {
 			s.add("database", hang)
 		}
 		s.goRun("loop", func(context.Context) { <-release })
 		began := time.Now()
 		err := s.stop()
-		if took := time.Since(began); took < stopStep || took > DefaultOptions().ShutdownTimeout+time.Second {
+		if took := time.Since(began); took < stopTimeout || took > DefaultOptions().ShutdownTimeout+time.Second {
 			t.Errorf("it took %s", took)
 		}
 		if !closed {

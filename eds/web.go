@@ -17,78 +17,78 @@ import (
 )
 
 // httpPort is an HTTP server together with its listener.
-type port struct {
+type httpPort struct {
 	name string
-	web  *http.Server
+	srv  *http.Server
 	lis  net.Listener
 }
 
 // newConsulServer creates the server for the separate port of Consul's API. On loopback it has no TLS, so that
 // unconfigured Consul clients can use it. Machine certificates cannot be checked then, so the port requires no
 // authentication unless a token file is configured.
-func newConsulWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
+func newConsulServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Budget, catcher panics.Catcher) *http.Server {
 	opts.HTTP = opts.ConsulHTTP
 	if opts.ConsulHTTP.Addr().Unmap().IsLoopback() {
-		enter.httpTLS = nil
-		if enter.gate != nil && opts.Access.Tokens == "" {
-			enter.auth = nil
+		access.httpTLS = nil
+		if access.verifier != nil && opts.Access.Tokens == "" {
+			access.auth = nil
 		}
 	}
-	return newWeb(opts, enter, handler, room, catcher)
+	return newHTTPServer(opts, access, handler, bodyBudget, catcher)
 }
 
 // newHTTPServer creates the server for the HTTP port.
-func newWeb(opts Options, enter entrance, handler http.Handler, room *fairsem.Budget, catcher panics.Catcher) *http.Server {
-	web := &http.Server{
-		Handler:           enter.guard(handler, opts.Access, opts.HTTP.Addr(), room, catcher),
-		TLSConfig:         enter.httpTLS,
+func newHTTPServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Budget, catcher panics.Catcher) *http.Server {
+	srv := &http.Server{
+		Handler:           access.withMiddleware(handler, opts.Access, opts.HTTP.Addr(), bodyBudget, catcher),
+		TLSConfig:         access.httpTLS,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 		// This limits what is buffered before a body is charged to the budget.
 		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10},
-		ErrorLog: newWebLog(opts.Logger, enter.count),
+		ErrorLog: newHTTPErrorLog(opts.Logger, access.countRefusal),
 	}
-	(&unread{logger: opts.Logger}).watch(web)
-	return web
+	(&badRequestLogger{logger: opts.Logger}).attach(srv)
+	return srv
 }
 
 // newTunnelServer creates the server for the requests that agents send through gossip tunnels. An agent is a member of
 // the gossip pool and acts for its machine, so the registrations that it forwards need no token, as on loopback.
-func newTunnelWeb(opts Options, enter entrance, agents, shown http.Handler, catcher panics.Catcher) *http.Server {
+func newTunnelServer(opts Options, access accessControl, agents, apiHandler http.Handler, catcher panics.Catcher) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+agentproto.Path, agents)
-	shown = middleware.New(shown, middleware.Options{
+	apiHandler = middleware.New(apiHandler, middleware.Options{
 		Hosts: []string{"*"}, Rate: opts.Access.Rate, DiscoveryRate: opts.Access.DiscoveryRate, MaxBody: middleware.DefaultMaxBody,
-		Refused: enter.count, Logger: opts.Logger, Panics: catcher,
+		Refused: access.countRefusal, Logger: opts.Logger, Panics: catcher,
 	})
-	passedOn := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if enter.auth != nil {
+	forwarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if access.auth != nil {
 			// With authentication enabled, an unverified actor name must not be accepted.
 			r.Header.Del(fleet.ActorHeader)
 		}
-		shown.ServeHTTP(w, r)
+		apiHandler.ServeHTTP(w, r)
 	})
 	for _, path := range slices.Concat([]string{regapi.RegisterPath}, regapi.ConsulPaths) {
-		mux.Handle(path, passedOn)
+		mux.Handle(path, forwarded)
 	}
-	web := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols), ErrorLog: newWebLog(opts.Logger, enter.count),
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: tunnelRequests, SendPingTimeout: agentSilent, PingTimeout: agentGone},
+	srv := &http.Server{
+		Handler: mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols), ErrorLog: newHTTPErrorLog(opts.Logger, access.countRefusal),
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxTunnelRequests, SendPingTimeout: agentPingInterval, PingTimeout: agentPingTimeout},
 	}
-	web.Protocols.SetUnencryptedHTTP2(true)
-	web.ConnContext = agentserver.WithConn
-	return web
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	srv.ConnContext = agentserver.WithConn
+	return srv
 }
 
 const (
-	agentSilent    = 400 * time.Millisecond // Idle time after which an agent is pinged.
-	agentGone      = 15 * time.Second       // An agent's tunnel is closed if a ping is unanswered for this long.
-	tunnelRequests = 1000                   // Limit on the concurrent requests of one agent.
+	agentPingInterval = 400 * time.Millisecond // Idle time after which an agent is pinged.
+	agentPingTimeout  = 15 * time.Second       // An agent's tunnel is closed if a ping is unanswered for this long.
+	maxTunnelRequests = 1000                   // Limit on the concurrent requests of one agent.
 )
 
 // advertisedAddr returns the address at which other machines reach a listener, or "" if they cannot.
-func apiOf(http net.Addr, gossip netip.AddrPort) string {
-	addr, err := netip.ParseAddrPort(http.String())
+func advertisedAddr(listenAddr net.Addr, gossip netip.AddrPort) string {
+	addr, err := netip.ParseAddrPort(listenAddr.String())
 	switch {
 	case err != nil, addr.Addr().IsLoopback() && !gossip.Addr().IsLoopback():
 		return ""

@@ -13,17 +13,17 @@ const refusedTLS = "http_tls"
 
 // httpErrorLog receives the log output of net/http. It counts and reports failed TLS handshakes, and logs everything
 // else at debug level.
-type webLog struct {
+type httpErrorLog struct {
 	logger   *slog.Logger
 	failures *certs.Failures
 }
 
-func newWebLog(logger *slog.Logger, refused func(reason string)) *log.Logger {
-	return log.New(webLog{logger, certs.NewFailures("http", logger, func() { refused(refusedTLS) })}, "", 0)
+func newHTTPErrorLog(logger *slog.Logger, refused func(reason string)) *log.Logger {
+	return log.New(httpErrorLog{logger, certs.NewFailures("http", logger, func() { refused(refusedTLS) })}, "", 0)
 }
 
 // Write handles one log line.
-func (w webLog) Write(line []byte) (int, error) {
+func (w httpErrorLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if failed, ok := strings.CutPrefix(text, "http: TLS handshake error from "); ok {
 		if address, err, ok := strings.Cut(failed, ": "); ok {

@@ -12,51 +12,51 @@ import (
 
 // badRequestLogger logs HTTP connections that ended without a valid request. net/http answers these with a 400 before
 // any handler runs, and logs nothing. A polling Envoy would then get no endpoints, and the log would not say why.
-type unread struct {
+type badRequestLogger struct {
 	logger *slog.Logger
 
-	mu     sync.Mutex
-	open   map[net.Conn]struct{} // Connections that have sent data, but whose request has not reached a handler.
-	logged time.Time
+	mu        sync.Mutex
+	unhandled map[net.Conn]struct{} // Connections that have sent data, but whose request has not reached a handler.
+	loggedAt  time.Time
 }
 
 // badRequestLogInterval limits how often the warning is logged, because any client can send such requests.
-const unreadEvery = time.Minute
+const badRequestLogInterval = time.Minute
 
 // attach hooks u into the connections and requests of srv.
-func (u *unread) watch(web *http.Server) {
-	next := web.Handler
-	u.open = make(map[net.Conn]struct{})
-	web.ConnState = u.state
-	web.ConnContext = sender.WithConn
-	web.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func (u *badRequestLogger) attach(srv *http.Server) {
+	next := srv.Handler
+	u.unhandled = make(map[net.Conn]struct{})
+	srv.ConnState = u.onConnState
+	srv.ConnContext = sender.WithConn
+	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c := sender.Conn(r); c != nil {
-			u.read(c)
+			u.markHandled(c)
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
 // markHandled records that a handler received a request on c.
-func (u *unread) read(c net.Conn) {
+func (u *badRequestLogger) markHandled(c net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	delete(u.open, c)
+	delete(u.unhandled, c)
 }
 
 // onConnState is the http.Server's ConnState hook. A connection becomes active with the first bytes of a request,
 // whether it is valid or not.
-func (u *unread) state(c net.Conn, s http.ConnState) {
+func (u *badRequestLogger) onConnState(c net.Conn, s http.ConnState) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if s == http.StateActive {
-		u.open[c] = struct{}{}
+		u.unhandled[c] = struct{}{}
 		return
 	}
-	_, bad := u.open[c]
-	delete(u.open, c)
-	if now := time.Now(); bad && s == http.StateClosed && now.Sub(u.logged) >= unreadEvery {
-		u.logged = now
+	_, bad := u.unhandled[c]
+	delete(u.unhandled, c)
+	if now := time.Now(); bad && s == http.StateClosed && now.Sub(u.loggedAt) >= badRequestLogInterval {
+		u.loggedAt = now
 		u.logger.Warn("HTTP request could not be read: answered with 400, or the client went away",
 			"remote", c.RemoteAddr().String(),
 			"hint", `Envoy sends the name of its cluster for the EDS servers as Host: give that cluster a host name, not one such as "outbound|8080||web"`)

@@ -47,8 +47,8 @@ func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var log syncBuffer
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-			u := &unread{logger: slog.New(slog.NewTextHandler(&log, nil))}
-			u.watch(server.Config)
+			u := &badRequestLogger{logger: slog.New(slog.NewTextHandler(&log, nil))}
+			u.attach(server.Config)
 			server.Start()
 			for range 3 { // one line a minute
 				conn, err := net.Dial("tcp", server.Listener.Addr().String())
@@ -71,8 +71,8 @@ func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
 			if got := strings.Count(log.String(), line); got != tt.logged {
 				t.Errorf("logged %d times, want %d: %s", got, tt.logged, log.String())
 			}
-			if len(u.open) > 0 {
-				t.Errorf("%d connections are kept", len(u.open))
+			if len(u.unhandled) > 0 {
+				t.Errorf("%d connections are kept", len(u.unhandled))
 			}
 		})
 	}

@@ -13,17 +13,17 @@ import (
 
 // openTimeSeries creates the component that keeps the last hour of statistics for each service, and the one that writes
 // outages to disk.
-func openFigures(opts Options, db database.Transactor, unreadable func(kind string), reports *loadstats.Table, others *peers.Peers, pool *gossip.Pool) (*timeseries.Figures, []part, error) {
-	outages := checkpoint.NewOutages(db, unreadable, opts.Logger)
-	past, err := outages.Recall()
+func openTimeSeries(opts Options, db database.Transactor, onUnreadable func(kind string), reports *loadstats.Table, otherServers *peers.Peers, pool *gossip.Pool) (*timeseries.Figures, []component, error) {
+	outages := checkpoint.NewOutages(db, onUnreadable, opts.Logger)
+	priorOutages, err := outages.Recall()
 	if err != nil {
 		return nil, nil, err
 	}
 	f := timeseries.New(timeseries.Options{
-		Take: reports.Take, Servers: others.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, Past: past, Keep: outages.Update,
+		Take: reports.Take, Servers: otherServers.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, Past: priorOutages, Keep: outages.Update,
 	})
-	return f, []part{
+	return f, []component{
 		{name: "outages", run: outages.Run},
-		{name: "figures", run: f.Run, follow: f.Update, answer: func(_ context.Context, question []byte) ([]byte, bool) { return f.Answer(question) }},
+		{name: "figures", run: f.Run, onSnapshot: f.Update, onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return f.Answer(query) }},
 	}, nil
 }

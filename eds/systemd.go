@@ -12,33 +12,33 @@ import (
 )
 
 const (
-	tellEvery = time.Second     // How often the status is checked for changes.
-	loopWait  = 5 * time.Second // The decision loop normally answers within microseconds.
+	systemdStatusInterval = time.Second     // How often the status is checked for changes.
+	loopPingTimeout       = 5 * time.Second // The decision loop normally answers within microseconds.
 )
 
 // notifySystemd reports readiness and status to systemd until ctx is done. It only feeds the watchdog while the
 // decision loop responds.
-func tell(ctx context.Context, loop *decide.Loop, clients *ledger.Ledger) {
+func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledger) {
 	m := systemd.Open()
 	if m == nil {
 		return
 	}
 	defer m.Close()
 	m.Tell(systemd.Ready) // The ports are open. Clients are answered once gossip has settled.
-	beat, stop := m.Beat()
+	watchdog, stop := m.Beat()
 	defer stop()
-	tick := time.NewTicker(tellEvery)
+	tick := time.NewTicker(systemdStatusInterval)
 	defer tick.Stop()
-	for told := ""; ; {
-		if now := standing(loop.Snapshot(), clients.Count()); now != told {
-			m.Tell(systemd.Status(now))
-			told = now
+	for reported := ""; ; {
+		if status := statusLine(loop.Snapshot(), clients.Count()); status != reported {
+			m.Tell(systemd.Status(status))
+			reported = status
 		}
 		select {
 		case <-tick.C:
-		case <-beat:
-			waiting, cancel := context.WithTimeout(ctx, loopWait)
-			if loop.Ping(waiting) == nil {
+		case <-watchdog:
+			pingCtx, cancel := context.WithTimeout(ctx, loopPingTimeout)
+			if loop.Ping(pingCtx) == nil {
 				m.Tell(systemd.Alive)
 			}
 			cancel()
@@ -50,7 +50,7 @@ func tell(ctx context.Context, loop *decide.Loop, clients *ledger.Ledger) {
 }
 
 // statusLine summarizes the server's state in one line.
-func standing(snap *registry.Snapshot, count ledger.Count) string {
+func statusLine(snap *registry.Snapshot, count ledger.Count) string {
 	if !snap.Settled {
 		return "waits for gossip to settle before it answers Envoys"
 	}

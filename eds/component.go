@@ -1,0 +1,64 @@
+package eds
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
+)
+
+// component describes how one part of an EDS server is wired to the rest. Hooks that it does not need are nil.
+type component struct {
+	name        string
+	onSnapshot  func(*registry.Snapshot) // Receives each Snapshot, in the order of the components. It must not block.
+	run         func(context.Context)    // Runs until its context is done. Components are stopped in reverse order.
+	onPeerQuery peerQueryHandler         // Answers queries from other EDS servers.
+	onShutdown  func()                   // Ends the component's long-running HTTP requests at shutdown.
+	metrics     []prometheus.Collector
+}
+
+// wireComponents subscribes the components to the Snapshots, and registers their shutdown hooks with the HTTP servers.
+func wireComponents(components []component, feed *decide.Feed, ports []httpPort) {
+	for _, p := range components {
+		if p.onSnapshot != nil {
+			feed.Subscribe(p.onSnapshot)
+		}
+		for _, port := range ports {
+			if p.onShutdown != nil {
+				port.srv.RegisterOnShutdown(p.onShutdown)
+			}
+		}
+	}
+}
+
+// startComponents starts each component that has a run function.
+func startComponents(components []component, stops *stopper) {
+	for _, p := range components {
+		if p.run != nil {
+			stops.goRun(p.name, p.run)
+		}
+	}
+}
+
+// peerQueryHandler answers a query from another EDS server, and reports whether the query was meant for it.
+type peerQueryHandler func(ctx context.Context, question []byte) (answer []byte, mine bool)
+
+// routePeerQueries returns a function that passes each query from another EDS server to the first component that
+// handles it.
+func routePeerQueries(components []component, catcher panics.Catcher) func(context.Context, []byte) []byte {
+	return func(ctx context.Context, query []byte) []byte {
+		defer catcher.Catch(panics.Gossip, nil)
+		for _, p := range components {
+			if p.onPeerQuery == nil {
+				continue
+			}
+			if answer, handled := p.onPeerQuery(ctx, query); handled {
+				return answer
+			}
+		}
+		return nil
+	}
+}

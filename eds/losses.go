@@ -1,0 +1,53 @@
+package eds
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+)
+
+// lossTracker tracks which endpoints each service has recently lost, for the status report. It stores the losses on
+// disk, so that they survive a restart.
+type lossTracker struct {
+	latest  latest.Value[*registry.Snapshot]
+	current atomic.Pointer[status.Losses]
+	memory  status.Memory // Owned by run.
+	store   *checkpoint.Kept[*status.Loss]
+}
+
+func openLossTracker(opts Options, db database.Transactor, onUnreadable func(kind string)) (*lossTracker, error) {
+	store := checkpoint.NewLosses(db, onUnreadable, opts.Logger)
+	prior, err := store.Recall()
+	if err != nil {
+		return nil, err
+	}
+	l := &lossTracker{latest: latest.New[*registry.Snapshot](), memory: status.NewMemory(prior), store: store}
+	l.current.Store(new(status.Losses))
+	return l, nil
+}
+
+// components returns the components that process Snapshots and write the losses to disk.
+func (l *lossTracker) components() []component {
+	return []component{{name: "losses", run: l.run, onSnapshot: l.latest.Put}, {name: "losses on disk", run: l.store.Run}}
+}
+
+func (l *lossTracker) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case snap := <-l.latest:
+			// A zero time means that the fleet is not known yet.
+			if losses := l.memory.See(time.Now(), snap); !losses.Began.IsZero() {
+				l.current.Store(&losses)
+				l.store.Update(losses.Of)
+			}
+		}
+	}
+}
