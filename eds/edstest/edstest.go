@@ -1,5 +1,5 @@
-// Package edstest serves the HTTP API of an EDS server with a fixed fleet, for tests of programs
-// that use the API. There is no pool, no probe and no waiting.
+// Package edstest serves the HTTP API of an EDS server with a fixed set of members, for testing programs that use the
+// API. It has no gossip pool and no probes, and never waits for clients.
 package edstest
 
 import (
@@ -39,18 +39,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// Server is the API of an EDS server with given members. The guard of the service "web" is active.
-// There is one gossip key, 0123456789abcdef, which it refuses to use or remove.
+// Server is a fake EDS server that only serves the HTTP API. The service "web" always has an active guard to release.
+// There is one gossip key, 0123456789abcdef, and requests to use or remove it are rejected.
 type Server struct {
 	*httptest.Server
 
 	before   atomic.Pointer[func(*http.Request)]
 	behind   atomic.Pointer[[]string]
-	clients  atomic.Int32 // that acknowledge a write
+	clients  atomic.Int32 // Number of clients that acknowledge a write.
 	registry *fixed
 }
 
-// Start returns a Server with these members, which runs until the test ends.
+// Start returns a Server with the given members, which runs until the test ends.
 func Start(t testing.TB, members ...*fleet.Member) *Server {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
@@ -70,7 +70,8 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Logger: logger}) // none, and no path to register one
+	// The store stays empty, because the API has no way to register here.
+	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +115,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	return s
 }
 
-// run stops the hub, and with it all streams, before the server.
+// runHub runs the hub until the test ends. It stops, and closes all event streams, before the HTTP server does.
 func run(t testing.TB, hub *events.Hub) {
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -125,16 +126,16 @@ func run(t testing.TB, hub *events.Hub) {
 	})
 }
 
-// Locked returns the API behind the checks of an EDS server's HTTP port: the role of the client,
-// by the rules of a, and what it allows.
+// Locked returns the API wrapped in the authentication and authorization of a real EDS server's HTTP port, using the
+// roles that a assigns.
 func (s *Server) Locked(a *auth.Authenticator) http.Handler {
 	return middleware.New(s.Config.Handler, middleware.Options{
 		Auth: a, Listen: netip.MustParseAddr("127.0.0.1"), Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
-// Before sets a function that is called with each request before it is answered; nil: none. Any
-// goroutine may call Before.
+// Before sets a function that is called with each request before it is handled. Pass nil to remove it. Before is safe
+// for concurrent use.
 func (s *Server) Before(f func(*http.Request)) {
 	if f == nil {
 		s.before.Store(nil)
@@ -143,21 +144,21 @@ func (s *Server) Before(f func(*http.Request)) {
 	s.before.Store(&f)
 }
 
-// Behind sets what is behind when a write waits for its acknowledgement; at first nothing is. Any
-// goroutine may call it.
+// Behind sets the names of the clients that fail to acknowledge when a write waits for them. By default there are none.
+// It is safe for concurrent use.
 func (s *Server) Behind(names ...string) { s.behind.Store(&names) }
 
-// Clients sets how many acknowledge a write that waits for it; at first there is one. Any goroutine
-// may call it.
+// Clients sets how many clients acknowledge a write that waits for them. The default is one. It is safe for concurrent
+// use.
 func (s *Server) Clients(n int) { s.clients.Store(int32(n)) }
 
-// Members replaces the members. Any goroutine may call it.
+// Members replaces the members. It is safe for concurrent use.
 func (s *Server) Members(members ...*fleet.Member) { s.registry.members.Store(&members) }
 
-// Settled sets whether gossip has settled; at first it has. Any goroutine may call it.
+// Settled sets whether gossip has settled, which it has by default. It is safe for concurrent use.
 func (s *Server) Settled(settled bool) { s.registry.unsettled.Store(!settled) }
 
-// fixed is a registry without a goroutine: it decides when it is asked.
+// fakeLoop stands in for the decision loop. It has no goroutine, and computes a Snapshot on each call.
 type fixed struct {
 	store     *override.Store
 	members   atomic.Pointer[[]*fleet.Member]
@@ -182,14 +183,14 @@ func (f *fixed) Wait(context.Context, uint64) error {
 	return nil
 }
 
-// Preview decides with these overrides.
+// Preview returns the current Snapshot, and the one that the given overrides would produce.
 func (f *fixed) Preview(_ context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error) {
 	before = f.Snapshot()
 	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: before.Settled, Members: *f.members.Load(), Overrides: inForce})
 	return before, after, nil
 }
 
-// history has what changed between two requests for it.
+// history records the changes since its last call, and then answers q.
 func (f *fixed) history(q history.Query) []client.StateChange {
 	f.updating.Lock()
 	defer f.updating.Unlock()
@@ -197,12 +198,12 @@ func (f *fixed) history(q history.Query) []client.StateChange {
 	return f.past.List(q)
 }
 
-// Confirm releases the guard of "web", which is active.
+// Confirm reports that a guard was released if the service is "web".
 func (f *fixed) Confirm(_ context.Context, service string) (bool, error) {
 	return service == "web", nil
 }
 
-// ring is a keyring with one key that some members lack.
+// fakeKeyring is a keyring with one key that some members lack.
 type ring struct{}
 
 func (ring) List(context.Context) (client.Keys, error) { return client.Keys{}, nil }
