@@ -47,7 +47,7 @@ type Server struct {
 	before   atomic.Pointer[func(*http.Request)]
 	behind   atomic.Pointer[[]string]
 	clients  atomic.Int32 // Number of clients that acknowledge a write.
-	registry *fixed
+	registry *fakeLoop
 }
 
 // Start returns a Server with the given members, which runs until the test ends.
@@ -66,7 +66,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	discovery := xds.New(xds.Options{Ledger: clients, Loads: reports, Logger: logger})
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: clients.Connected, Rollouts: clients})
-	past, err := history.New(history.Options{DB: db, Logger: logger})
+	stateHistory, err := history.New(history.Options{DB: db, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{registry: &fixed{store: store, hub: hub, past: past}}
+	s := &Server{registry: &fakeLoop{store: store, hub: hub, stateHistory: stateHistory}}
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
 	handler := api.New(api.Options{
@@ -90,14 +90,14 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Lost:  func() status.Losses { return status.Losses{} },
 		Edges: new(certreports.Table), Registered: lifecycle.New(lifecycle.Options{Store: registrations}),
 		Look: func(now time.Time) status.Input {
-			inForce, _ := store.InForce()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients.Clients()), Failing: reports.Failing}
+			active, _ := store.InForce()
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), Failing: reports.Failing}
 		},
 		Address: "127.0.0.1:8080", Peers: peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
 		Probe: func(context.Context, probe.Key) (probe.Evidence, probe.Answer, bool) {
 			return probe.Evidence{}, probe.Answer{}, false
 		},
-		Events: hub.Subscribe, Keys: ring{}, Metrics: http.NotFoundHandler(), Logger: logger,
+		Events: hub.Subscribe, Keys: fakeKeyring{}, Metrics: http.NotFoundHandler(), Logger: logger,
 		History: s.registry.history,
 	})
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -108,7 +108,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	}))
 	t.Cleanup(s.Close)
 	discovery.Update(s.registry.Snapshot())
-	run(t, hub)
+	runHub(t, hub)
 	if err := s.registry.Wait(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 }
 
 // runHub runs the hub until the test ends. It stops, and closes all event streams, before the HTTP server does.
-func run(t testing.TB, hub *events.Hub) {
+func runHub(t testing.TB, hub *events.Hub) {
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { hub.Run(ctx) })
@@ -159,16 +159,16 @@ func (s *Server) Members(members ...*fleet.Member) { s.registry.members.Store(&m
 func (s *Server) Settled(settled bool) { s.registry.unsettled.Store(!settled) }
 
 // fakeLoop stands in for the decision loop. It has no goroutine, and computes a Snapshot on each call.
-type fixed struct {
-	store     *override.Store
-	members   atomic.Pointer[[]*fleet.Member]
-	hub       *events.Hub
-	past      *history.History
-	updating  sync.Mutex
-	unsettled atomic.Bool
+type fakeLoop struct {
+	store        *override.Store
+	members      atomic.Pointer[[]*fleet.Member]
+	hub          *events.Hub
+	stateHistory *history.History
+	mu           sync.Mutex
+	unsettled    atomic.Bool
 }
 
-func (f *fixed) Snapshot() *registry.Snapshot {
+func (f *fakeLoop) Snapshot() *registry.Snapshot {
 	overrides, revision := f.store.InForce()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
 		Now: time.Now(), Settled: !f.unsettled.Load(), Revision: revision, Members: *f.members.Load(), Overrides: overrides,
@@ -176,45 +176,45 @@ func (f *fixed) Snapshot() *registry.Snapshot {
 	return snap
 }
 
-func (f *fixed) Wait(context.Context, uint64) error {
-	f.updating.Lock()
-	defer f.updating.Unlock()
+func (f *fakeLoop) Wait(context.Context, uint64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.hub.Update(f.Snapshot())
 	return nil
 }
 
 // Preview returns the current Snapshot, and the one that the given overrides would produce.
-func (f *fixed) Preview(_ context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error) {
+func (f *fakeLoop) Preview(_ context.Context, active []override.Override) (before, after *registry.Snapshot, err error) {
 	before = f.Snapshot()
-	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: before.Settled, Members: *f.members.Load(), Overrides: inForce})
+	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: before.Settled, Members: *f.members.Load(), Overrides: active})
 	return before, after, nil
 }
 
 // history records the changes since its last call, and then answers q.
-func (f *fixed) history(q history.Query) []client.StateChange {
-	f.updating.Lock()
-	defer f.updating.Unlock()
-	f.past.Follow(f.Snapshot(), time.Now())
-	return f.past.List(q)
+func (f *fakeLoop) history(q history.Query) []client.StateChange {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.stateHistory.Follow(f.Snapshot(), time.Now())
+	return f.stateHistory.List(q)
 }
 
 // Confirm reports that a guard was released if the service is "web".
-func (f *fixed) Confirm(_ context.Context, service string) (bool, error) {
+func (f *fakeLoop) Confirm(_ context.Context, service string) (bool, error) {
 	return service == "web", nil
 }
 
 // fakeKeyring is a keyring with one key that some members lack.
-type ring struct{}
+type fakeKeyring struct{}
 
-func (ring) List(context.Context) (client.Keys, error) { return client.Keys{}, nil }
+func (fakeKeyring) List(context.Context) (client.Keys, error) { return client.Keys{}, nil }
 
-func (ring) Use(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
+func (fakeKeyring) Use(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	if strings.HasPrefix("0123456789abcdef", fingerprint) {
 		return "", client.Keys{}, api.KeyRefused("not all have it")
 	}
 	return "", client.Keys{}, api.KeyUnknown("no key has it")
 }
 
-func (r ring) Remove(ctx context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
+func (r fakeKeyring) Remove(ctx context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	return r.Use(ctx, fingerprint, nil)
 }
