@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The reasons for refusals, as they are counted.
+// The reasons for rejecting a client or a request, as reported to Options.Refused.
 const (
 	refusedClient = "xds_clients"
 	refusedNames  = "xds_names"
@@ -26,20 +26,20 @@ const (
 	refusedHandshake = "xds_tls"
 )
 
-// Refusals are all of them.
+// Refusals lists every reason that Options.Refused can be called with.
 var Refusals = []string{refusedClient, refusedNames, refusedRead, refusedCert, refusedBytes, refusedNode, refusedHandshake}
 
-// Policy says which services clients may read. It never changes: another value is another
-// policy.
+// Policy decides which services each client may read. A Policy is immutable, so a policy change is detected by
+// comparing values.
 type Policy interface {
-	// Allows reports whether the client with an id may read a service, all of them for "*".
-	// The id is the SPIFFE id or common name of the client's certificate, without one the
-	// node id that it sends.
+	// Allows reports whether the client with the given ID may read a service, where "*" means all services. The ID is
+	// the SPIFFE ID or common name in the client's certificate. For a client without a certificate, it is the node ID
+	// that the client sends.
 	Allows(id, service string) bool
 }
 
-// allowed returns an error that names the first service that a client may not read. It is for HTTP, where
-// a request is about few.
+// authorize returns an error for the first of names that the client may not read. It is meant for HTTP requests, which
+// cover only a few services.
 func (s *Server) allowed(id string, names []string) error {
 	if s.opts.Policy == nil {
 		return nil
@@ -55,7 +55,7 @@ func (s *Server) allowed(id string, names []string) error {
 	return nil
 }
 
-// peerOf is the address of a stream's client, and its TLS; nil without.
+// peerOf returns the address of a stream's client and its TLS state, which is nil without TLS.
 func peerOf(ctx context.Context) (address string, state *tls.ConnectionState) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -67,9 +67,8 @@ func peerOf(ctx context.Context) (address string, state *tls.ConnectionState) {
 	return p.Addr.String(), state
 }
 
-// named returns the id in a client's certificate; "" without a certificate. A certificate
-// without a name has no id that a policy could list. One with several names has none
-// either, and is refused.
+// certificateID returns the ID in a client's certificate, or "" if there is no certificate. A certificate without a
+// name yields unnamedCertID, and a certificate with several names is rejected.
 func (s *Server) named(state *tls.ConnectionState) (string, error) {
 	id, err := certs.ID(state)
 	if errors.Is(err, certs.ErrNoName) {
@@ -81,6 +80,6 @@ func (s *Server) named(state *tls.ConnectionState) (string, error) {
 	return id, err
 }
 
-// unnamed is the id of a client whose certificate names none. The node id that the client sends
-// must not be used instead.
+// unnamedCertID is the ID of a client whose certificate contains no name. The node ID must not be used in its place,
+// because the client chooses that freely.
 const unnamed = "(no name in the certificate)"

@@ -9,21 +9,23 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A server that has just started is silent until it knows the fleet. An Envoy whose stream waits there
-// hears of no change meanwhile, though another EDS server may be ready. So its stream ends, and Envoy
-// opens the next one to the next server of its cluster. A gRPC program would come back to the same one.
+// A server that has just started sends nothing until it knows the whole fleet. An Envoy that waits on such a server
+// misses updates, even though another EDS server may be ready. The server therefore redirects the Envoy by closing its
+// stream, and Envoy reconnects to the next server in its cluster. Proxyless gRPC clients are not redirected, because
+// they would reconnect to the same server.
 const (
 	awayEvery = 100 * time.Millisecond
-	awayFor   = 5 * time.Second // after the start: a client may know no other server
+	// Redirects stop this long after the start, because a client may know no other server.
+	awayFor = 5 * time.Second
 )
 
-// errAway ends a stream that another server can answer.
+// errRedirect closes a stream that another server is able to answer.
 var errAway = status.Error(codes.Unavailable, "this EDS server has just started and does not know the whole fleet yet; another one does")
 
-// arrivals are the streams that have asked for something since the server started, for awayFor.
+// startupStreams tracks the streams that send a request during the first redirectPeriod after the server starts.
 type arrivals struct {
 	mu      sync.Mutex
-	streams map[*stream]struct{} // nil once that is over
+	streams map[*stream]struct{} // Nil once that period is over.
 }
 
 func (a *arrivals) add(s *stream) {
@@ -40,7 +42,8 @@ func (a *arrivals) remove(s *stream) {
 	delete(a.streams, s)
 }
 
-// run calls look for each of them, again and again while others is true.
+// run periodically calls visit for each stream, provided that hasReadyPeer returns true. It returns after
+// redirectPeriod.
 func (a *arrivals) run(ctx context.Context, others func() bool, look func(*stream)) {
 	tick, over := time.NewTicker(awayEvery), time.After(awayFor)
 	defer tick.Stop()
@@ -66,7 +69,7 @@ func (a *arrivals) run(ctx context.Context, others func() bool, look func(*strea
 	}
 }
 
-// sendAway ends a stream that waits.
+// redirectIfWaiting closes the stream of an Envoy that this server cannot answer yet.
 func (s *Server) sendAway(st *stream) {
 	if st.cut != nil && !st.client.Program.Load() && s.cache.IsWithholding(st.watcher) {
 		st.client.SentAway.Store(true)

@@ -16,20 +16,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// The numbers of the fields that are sent of a response beside its resources, the same in
-// a DiscoveryResponse and a DeltaDiscoveryResponse.
+// Numbers of the response fields other than the resources. They are the same in DiscoveryResponse and
+// DeltaDiscoveryResponse.
 const (
 	fieldVersion protowire.Number = 1
 	fieldTypeURL protowire.Number = 4
 	fieldNonce   protowire.Number = 5
 )
 
-// framed is a response that is encoded already. Its buffers reference the bytes
-// that the assignments share, so that a response costs a stream a few words for
-// each resource, for as long as it waits to be sent.
+// encodedResponse is a response that is already encoded. Its buffers refer to the shared bytes of the assignments, so a
+// response that is waiting to be sent costs its stream only a few machine words per resource.
 type framed mem.BufferSlice
 
-// frame encodes a response with these resources.
+// encodeResponse builds a response around resources that are already encoded.
 func frame(version, typeURL, nonce string, resources []mem.Buffer) framed {
 	head := appendText(nil, fieldVersion, version)
 	tail := appendText(appendText(nil, fieldTypeURL, typeURL), fieldNonce, nonce)
@@ -39,7 +38,7 @@ func frame(version, typeURL, nonce string, resources []mem.Buffer) framed {
 	return append(out, mem.SliceBuffer(tail))
 }
 
-// appendText appends a field with a text; protobuf leaves out an empty one.
+// appendStringField appends a string field. Like protobuf, it omits an empty string.
 func appendText(b []byte, num protowire.Number, s string) []byte {
 	if s == "" {
 		return b
@@ -47,21 +46,21 @@ func appendText(b []byte, num protowire.Number, s string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, num, protowire.BytesType), s)
 }
 
-// codec is gRPC's own, except for framed responses and for requests: see requestReader.
+// codec wraps gRPC's protobuf codec. It passes an encodedResponse through unchanged, and decodes discovery requests
+// with requestReader.
 type codec struct {
 	grpcencoding.CodecV2
-	names    int // of a request
+	names    int // Maximum number of resource names in a request.
 	requests mem.BufferPool
 }
 
-// newCodec reads requests with at most so many names, which are put together in buffers of
-// its own: an Envoy's first one has 50 KB, for which gRPC's pool has nothing between 32 KB
-// and 1 MB.
+// newCodec returns a codec for requests with at most maxNames names. It assembles requests in its own buffer pool,
+// because an Envoy's first request has 50 KB and gRPC's pool has no size between 32 KB and 1 MB.
 func newCodec(names int) codec {
 	return codec{grpcencoding.GetCodecV2(proto.Name), names, mem.NewTieredBufferPool(4<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
 }
 
-// Marshal returns the bytes of v, which is not to be written to meanwhile.
+// Marshal returns the encoding of v. The caller must not modify v while the result is in use.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(framed); ok {
 		return mem.BufferSlice(f), nil
@@ -69,10 +68,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// unread is a message that its receiver reads later, and frees.
+// rawMessage is a message that has not been decoded. Its receiver must decode and free it.
 type unread struct{ mem.Buffer }
 
-// Unmarshal reads data into v.
+// Unmarshal decodes data into v.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if later, ok := v.(*unread); ok {
 		later.Buffer = data.MaterializeToBuffer(c.requests)
@@ -90,7 +89,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// resources takes what was collected, in the form of one kind of response.
+// takeResources returns and clears the resources that were collected for the next response. encode returns an
+// assignment in the format of that response.
 func (s *stream) resources(typeURL string, form func(*assignment.Assignment) mem.BufferSlice) []mem.Buffer {
 	if isRouted(typeURL) {
 		defer func() { s.other.carrying = nil }()
@@ -104,9 +104,9 @@ func (s *stream) resources(typeURL string, form func(*assignment.Assignment) mem
 	return fields
 }
 
-// send sends a response, and counts it.
+// send sends a response and counts it in the metrics.
 func (s *stream) send(over interface{ SendMsg(any) error }, f framed) error {
-	size := mem.BufferSlice(f).Len() // before gRPC frees it
+	size := mem.BufferSlice(f).Len() // Measure the response before gRPC frees its buffers.
 	err := over.SendMsg(f)
 	if err == nil {
 		s.server.pushed.add(size)
@@ -114,16 +114,16 @@ func (s *stream) send(over interface{ SendMsg(any) error }, f framed) error {
 	return err
 }
 
-// sotwStream sends the resources that its stream collected in place of those in
-// go-control-plane's message, and takes the other fields from that.
+// sotwStream wraps a state-of-the-world gRPC stream. When go-control-plane sends a response, the wrapper inserts the
+// encoded resources that the stream has collected, and takes only the other fields from go-control-plane's message.
 type sotwStream struct {
 	streamv3.Stream
 	stream *stream
 }
 
-// Send sends a response.
+// Send adds the collected resources to resp and sends it.
 func (s sotwStream) Send(resp *discoveryv3.DiscoveryResponse) error {
-	if !served(resp.GetTypeUrl()) { // it is complete
+	if !served(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
 		return s.Stream.Send(resp)
 	}
 	form := (*assignment.Assignment).Sotw
@@ -137,7 +137,7 @@ func (s sotwStream) Send(resp *discoveryv3.DiscoveryResponse) error {
 	return s.stream.send(s.Stream, frame(resp.GetVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
 }
 
-// Recv receives a request, on a goroutine of go-control-plane's.
+// Recv receives a request. go-control-plane calls it on a separate goroutine.
 func (s sotwStream) Recv() (req *discoveryv3.DiscoveryRequest, err error) {
 	defer s.stream.server.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	req, err = s.Stream.Recv()
@@ -145,22 +145,22 @@ func (s sotwStream) Recv() (req *discoveryv3.DiscoveryRequest, err error) {
 	return req, err
 }
 
-// deltaStream is sotwStream for delta.
+// deltaStream is the delta xDS counterpart of sotwStream.
 type deltaStream struct {
 	streamv3.DeltaStream
 	stream *stream
 }
 
-// Send sends a response.
+// Send adds the collected resources to resp and sends it.
 func (s deltaStream) Send(resp *discoveryv3.DeltaDiscoveryResponse) error {
-	if !served(resp.GetTypeUrl()) { // it is complete
+	if !served(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
 		return s.DeltaStream.Send(resp)
 	}
 	resources := s.stream.resources(resp.GetTypeUrl(), (*assignment.Assignment).Delta)
 	return s.stream.send(s.DeltaStream, frame(resp.GetSystemVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
 }
 
-// Recv receives a request.
+// Recv receives a request. go-control-plane calls it on a separate goroutine.
 func (s deltaStream) Recv() (req *discoveryv3.DeltaDiscoveryRequest, err error) {
 	defer s.stream.server.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	req, err = s.DeltaStream.Recv()

@@ -10,10 +10,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// OnStreamDeltaRequest reads a delta request for what it acknowledges, and takes out
-// what it asks for. A delta request carries a nonce only to acknowledge or to reject.
+// OnStreamDeltaRequest records the ACK or NACK in a delta request. It also moves the resource names out of the request,
+// so that go-control-plane does not store them. A delta request has a nonce only if it is an ACK or a NACK.
 func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRequest) error {
-	if req.GetTypeUrl() == "" { // go-control-plane fills it in only later, and refuses it on ADS
+	// go-control-plane fills in the default only later, and rejects an empty type on ADS.
+	if req.GetTypeUrl() == "" {
 		req.TypeUrl = s.defaultType
 	}
 	if isRouted(req.GetTypeUrl()) {
@@ -54,9 +55,9 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 	return nil
 }
 
-// CreateDeltaWatch opens a delta watch. All types of a stream share one channel,
-// which go-control-plane drains before each request and closes after it has
-// canceled every watch; watcher.queued keeps at most one response of ours in it.
+// CreateDeltaWatch opens a delta watch. All resource types on a stream share one channel, which go-control-plane drains
+// before each request and closes after it has canceled every watch. The Watcher ensures that the channel holds at most
+// one response with assignments.
 func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
 	if isRouted(req.GetTypeUrl()) {
 		return s.followDelta(req, sub, out)
@@ -68,25 +69,26 @@ func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscri
 	return s.interest(s.deltaChange(), func() {
 		select {
 		case out <- deltaResponse{answer{s}, req}:
-		default: // cannot happen: the channel holds two for each type
+		default: // This cannot happen, because the channel has room for two responses per type.
 		}
 	})
 }
 
-// deltaChange reads what the request adds and removes. A name that is subscribed
-// again is sent again: the client may have dropped it meanwhile. On the first request,
-// names that the client has in their current version are not sent
-// (DeltaDiscoveryRequest.initial_resource_versions).
+// deltaWatchRequest applies the staged request to the subscription, and returns the resulting change. A name that is
+// subscribed again is also sent again, because the client may have discarded it. On the first request, names that the
+// client already has in their current version are not sent (see initial_resource_versions in DeltaDiscoveryRequest).
 func (s *stream) deltaChange() resources.WatchRequest {
 	s.subscribed.change(&s.server.names, s.asked.names, s.asked.dropped)
 	ch := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.of(s.asked.finish), Rest: s.asked.rest}
 	if !s.started {
-		for _, name := range s.warming { // its endpoints are sent though the client has them
+		// A warming cluster needs its endpoints even if the client already has them.
+		for _, name := range s.warming {
 			delete(s.asked.initial, name)
 		}
 		s.warming = nil
 		ch.Initial, ch.Priors = s.asked.initial, true
-		ch.Due = ch.All && len(ch.Initial) == 0 // a wildcard client waits for the answer that there is nothing
+		// A wildcard client waits for a response even if there are no resources.
+		ch.Due = ch.All && len(ch.Initial) == 0
 	}
 	ch.Add = make([]string, 0, len(s.asked.names))
 	for _, name := range s.asked.names {
@@ -97,16 +99,16 @@ func (s *stream) deltaChange() resources.WatchRequest {
 	for _, name := range s.asked.dropped {
 		if name != resources.Wildcard && !s.subscribed.names.Has(name) {
 			ch.Remove = append(ch.Remove, name)
-			if ch.All { // the wildcard still covers it, and the client waits for its content
+			if ch.All { // The wildcard still covers the name, and the client expects to be sent its content.
 				ch.Resend = append(ch.Resend, name)
 			}
 		}
 	}
-	s.asked = asked{} // all of it is in ch
+	s.asked = asked{} // The staged request has been consumed.
 	return ch
 }
 
-// OnStreamDeltaResponse notes what go-control-plane is about to send.
+// OnStreamDeltaResponse records the response that go-control-plane is about to send.
 func (s *stream) OnStreamDeltaResponse(_ int64, _ *discoveryv3.DeltaDiscoveryRequest, resp *discoveryv3.DeltaDiscoveryResponse) {
 	if isRouted(resp.GetTypeUrl()) {
 		s.other.nonces[resp.GetTypeUrl()] = resp.GetNonce()
@@ -117,7 +119,7 @@ func (s *stream) OnStreamDeltaResponse(_ int64, _ *discoveryv3.DeltaDiscoveryReq
 	}
 }
 
-// deltaResponse answers with what the client does not have yet.
+// deltaResponse is a delta response with the assignments that the client does not have yet.
 type deltaResponse struct {
 	answer
 	req *discoveryv3.DeltaDiscoveryRequest
@@ -128,8 +130,7 @@ var _ cachev3.DeltaResponse = deltaResponse{}
 // GetDeltaRequest returns the request that opened the watch.
 func (r deltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
 
-// GetDeltaDiscoveryResponse collects what is current. The resources come in when
-// the response is sent.
+// GetDeltaDiscoveryResponse collects the current assignments. They are added to the message by deltaStream.Send.
 func (r deltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	p := r.stream.collect(false)
 	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Err()

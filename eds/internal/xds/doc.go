@@ -1,35 +1,41 @@
-// Package xds serves Envoys and gRPC clients: endpoints, clusters, routes and listeners over gRPC,
-// and endpoints alone over REST as v3 and v2, and as the v1 registration list. It knows the
-// protocols and their bounds; what is current is in resources and routing, what clients have
-// acknowledged in ledger. docs/internals/xds.md says what is sent when.
+// Package xds implements the xDS server for Envoy and proxyless gRPC clients. Package eds starts it and gives it each
+// Snapshot. It serves endpoints, clusters, routes and listeners over gRPC, in both the state-of-the-world (SotW) and
+// the delta protocol. It also serves endpoints over the v3 and v2 REST APIs and the v1 registration API.
 //
-// # go-control-plane keeps the protocol
+// This package handles the protocols and their limits. Packages resources and routing hold the current content, and
+// package ledger records what clients have acknowledged. In these packages, "config" means clusters, routes and
+// listeners, as opposed to endpoints. See docs/internals/xds.md for what is sent when.
 //
-// Each stream has a go-control-plane server of its own, for nonces, stale requests and one watch at
-// a time, and is itself the cache and the callbacks of that server (stream.go). So a callback knows
-// its stream, and with it which push a nonce stands for: receipts and the removal of endpoints
-// depend on that. The caches of go-control-plane are not used. SnapshotCache answers a NACK with
-// the same content again, without end, and both it and LinearCache encode for each stream;
-// docs/internals/performance.md has the figures.
+// # go-control-plane handles the protocol
 //
-// # Bytes are shared
+// Each stream has its own go-control-plane server, which manages nonces, ignores stale requests and keeps one watch
+// open at a time. The stream acts as both the cache and the callbacks of that server (stream.go). Every callback
+// therefore knows its stream, and which push a nonce belongs to. Removing endpoints and confirming drains to upstreams
+// depend on that.
 //
-// A response references the bytes of its assignments, which all streams share, and the codec puts a
-// few bytes before and after them (codec.go). A client that stops reading keeps one response
-// waiting, and with it one old assignment, however many changes follow.
+// The caches of go-control-plane are not used. SnapshotCache answers a NACK with the same content in an endless loop,
+// and both it and LinearCache encode resources again for each stream. See docs/internals/performance.md for
+// measurements.
 //
-// # A client that rejects something receives all else
+// # Streams share encoded bytes
 //
-// An Envoy rejects a whole response, and names the resource only in words. How the others still
-// reach it: progress.go. A client that may not read a service receives no endpoints of it, since an
-// error would end a stream that often has all services of an Envoy (rights.go). Its rights are
-// beside what it has acknowledged, and its stream sees each assignment through them, so that
-// versions and receipts need no further rule.
+// A response refers to the encoded assignments, which all streams share, and the codec adds a few bytes before and
+// after them (codec.go). A client that stops reading retains one pending response and its old assignments, no matter
+// how many changes follow.
 //
-// # Some requests are no verdict
+// # A rejected resource does not block the others
 //
-// Only the first request with a nonce accepts or rejects a response, and is not answered by itself.
-// One that repeats a nonce is answered although nothing may have changed: Envoy sends it when a
-// cluster needs its endpoints again, and waits 15 s without an answer (sotw.go). As verdicts are
-// never answered, no client can make a loop.
+// Envoy rejects a response as a whole, and identifies the bad resource only in free text. progress.go explains how the
+// remaining resources still reach it.
+//
+// Similarly, a client that may not read a service receives an empty assignment for it, because an error would close a
+// stream that often carries all of an Envoy's services (authorizer.go). The client's access check is stored with its
+// acknowledgements and applied to every assignment, so versions and ACK tracking need no special case.
+//
+// # Some requests are neither an ACK nor a NACK
+//
+// Only the first request with a given nonce accepts or rejects a response, and it does not trigger a response by
+// itself. A request that repeats a nonce is answered even if nothing has changed: Envoy sends it when a cluster needs
+// its endpoints again, and otherwise waits for 15 s (sotw.go). Because ACKs and NACKs are never answered, no client can
+// cause a loop.
 package xds

@@ -14,37 +14,39 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// routesWait is for how long at most a stream that follows clusters is sent no routes to new
-// ones that it has not acknowledged.
+// maxRouteDelay is the longest time for which routes to new clusters are held back while the client has not
+// acknowledged those clusters.
 const routesWait = 2 * time.Second
 
-// priorsLook is how often it is asked whether clients are still believed that know more services.
+// priorsPollInterval is how often the feed checks whether the startup period has ended, during which clients that know
+// more services get no response.
 const priorsLook = 100 * time.Millisecond
 
-// feed hands clusters, routes and listeners to the streams that ask for them. They change only
-// with services and their routes, so one goroutine, which run is, notifies all streams.
+// configFeed distributes clusters, routes and listeners to the streams that subscribe to them. These resources change
+// only when services or routes do, so the single goroutine in run can notify all streams.
 type feed struct {
 	logger    *slog.Logger
-	changed   func()         // called when clients may have come further
-	empty     *routing.Table // with the operator's settings
+	changed   func()         // Called whenever the progress of a client may have changed.
+	empty     *routing.Table // A table with the operator's settings but no services.
 	snapshots latest.Value[*registry.Snapshot]
-	asked     latest.Signal    // a stream has asked for something
-	late      latest.Signal    // routes of some stream have waited for long enough
-	revised   latest.Signal    // there is another policy
-	priorsEnd func() time.Time // until then no client is answered that knows more services
-	policy    func() Policy    // nil: every client may read every service
+	asked     latest.Signal    // Set when a stream subscribes.
+	late      latest.Signal    // Set when a stream's routes have been held back for maxRouteDelay.
+	revised   latest.Signal    // Set when the policy has changed.
+	priorsEnd func() time.Time // Until this time, clients that know more services than this server get no response.
+	policy    func() Policy    // If nil, every client may read every service.
 
-	slept  func() bool                   // see Options
-	held   atomic.Bool                   // the table may be of before a pause: no stream is offered it
-	table  atomic.Pointer[routing.Table] // nil until the pool has settled
+	slept func() bool // See Options.WasPaused.
+	// True while the table may be outdated, for example after a pause. It is not sent to any stream then.
+	held   atomic.Bool
+	table  atomic.Pointer[routing.Table] // Nil until the gossip pool has settled.
 	newest atomic.Pointer[registry.Snapshot]
-	made   atomic.Pointer[registry.Snapshot] // that table is of
+	made   atomic.Pointer[registry.Snapshot] // The snapshot that table was built from.
 	views  views
 	joined configurations
 	groups groups
-	moves  atomic.Uint64 // counts what changes groups
+	moves  atomic.Uint64 // Incremented by every event that invalidates groups.
 
-	mu      sync.Mutex // taken after that of a follower
+	mu      sync.Mutex // Guards streams. It must be locked after a configSubscriber's mutex.
 	streams map[*follower]struct{}
 }
 
@@ -55,7 +57,7 @@ func newFeed(opts Options, changed func()) *feed {
 	}
 }
 
-// latest returns the latest table, an empty one before the pool has settled.
+// latestTable returns the current table, or an empty table if the gossip pool has not settled yet.
 func (f *feed) latest() *routing.Table {
 	if table := f.table.Load(); table != nil {
 		return table
@@ -63,7 +65,7 @@ func (f *feed) latest() *routing.Table {
 	return f.empty
 }
 
-// update receives a snapshot, and never blocks.
+// update hands a snapshot to the feed. It never blocks.
 func (f *feed) update(snap *registry.Snapshot) {
 	if !snap.Ready() {
 		f.held.Store(true)
@@ -72,14 +74,13 @@ func (f *feed) update(snap *registry.Snapshot) {
 	f.snapshots.Put(snap)
 }
 
-// current reports whether the table has the routes of the newest snapshot.
+// hasNewestRoutes reports whether the table contains the routes of the newest snapshot.
 func (f *feed) current() bool {
 	newest, made := f.newest.Load(), f.made.Load()
 	return newest != nil && made != nil && newest.Routes == made.Routes
 }
 
-// configured reports whether the table has the cluster of a service with the settings of the newest
-// snapshot.
+// hasNewestCluster reports whether the table's cluster for a service reflects the settings in the newest snapshot.
 func (f *feed) configured(service string) bool {
 	newest, made := f.newest.Load(), f.made.Load()
 	if newest == nil || made == nil {
@@ -90,8 +91,8 @@ func (f *feed) configured(service string) bool {
 	return known == was && routing.SameCluster(&now, &then)
 }
 
-// run follows the snapshots until ctx ends. Nothing is made before a stream asks for it: most
-// Envoys want endpoints alone.
+// run processes snapshots until ctx is done. It builds nothing until the first stream subscribes, because most Envoys
+// need only endpoints.
 func (f *feed) run(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -100,7 +101,7 @@ func (f *feed) run(ctx context.Context) {
 	}
 	priors := time.NewTimer(0)
 	defer priors.Stop()
-	unanswered := time.NewTimer(answerWait) // after the last change
+	unanswered := time.NewTimer(answerWait) // Restarted after each change.
 	defer unanswered.Stop()
 	for {
 		select {
@@ -134,7 +135,8 @@ func (f *feed) run(ctx context.Context) {
 	}
 }
 
-// take makes the table of a snapshot the current one, and reports whether streams may be offered more.
+// applySnapshot builds the table for a snapshot and makes it current. It reports whether there may be something new to
+// send.
 func (f *feed) take(snap *registry.Snapshot) (more bool) {
 	if !snap.Ready() {
 		f.held.Store(true)
@@ -164,14 +166,14 @@ func (f *feed) followers() []*follower {
 	return slices.Collect(maps.Keys(f.streams))
 }
 
-// look offers a stream the current table.
+// lockAndOffer is offer for callers that do not hold the subscriber's mutex.
 func (f *feed) look(s *follower) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f.offer(s)
 }
 
-// remind offers the current table to a stream whose client has left a response without an answer.
+// offerIfOverdue offers the current table to a subscriber that has not answered a response within ackTimeout.
 func (f *feed) remind(s *follower) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,8 +185,8 @@ func (f *feed) remind(s *follower) {
 	}
 }
 
-// offer sends a stream what is new of each type, clusters before the routes to them. The caller
-// holds the stream's mu.
+// offer sends a subscriber what is new for each resource type, with clusters ahead of the routes that refer to them.
+// The caller must hold the subscriber's mutex.
 func (f *feed) offer(s *follower) {
 	table := f.table.Load()
 	if table == nil || f.held.Load() || f.slept != nil && f.slept() {
@@ -195,8 +197,8 @@ func (f *feed) offer(s *follower) {
 	}
 }
 
-// watch opens the watch of a stream for one type, as change says. send is called once, at
-// once or later, unless the watch is canceled.
+// watch applies change to a subscription and opens a watch for it. Unless the watch is canceled, send is called, either
+// immediately or when there is something to send.
 func (f *feed) watch(s *follower, typeURL string, change func(*interest), send func(routing.Set)) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -205,7 +207,7 @@ func (f *feed) watch(s *follower, typeURL string, change func(*interest), send f
 	i.send = send
 	i.opened++
 	f.moved()
-	f.offer(s) // routes may have waited for the clusters
+	f.offer(s) // Offer all types, because routes may have been waiting for this ACK of the clusters.
 	opened := i.opened
 	return func() {
 		s.mu.Lock()
@@ -216,7 +218,7 @@ func (f *feed) watch(s *follower, typeURL string, change func(*interest), send f
 	}
 }
 
-// join makes the feed notify a stream from here on, of other policies than that of now, too.
+// addSubscriber registers a subscriber for notifications, including those about policy changes.
 func (f *feed) join(s *follower) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +238,7 @@ func (f *feed) forget(s *follower) {
 	f.moved()
 }
 
-// moved notes that clients have something else, or are to have it.
+// noteProgress records a change in what some client has or should have.
 func (f *feed) moved() {
 	f.moves.Add(1)
 	f.changed()

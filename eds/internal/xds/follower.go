@@ -9,47 +9,46 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// routed are the types of resources that a feed hands out, in the order in which a stream
-// receives them.
+// configTypes lists the resource types that the configFeed distributes, in the order in which they are sent.
 var routed = [...]string{routing.ClusterURL, routing.ListenerURL, routing.RoutesURL}
 
-// kinds are their names for people, in the same order.
+// configTypeNames holds the display names of configTypes, in the same order.
 var kinds = [...]string{"clusters", "listeners", "routes"}
 
-// follower is what one stream asks of a feed, and how far it is.
+// configSubscriber holds one stream's subscriptions to clusters, listeners and routes, and its progress with each.
 type follower struct {
 	feed   *feed
 	client *ledger.Account
 
-	// Set by the stream before it joins the feed.
-	id   string // by which the policy knows the client
-	grpc bool   // it asks for each of its targets by name
+	// The stream sets these fields before it registers with the feed.
+	id   string // The client's ID for policy checks.
+	grpc bool   // True for a proxyless gRPC client, which subscribes to each of its targets by name.
 
-	mu        sync.Mutex  // guards what follows
-	policy    Policy      // nil: the client may read every service
-	listeners routing.Set // that its node's metadata asks for
+	mu        sync.Mutex  // Guards the fields below.
+	policy    Policy      // If nil, the client may read every service.
+	listeners routing.Set // The listeners requested in the node's metadata.
 	interests [len(routed)]interest
 	whole     *routing.Table
-	part      *routing.Table // the part of whole that the client may read
-	waits     time.Time      // since when a route has waited for a cluster; zero while none does
+	part      *routing.Table // The part of fullTable that the client may read.
+	waits     time.Time      // When a route started to wait for its cluster. Zero if no route is waiting.
 }
 
 func (s *follower) of(typeURL string) *interest {
 	return &s.interests[slices.Index(routed[:], typeURL)]
 }
 
-// follows reports whether the stream has asked for resources of a type.
+// hasSubscribed reports whether the stream has ever subscribed to the resource type.
 func (s *follower) follows(typeURL string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.of(typeURL).opened > 0
 }
 
-// named returns what a stream that asks by name is to have. Before has what it returned last: to
-// make the clusters of 10,000 names takes a second.
+// resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in before,
+// the previous result, because building clusters for 10,000 names takes a second.
 func (s *follower) named(a ask, table *routing.Table, may func(service string) bool, before routing.Set) routing.Set {
 	switch {
-	case a.typeURL == routing.ClusterURL && s.grpc: // the cluster of each target, if without endpoints
+	case a.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
 		return routing.APIClusters(a.names, before)
 	case a.typeURL == routing.ClusterURL:
 		return table.NamedClusters(a.names, may, before)
@@ -66,8 +65,8 @@ func (s *follower) listen(at routing.Set) {
 	s.listeners = at
 }
 
-// prepare makes what a stream asks for by name, without the lock. What it returns is called with
-// it.
+// prepare builds the resources that a stream requests by name, which is slow, without holding mu. It returns a function
+// that stores the result, and that must be called with mu held.
 func (s *follower) prepare(a ask, table *routing.Table) func(*interest) {
 	s.mu.Lock()
 	i := s.of(a.typeURL)
@@ -85,7 +84,8 @@ func (s *follower) prepare(a ask, table *routing.Table) func(*interest) {
 	}
 }
 
-// may returns which services the client may read; nil for all. The caller holds mu.
+// accessCheck returns a function that reports whether the client may read a service, or nil if it may read all
+// services. The caller must hold mu.
 func (s *follower) may() func(service string) bool {
 	if s.policy == nil {
 		return nil
@@ -94,7 +94,7 @@ func (s *follower) may() func(service string) bool {
 	return func(service string) bool { return policy.Allows(s.id, service) }
 }
 
-// revise has the client read what another policy allows.
+// setPolicy switches the subscriber to a new policy, and invalidates everything that was derived from the old policy.
 func (s *follower) revise(policy Policy) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +108,7 @@ func (s *follower) revise(policy Policy) {
 	s.feed.moved()
 }
 
-// wanted returns what the stream is to have of one type. The caller holds mu.
+// desiredResources returns the resources of one type that the client should have. The caller must hold mu.
 func (s *follower) wanted(table *routing.Table, i *interest) routing.Set {
 	if i.from == table {
 		return i.want
@@ -131,7 +131,7 @@ func (s *follower) wanted(table *routing.Table, i *interest) routing.Set {
 	return i.want
 }
 
-// try sends a stream what is new of one type. The caller holds mu.
+// sendIfChanged sends the client what is new for one resource type, unless it has to wait. The caller must hold mu.
 func (s *follower) try(table *routing.Table, i *interest) {
 	now := time.Now()
 	send := i.ready(now)
@@ -163,7 +163,8 @@ func (s *follower) try(table *routing.Table, i *interest) {
 	}
 }
 
-// note notes whether a route waits for a cluster, and has it looked at again in time.
+// trackRouteDelay records whether a route is waiting for its cluster, and schedules another attempt for when
+// maxRouteDelay has passed.
 func (s *follower) note(i *interest, waits bool, now time.Time) {
 	switch {
 	case i.typeURL != routing.RoutesURL || waits == !s.waits.IsZero():
@@ -175,16 +176,16 @@ func (s *follower) note(i *interest, waits bool, now time.Time) {
 	}
 }
 
-// response is what a stream sends of one type.
+// configResponse holds the content of a response with clusters, listeners or routes.
 type response struct {
 	version string
 	all     []*routing.Resource
-	changed []*routing.Resource // of these, what the client does not have
+	changed []*routing.Resource // The resources in all that the client does not have.
 	removed []string
-	warming []string // clusters that the client has with other settings
+	warming []string // Clusters that the client already has with different settings, and will have to warm again.
 }
 
-// push notes that a response is about to be sent after which the client has next.
+// buildResponse returns the response that brings the client to next, and records it as sent.
 func (s *follower) push(typeURL string, next routing.Set) response {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +193,8 @@ func (s *follower) push(typeURL string, next routing.Set) response {
 	r := response{version: next.Version, all: next.Resources}
 	i.pushed = time.Now()
 	r.changed, r.removed = i.push(next)
-	r.changed = slices.DeleteFunc(r.changed, func(r *routing.Resource) bool { return r.Delta() == nil }) // the client came with it
+	// A resource without content is a version that the client connected with.
+	r.changed = slices.DeleteFunc(r.changed, func(r *routing.Resource) bool { return r.Delta() == nil })
 	switch typeURL {
 	case routing.ClusterURL:
 		for _, c := range r.changed {
@@ -213,15 +215,15 @@ func (s *follower) push(typeURL string, next routing.Set) response {
 	return r
 }
 
-// awaited is the version of the last response of a type.
+// lastSentVersion returns the version of the latest response of a type.
 func (s *follower) awaited(typeURL string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.of(typeURL).sent.Version
 }
 
-// judge notes that the client has accepted or rejected the last response of a type. For a NACK
-// it returns the version, and the names that it may be about.
+// recordVerdict records the client's ACK or NACK of the latest response of a type. It returns the version of that
+// response and, for a NACK, the names of the resources that may have caused it.
 func (s *follower) judge(typeURL string, rejected bool, reason string) (version string, names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +238,7 @@ func (s *follower) judge(typeURL string, rejected bool, reason string) (version 
 	return version, names
 }
 
-// report notes in the ledger how far the client is with one type. The caller holds mu.
+// updateLedger records the client's progress with one type in the ledger. The caller must hold mu.
 func (s *follower) report(i *interest) {
 	refused := i.refuses()
 	if len(refused) == 0 {

@@ -9,17 +9,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// maxForms bounds in how many forms assignments are encoded. Further clients receive all metadata.
+// maxMetadataFilters limits the number of distinct metadata filters, because each needs its own encoding of the
+// assignments. Clients with further filters receive all metadata.
 const maxForms = 16
 
-// forms are what clients use of the metadata of endpoints. It is in the metadata of their own node, as
-// rollcall: {endpoint_metadata: [version]}.
+// metadataFilters tracks which endpoint metadata clients use. A client declares that in its node metadata, for example
+// as rollcall: {endpoint_metadata: [version]}.
 type forms struct {
-	silent  assignment.MetadataFilter // of clients that do not say it
-	subsets []string                  // by which clusters from this server choose
+	silent  assignment.MetadataFilter // The filter for clients that declare nothing.
+	subsets []string                  // The tags on which this server's clusters select endpoints.
 
-	mu    sync.Mutex
-	known map[assignment.MetadataFilter]assignment.MetadataFilter // by themselves: clients share their keys
+	mu sync.Mutex
+	// Interns the filters, so that clients share them.
+	known map[assignment.MetadataFilter]assignment.MetadataFilter
 }
 
 func newForms(opts Options) *forms {
@@ -30,7 +32,7 @@ func newForms(opts Options) *forms {
 	return f
 }
 
-// of returns what the clusters of a node use.
+// forNode returns the filter for a node.
 func (f *forms) of(node *corev3.Node) assignment.MetadataFilter {
 	list := said(node, saidUses).GetListValue()
 	if list == nil {

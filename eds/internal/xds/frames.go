@@ -17,30 +17,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// gRPC collects a message of each stream in memory until it is complete, and has no
-// bound for all of them together: a connection with thousands of streams may begin as
-// many large ones. So what arrives is read here first: parts of messages that are not
-// complete count against a budget. Most messages are, in one frame.
+// gRPC buffers each incoming message until it is complete, and does not limit the total size of these buffers. A
+// connection with thousands of streams could start a large message on each of them. This file therefore parses the
+// HTTP/2 frames before gRPC sees them, and charges the bytes of incomplete messages to a shared budget. Most messages
+// arrive in a single frame and are never charged.
 
 const (
-	frameHead     = 9 // bytes: length, type, flags, stream (RFC 9113, section 4.1)
-	messageHead   = 5 // bytes: compressed, length (gRPC over HTTP/2, Length-Prefixed-Message)
+	frameHead     = 9 // Length, type, flags and stream ID (RFC 9113, section 4.1).
+	messageHead   = 5 // Compression flag and length (Length-Prefixed-Message in gRPC over HTTP/2).
 	frameData     = 0x0
 	frameReset    = 0x3
 	flagEnd       = 0x1
 	flagPadded    = 0x8
-	messageWait   = 5 * time.Second // for room for what arrives
-	maxIncomplete = 100_000         // streams of one connection with an incomplete message
-	budgetWaiters = 10_000          // connections and polls
+	messageWait   = 5 * time.Second // How long a read waits for room in the budget.
+	maxIncomplete = 100_000         // Maximum number of streams with an incomplete message on one connection.
+	budgetWaiters = 10_000          // Maximum number of connections and polls that may wait for the budget.
 )
 
 var errIncomplete = errors.New("too many incomplete messages on one connection")
 
-// metered makes a gRPC server read its connections through a meter.
+// meteredCredentials wraps every connection of a gRPC server in a meteredConn. Transport credentials are the hook that
+// gives access to a connection after TLS decryption.
 type metered struct {
 	credentials.TransportCredentials
 	room     *fairsem.Budget
-	refused  func() // called for each connection that found no room
+	refused  func() // Called for each connection that is closed because the budget is exhausted.
 	failures *certs.Failures
 }
 
@@ -62,42 +63,43 @@ func (m metered) Clone() credentials.TransportCredentials {
 	return metered{m.TransportCredentials.Clone(), m.room, m.refused, m.failures}
 }
 
-// meter reads a client's frames. One goroutine calls Read, any may call Close.
+// meteredConn parses the frames that a client sends, and charges incomplete messages to a budget. Only one goroutine
+// may call Read, but any goroutine may call Close.
 type meter struct {
 	net.Conn
 	room     *fairsem.Budget
 	refused  func()
-	answered func() // is called for each answer to a ping; may be nil
+	answered func() // Called for each ping ACK. It may be nil.
 	party    netip.Addr
-	ctx      context.Context // ends with Close
+	ctx      context.Context // Canceled by Close.
 	cancel   context.CancelFunc
 
-	// Of the reader.
-	skip     int // bytes that are no frame's head or data
+	// These fields belong to the goroutine that calls Read.
+	skip     int // Number of upcoming bytes that are neither a frame header nor message data.
 	head     []byte
 	frame    dataFrame
-	messages map[uint32]*message // that are not complete, by stream
+	messages map[uint32]*message // Incomplete messages by stream ID.
 	err      error
 
 	mu     sync.Mutex
-	taken  int64 // of the budget
+	taken  int64 // Bytes that this connection has taken from the budget.
 	closed bool
 }
 
-// dataFrame is the frame of which the payload is being read.
+// dataFrame describes the DATA frame whose payload is being read.
 type dataFrame struct {
-	left   int // bytes of the payload
+	left   int // Payload bytes that have not been read yet.
 	stream uint32
 	flags  byte
-	padded bool // its first byte says how much padding follows
+	padded bool // True until the first byte, which holds the padding length, has been read.
 	pad    int
 }
 
-// message is the part of a message that has arrived so far.
+// partialMessage describes a gRPC message that has not arrived completely.
 type message struct {
 	head  []byte
-	left  int   // bytes that are missing; only with the whole head
-	taken int64 // of the budget
+	left  int   // Bytes still to come. Valid only once the header is complete.
+	taken int64 // Bytes that this message has taken from the budget.
 }
 
 func newMeter(conn net.Conn, room *fairsem.Budget, refused func()) *meter {
@@ -108,7 +110,7 @@ func newMeter(conn net.Conn, room *fairsem.Budget, refused func()) *meter {
 	return m
 }
 
-// Read implements net.Conn. What it returns has its room in the budget.
+// Read implements net.Conn. It returns data only after charging it to the budget.
 func (m *meter) Read(p []byte) (int, error) {
 	if m.err != nil {
 		return 0, m.err
@@ -133,7 +135,7 @@ func (m *meter) Close() error {
 	return m.Conn.Close()
 }
 
-// take waits for room for n bytes.
+// reserve takes n bytes from the budget, and waits for them if necessary.
 func (m *meter) take(n int) error {
 	if err := m.room.Take(m.ctx, m.party, int64(n)); err != nil {
 		if m.ctx.Err() == nil {
@@ -160,7 +162,7 @@ func (m *meter) give(n int64) {
 	}
 }
 
-// follow continues to read the frames.
+// parseFrames advances the frame parser over b.
 func (m *meter) follow(b []byte) error {
 	for len(b) > 0 {
 		switch {
@@ -184,7 +186,7 @@ func (m *meter) follow(b []byte) error {
 	return nil
 }
 
-// begin reads the head of a frame.
+// beginFrame handles a complete frame header.
 func (m *meter) begin() {
 	h := m.head
 	m.head = h[:0]
@@ -210,7 +212,7 @@ func (m *meter) begin() {
 
 func frameLength(head []byte) int { return int(head[0])<<16 | int(head[1])<<8 | int(head[2]) }
 
-// payload continues to read the payload of a DATA frame, and returns how much it read.
+// parsePayload consumes part of a DATA frame's payload, and returns the number of bytes consumed.
 func (m *meter) payload(b []byte) (int, error) {
 	f := &m.frame
 	if f.padded {
@@ -221,7 +223,7 @@ func (m *meter) payload(b []byte) (int, error) {
 		return 1, nil
 	}
 	n := min(f.left-min(f.pad, f.left), len(b))
-	if n == 0 { // padding
+	if n == 0 { // Only padding remains.
 		m.skip, f.left = f.left, 0
 		m.end()
 		return 0, nil
@@ -235,7 +237,7 @@ func (m *meter) payload(b []byte) (int, error) {
 	return n, nil
 }
 
-// end is called at the end of a frame.
+// endFrame handles the end of a DATA frame.
 func (m *meter) end() {
 	if m.frame.flags&flagEnd != 0 {
 		m.forget(m.frame.stream)
@@ -243,7 +245,7 @@ func (m *meter) end() {
 	m.frame.left = 0
 }
 
-// data continues to read the messages of a stream.
+// parseMessages advances the gRPC message parser of one stream over b.
 func (m *meter) data(stream uint32, b []byte) error {
 	msg := m.messages[stream]
 	for len(b) > 0 {

@@ -8,22 +8,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// preface is what an HTTP/2 client begins a connection with (RFC 9113, section 3.4).
+// http2Preface is the first thing that an HTTP/2 client sends on a connection (RFC 9113, section 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-const tlsHandshake = 0x16 // the first byte of a client's TLS
+const tlsHandshake = 0x16 // The first byte of a TLS ClientHello.
 
 var (
 	errTLS   = errors.New("TLS at a port without")
 	errHTTP1 = errors.New("HTTP/1 at a port for gRPC")
 )
 
-// greeted is a connection whose client must speak HTTP/2. gRPC closes others without a word
-// in the log.
+// prefaceConn checks that a client speaks HTTP/2, and reports the clients that do not. gRPC would close their
+// connections without logging anything. Package certs matches the text of errTLS and errHTTP1 to log advice.
 type greeted struct {
 	net.Conn
 	failures *certs.Failures
-	read     int // bytes of the preface; one goroutine reads
+	read     int // Number of preface bytes matched so far. Only one goroutine reads.
 }
 
 // Read implements net.Conn.

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// warnServer logs once that a gRPC program waits for the settings of its server, which are not served:
-// the program itself says nothing, and never accepts a connection.
+// warnIfGRPCServer logs a warning, once per stream, if the client is an xDS-enabled gRPC server. rollcall does not
+// provide listeners for servers, so such an application would silently wait forever without accepting connections.
 func (s *stream) warnServer(listeners []string) {
 	if !s.grpc || s.other.serves {
 		return
@@ -22,8 +22,8 @@ func (s *stream) warnServer(listeners []string) {
 	}
 }
 
-// ofServer reports whether a listener is that of a gRPC server, not of a client's target. Its name is made of
-// a template of the bootstrap and the address at which the server listens (gRFC A36), such as
+// isServerListener reports whether a listener name belongs to a gRPC server rather than to a client's target. A server
+// builds the name from a template in its bootstrap and its listening address (gRFC A36), as in
 // "grpc/server?xds.resource.listening_address=0.0.0.0:50051".
 func ofServer(listener string) bool {
 	_, err := netip.ParseAddrPort(listener[strings.LastIndexAny(listener, "/=")+1:])

@@ -10,16 +10,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// gRPC keeps the header fields of a stream in memory for as long as it is open. The bounds of
-// one header list and of the streams multiply to gigabytes, so the lists have one together.
+// gRPC keeps a stream's headers in memory for as long as the stream is open. The limit per header list multiplied by
+// the limit on streams would allow gigabytes, so all header lists also share a total budget.
 const (
-	freeHeaders   = 2 << 10  // bytes of each stream that do not count: Envoy sends less
-	allHeaders    = 64 << 20 // bytes of all streams beyond that
-	headerField   = 64       // bytes that a field takes beside its text
-	headerWaiters = 10_000   // who asks at the same moment: none waits
+	freeHeaders   = 2 << 10  // Bytes per stream that are not charged. Envoy sends less than this.
+	allHeaders    = 64 << 20 // Total bytes that all streams may use beyond their free allowance.
+	headerField   = 64       // Memory that a header field uses in addition to its text, in bytes.
+	headerWaiters = 10_000   // Limits concurrent requests to the budget. None of them actually waits.
 )
 
-// boundHeaders refuses streams whose header fields find no room.
+// limitHeaders returns an interceptor that rejects streams whose headers do not fit in the budget.
 func (s *Server) boundHeaders() grpc.StreamServerInterceptor {
 	room := fairsem.New(fairsem.Options{Total: allHeaders, Waiting: headerWaiters})
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -38,7 +38,7 @@ func (s *Server) boundHeaders() grpc.StreamServerInterceptor {
 	}
 }
 
-// headerSize is what the header fields of a stream take in memory, in bytes.
+// headerSize estimates the memory that a stream's headers use, in bytes.
 func headerSize(stream grpc.ServerStream) (n int64) {
 	fields, _ := metadata.FromIncomingContext(stream.Context())
 	for name, values := range fields {

@@ -9,18 +9,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// A poll that finds nothing new waits for a change instead of being answered at once,
-// where its client announces its timeout: Envoy does, with its request_timeout. A second
-// of that is left for the network and for slow processes, or half of it if it is short.
+// If a poll finds nothing new and its client announces a timeout, as Envoy does with its request_timeout, the poll
+// becomes a long poll that waits for a change. The server responds one second before that timeout, or halfway through a
+// short timeout, to allow for the network and for slow processes.
 const (
 	expectedHeader = "X-Envoy-Expected-Rq-Timeout-Ms"
-	minExpected    = 100 // ms; it makes no sense to hold for less
+	minExpected    = 100 // Long polling is pointless with a shorter timeout.
 	spare          = time.Second
-	maxHold        = 5 * time.Second       // within the time-outs of the HTTP server
-	endTogether    = 50 * time.Millisecond // waking up is the largest cost of a poll
+	maxHold        = 5 * time.Second // This must stay below the HTTP server's timeouts.
+	// Deadlines are aligned to this, because waking up is the largest cost of a poll.
+	endTogether = 50 * time.Millisecond
 )
 
-// holdTime is how long a poll with this header may be held; 0 for not at all.
+// longPollDuration returns how long a poll with these headers may wait, or 0 if it must be answered immediately.
 func holdTime(h http.Header) time.Duration {
 	ms, err := strconv.ParseInt(h.Get(expectedHeader), 10, 64)
 	if err != nil || ms < minExpected {
@@ -30,9 +31,9 @@ func holdTime(h http.Header) time.Duration {
 	return min(max(timeout/2, timeout-spare), maxHold)
 }
 
-// hold holds a poll whose client has what is current, and reports whether that has
-// changed. It does not hold a poll for several names, whose single versions are unknown,
-// nor more than MaxHeld of one address.
+// longPoll waits for a change on behalf of an up-to-date client, and reports whether there was one. It returns
+// immediately for a poll with several names, because their individual versions are unknown, and if the client's address
+// already has MaxLongPolls polls waiting.
 func (s *Server) hold(ctx context.Context, c *ledger.Account, q question, most time.Duration) bool {
 	if most == 0 || len(q.names) != 1 || !s.ledger.BeginLongPoll(c, s.opts.MaxHeld) {
 		return false
@@ -43,8 +44,8 @@ func (s *Server) hold(ctx context.Context, c *ledger.Account, q question, most t
 	return news
 }
 
-// await waits until the one name has another version, the time is over, the client
-// disconnects, or polls are no longer held. It reports whether the version is another one.
+// awaitChange waits until the version of the polled service changes, the time is up, the client disconnects, or
+// EndLongPolls is called. It reports whether the version changed.
 func (s *Server) await(ctx context.Context, q question, most time.Duration) bool {
 	news, stop := s.cache.WaitForChange(q.names[0], q.version, q.form)
 	defer stop()
@@ -61,6 +62,6 @@ func (s *Server) await(ctx context.Context, q question, most time.Duration) bool
 	return false
 }
 
-// EndHolds makes the Server answer the polls that are held, and hold no further one: the
-// HTTP server that serves them is about to stop. It may be called any number of times.
+// EndLongPolls answers all waiting polls and disables long polling. Call it before stopping the HTTP server. It is
+// idempotent.
 func (s *Server) EndHolds() { s.endHolds.Do(func() { close(s.holdless) }) }

@@ -9,15 +9,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// group is clients that have the same clusters and routes, and are to have the same: most are in
-// one, so that a question about all clients costs no more than one about a few.
+// clientGroup is a set of clients that have the same clusters and routes, and should have the same. Most clients fall
+// into one group, so a query about all clients is as cheap as a query about a few.
 type group struct {
 	clusters, hosts state
 	clients         []*ledger.Account
-	lacks           map[string]struct{} // services whose cluster or routes they have yet to accept
+	lacks           map[string]struct{} // Services whose cluster or routes these clients have not accepted yet.
 }
 
-// state is how far a client is with one type.
+// typeState holds the resources of one type that a client has, and those that it should have.
 type state struct {
 	asked     bool
 	has, want routing.Set
@@ -25,27 +25,26 @@ type state struct {
 
 func (s state) key() [2]string { return [2]string{s.has.Version, s.want.Version} }
 
-// groups are those of all clients.
+// groupCache caches the grouping of all clients.
 type groups struct {
 	mu    sync.Mutex
-	as    uint64 // of feed.moves
+	as    uint64 // The value of configFeed.generation for which the groups were computed.
 	known []*group
 }
 
-// RouteStanding returns how many clients follow the routes of a host, and how many of them have
-// acknowledged these as they are now, be it that there are none. Those that may not read the
-// services, and never could, do not count.
+// RouteAckStatus returns how many clients subscribe to the routes of a host, and how many of them have acknowledged the
+// current routes, or their removal. Clients that have never been allowed to read the target services are not counted.
 func (s *Server) RouteStanding(r fleet.Route) ledger.AckStatus {
 	return s.standing(r.Host, s.feed.current(), func(c *group) state { return c.hosts })
 }
 
-// ClusterStanding does the same for the cluster of a service.
+// ClusterAckStatus is like RouteAckStatus, for the cluster of a service.
 func (s *Server) ClusterStanding(service string) ledger.AckStatus {
 	return s.standing(service, s.feed.configured(service), func(c *group) state { return c.clusters })
 }
 
-// standing says how many clients have the resource of this name that they are to have. Current says that
-// the table has it as it is: the clients, which are looked at later, are as new at least.
+// configAckStatus counts the clients that have the desired version of the named resource. current must be true only if
+// the table already contains the newest version. The groups are read after that check, so they are at least as recent.
 func (s *Server) standing(name string, current bool, of func(*group) state) ledger.AckStatus {
 	var st ledger.AckStatus
 	var behind []*ledger.Account
@@ -57,7 +56,7 @@ func (s *Server) standing(name string, current bool, of func(*group) state) ledg
 			continue
 		case current && want != nil && has != nil && has.Version == want.Version:
 			st.Have += len(c.clients)
-		default: // or it is about to receive another one
+		default: // The client is behind, or is about to be sent a newer version.
 			behind = append(behind, c.clients...)
 		}
 		st.Of += len(c.clients)
@@ -66,8 +65,8 @@ func (s *Server) standing(name string, current bool, of func(*group) state) ledg
 	return st
 }
 
-// Standings returns what the clients of a service have acknowledged. One that follows clusters
-// or routes lacks a new service until it has accepted these, too.
+// ServiceAcks returns what the clients of a service have acknowledged. A client that subscribes to clusters or routes
+// counts as behind on a new service until it has accepted those too.
 func (s *Server) Standings(service string) ledger.ServiceAcks {
 	var lacking []*ledger.Account
 	for _, c := range s.feed.all() {
@@ -78,7 +77,7 @@ func (s *Server) Standings(service string) ledger.ServiceAcks {
 	return s.ledger.ServiceAcksWithUnrouted(service, lacking)
 }
 
-// all returns the groups of now.
+// clientGroups returns the current groups, and recomputes them if necessary.
 func (f *feed) all() []*group {
 	f.groups.mu.Lock()
 	defer f.groups.mu.Unlock()
@@ -108,8 +107,9 @@ func (f *feed) gather() []*group {
 	return list
 }
 
-// compare finds what the clients lack. A route to several services that waits for the cluster of
-// one keeps the others from no client: these may have routes of their own.
+// findUnrouted computes the services that the group's clients cannot route to yet. If a route to several services is
+// waiting for the cluster of one of them, the other services are not counted as unrouted, because they may have routes
+// of their own.
 func (c *group) compare() {
 	clusters, _ := c.clusters.want.Diff(c.clusters.has)
 	for _, r := range clusters {
@@ -130,7 +130,8 @@ func (c *group) compare() {
 	}
 }
 
-// states returns how far a client is with clusters and routes, unless it asks for them by name.
+// wildcardStates returns the client's state for clusters and for routes. Clusters that are subscribed by name are not
+// included.
 func (s *follower) states(table *routing.Table) (clusters, hosts state) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

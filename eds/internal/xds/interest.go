@@ -7,22 +7,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// ask is what a stream asks for of one type.
+// selection describes which resources of one type a stream subscribes to.
 type ask struct {
 	typeURL string
-	all     bool     // wildcard
-	names   []string // that it asks for besides, sorted
+	all     bool     // True for a wildcard subscription.
+	names   []string // The explicitly subscribed names, sorted.
 }
 
 func (a ask) equal(b ask) bool {
 	return a.typeURL == b.typeURL && a.all == b.all && slices.Equal(a.names, b.names)
 }
 
-// routes reports whether the only RouteConfiguration with routes is asked for.
+// includesRoutes reports whether the selection includes the only RouteConfiguration that contains routes.
 func (a ask) routes() bool { return a.all || slices.Contains(a.names, routing.RoutesName) }
 
-// noRoutes returns an empty RouteConfiguration for each of names that is not that one's. A listener
-// waits for its routes until its time is over, and over delta for good if it hears that there are none.
+// emptyRouteConfigs returns an empty RouteConfiguration for each name other than routing.RoutesName. Without one, a
+// listener would wait for its routes until it times out. Over delta xDS, it would wait forever if told that the routes
+// do not exist.
 func noRoutes(names []string) (list []*routing.Resource) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if name != routing.RoutesName && name != "" {
@@ -32,27 +33,31 @@ func noRoutes(names []string) (list []*routing.Resource) {
 	return list
 }
 
-// interest is what a stream asks for of one type, and what it has. Of routes it has virtual hosts.
+// configSubscription holds a stream's subscription to clusters, listeners or routes, and the client's progress with it.
+// For routes, progress is tracked per virtual host.
 type interest struct {
 	ask
 	progress
-	want routing.Set    // what it asks for
-	from *routing.Table // that want was made of; nil if it has to be made
+	want routing.Set    // The resources that the client should have.
+	from *routing.Table // The table that want was derived from. Nil if want must be recomputed.
 
-	prior  int               // for how many services that stands which the client came with
-	reason string            // of the last NACK; "" if nothing is rejected
-	absent []string          // delta: names of routes that do not exist, and for which it waits
-	send   func(routing.Set) // of the open watch; nil once called, or without one
-	more   func(routing.Set) // of the last watch, for a client that does not answer; nil without one
-	pushed time.Time         // when the response was sent that the client has not answered; zero if there is none
-	opened int               // counts watches
+	prior  int    // Number of services in the version that the client connected with.
+	reason string // Reason for the latest NACK. Empty if nothing is currently rejected.
+	// For delta, newly subscribed route names that the client awaits and that may not exist.
+	absent []string
+	send   func(routing.Set) // Callback of the open watch. Nil once it has been called, or if no watch is open.
+	// Callback of the previous watch, kept in case the client never answers. It may be nil.
+	more   func(routing.Set)
+	pushed time.Time // When the unanswered response was sent. Zero if there is none.
+	opened int       // Number of watches opened so far.
 }
 
-// answerWait is for how long the next change waits for an answer to the last response. One may never
-// come: where Envoy 1.40.0 removes one cluster and rejects another, it answers with its next request.
+// ackTimeout is how long the next change waits for an ACK or NACK of the previous response. The answer may never
+// arrive: if a response removes one cluster and Envoy 1.40.0 rejects another, Envoy answers only with its next request.
 const answerWait = 2 * time.Second
 
-// ready returns how to send the client a response now; nil if it has to answer the last one first.
+// sender returns the function that sends the client a response now, or nil if the client must first answer the previous
+// response.
 func (i *interest) ready(now time.Time) func(routing.Set) {
 	if i.send == nil && i.unanswered(now) {
 		return i.more
@@ -60,12 +65,12 @@ func (i *interest) ready(now time.Time) func(routing.Set) {
 	return i.send
 }
 
-// unanswered reports whether the client has had the time to answer the last response, and has not.
+// isOverdue reports whether the previous response has gone unanswered for ackTimeout.
 func (i *interest) unanswered(now time.Time) bool {
 	return !i.pushed.IsZero() && now.Sub(i.pushed) >= answerWait
 }
 
-// asks notes what a stream asks for from here on.
+// setSelection replaces the set of subscribed resources.
 func (i *interest) asks(a ask) {
 	if !i.ask.equal(a) {
 		i.ask, i.from = a, nil
@@ -75,7 +80,7 @@ func (i *interest) asks(a ask) {
 	}
 }
 
-// connect notes the versions that a client came with over delta, by name.
+// setInitialVersions records the versions that a delta client connected with, by name.
 func (i *interest) connect(versions map[string]string) {
 	if i.typeURL == routing.RoutesURL {
 		i.came = versions[routing.RoutesName]
@@ -86,7 +91,7 @@ func (i *interest) connect(versions map[string]string) {
 	i.sent, i.prior = i.has, routing.ServiceCount(i.has.Version)
 }
 
-// resend has a delta client answered about names, whatever it has.
+// resend forces a response about names to a delta client, even if it already has them.
 func (i *interest) resend(names []string) {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == routing.Wildcard })
 	i.due = i.due || len(names) > 0

@@ -14,49 +14,51 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// A report of 1,000 Envoys with 100 endpoints each, every second, would keep a core busy with
-// messages that are read once. So the few fields that count are read from the wire.
+// Fully decoding a load report every second from 1,000 Envoys with 100 endpoints each would keep a CPU core busy, for
+// messages that are read only once. This file therefore reads the few relevant fields directly from the wire format.
 
-// The numbers of these fields, and of what is between them.
+// Numbers of the relevant fields, and of the messages that contain them.
 const (
-	reportNode    protowire.Number = 1 // of LoadStatsRequest
+	reportNode    protowire.Number = 1 // In LoadStatsRequest.
 	reportCluster protowire.Number = 2
 
-	inClusterName    protowire.Number = 1 // of ClusterStats
+	inClusterName    protowire.Number = 1 // In ClusterStats.
 	inClusterPlaces  protowire.Number = 2
-	inClusterService protowire.Number = 6 // the name of its EDS service, if it is another
+	inClusterService protowire.Number = 6 // The EDS service name, if it differs from the cluster name.
 
-	inLocalityPlace    protowire.Number = 1 // of UpstreamLocalityStats
+	inLocalityPlace    protowire.Number = 1 // In UpstreamLocalityStats.
 	inLocalityEndpoint protowire.Number = 7
 
-	inEndpointAddress protowire.Number = 1 // of UpstreamEndpointStats
+	inEndpointAddress protowire.Number = 1 // In UpstreamEndpointStats.
 
-	countGood   protowire.Number = 2 // of both
+	countGood   protowire.Number = 2 // In UpstreamLocalityStats and UpstreamEndpointStats.
 	countActive protowire.Number = 3
 	countFailed protowire.Number = 4
 
-	addressSocket protowire.Number = 1 // of Address
-	socketIP      protowire.Number = 2 // of SocketAddress
+	addressSocket protowire.Number = 1 // In Address.
+	socketIP      protowire.Number = 2 // In SocketAddress.
 	socketPort    protowire.Number = 3
 )
 
 const (
-	maxCounted = 50_000  // services and places in one report; the rest is left out
-	maxCount   = 1 << 32 // of one kind of request: sums of them must not overflow
+	// Maximum number of services, localities and endpoints read from one report. The rest is ignored.
+	maxCounted = 50_000
+	maxCount   = 1 << 32 // Each request counter is capped at this value, so that sums cannot overflow.
 )
 
-// loadReport is what is read of a LoadStatsRequest.
+// loadReport holds the relevant parts of a LoadStatsRequest.
 type loadReport struct {
-	node     *corev3.Node // in the first one, and in each of some gRPC clients
+	node     *corev3.Node // Present in the first report. Some gRPC clients send it in every report.
 	counting loadstats.Counting
 	services []loadstats.Service
-	places   []loadstats.Counted // of all services, each of which has a part of them
-	counted  int                 // services and places
+	places   []loadstats.Counted // Counts by endpoint or locality. Each service refers to a subslice.
+	counted  int                 // Number of services and counts read so far.
 
-	buffers *sync.Pool // for places; nil: none
+	buffers *sync.Pool // Pool of buffers for counts. It may be nil.
 }
 
-// take returns a buffer for places: the reports of a second may have 100,000.
+// getBuffer returns a pooled buffer for counts, or nil. Pooling matters because reports may contain 100,000 counts per
+// second.
 func (r *loadReport) take() []loadstats.Counted {
 	if r.buffers != nil {
 		if b, ok := r.buffers.Get().(*[]loadstats.Counted); ok {
@@ -66,7 +68,7 @@ func (r *loadReport) take() []loadstats.Counted {
 	return nil
 }
 
-// give ends the use of what was read: none of it is kept until the client's next report.
+// release returns the buffer to the pool and clears the report, so that no memory is retained between reports.
 func (r *loadReport) give() {
 	r.buffers.Put(new(r.places))
 	*r = loadReport{buffers: r.buffers}
@@ -88,18 +90,18 @@ func (r *loadReport) read(b []byte) error {
 	})
 }
 
-// The numbers of the fields that lead to the version of a node's Envoy.
+// Numbers of the fields that lead from a node to its Envoy version.
 const (
-	nodeBuild      protowire.Number = 8 // of Node
-	buildVersion   protowire.Number = 1 // of BuildVersion
-	versionMajor   protowire.Number = 1 // of SemanticVersion
+	nodeBuild      protowire.Number = 8 // In Node.
+	buildVersion   protowire.Number = 1 // In BuildVersion.
+	versionMajor   protowire.Number = 1 // In SemanticVersion.
 	versionMinor   protowire.Number = 2
-	countsInFlight                  = 37 // the minor version of Envoy 1 that reports endpoints without new requests
+	countsInFlight                  = 37 // Envoy 1.37 is the first to report endpoints that have no new requests.
 )
 
-// countingOf returns how a node counts requests, which is also encoded.
+// countingOf determines how a client counts requests, from its decoded node and the encoded form of that node.
 func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
-	if node.GetUserAgentName() != "" { // which is kept of gRPC clients alone
+	if node.GetUserAgentName() != "" { // readNode keeps the user agent only for gRPC clients.
 		return loadstats.ByLocality, nil
 	}
 	var major, minor uint64
@@ -119,7 +121,7 @@ func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
 	return loadstats.ByEndpoint, err
 }
 
-// within calls read for each field of the message to which the path of fields leads.
+// eachNestedField calls read for each field of the nested message at path.
 func within(b []byte, path []protowire.Number, read func(wireField)) error {
 	return eachField(b, func(f wireField) error {
 		switch {
@@ -155,7 +157,7 @@ func (r *loadReport) cluster(b []byte) error {
 	return err
 }
 
-// locality reads the endpoints of a locality, or the locality itself if it names none.
+// readLocality reads the counts of a locality's endpoints, or of the locality as a whole if it lists no endpoints.
 func (r *loadReport) locality(b []byte) error {
 	var whole loadstats.Counted
 	var place corev3.Locality
@@ -183,7 +185,7 @@ func (r *loadReport) locality(b []byte) error {
 	return err
 }
 
-// add adds a place that has requests.
+// add records the counts of an endpoint or locality, unless they are all zero.
 func (r *loadReport) add(c loadstats.Counted) {
 	if c.Count != (loadstats.Count{}) && r.counted < maxCounted {
 		r.places = append(r.places, c)
@@ -204,7 +206,7 @@ func readEndpointLoad(b []byte) (e loadstats.Counted, err error) {
 	return e, err
 }
 
-// readAddress reads an Address. One that is no IP address with a port is the zero value.
+// readAddress decodes an Address message. It returns the zero value for anything other than an IP address with a port.
 func readAddress(b []byte) (addr netip.AddrPort, err error) {
 	err = eachField(b, func(f wireField) error {
 		if f.num != addressSocket || f.typ != protowire.BytesType {
@@ -229,8 +231,8 @@ func readAddress(b []byte) (addr netip.AddrPort, err error) {
 	return addr, err
 }
 
-// count reads a field that counts requests. Those that found no connection are among the failed
-// ones only, so what ended is the sum of both outcomes, not what was issued.
+// addCounter adds a request counter field to c. Requests that got no connection count as failed but not as issued, so
+// the number of finished requests is the sum of successes and failures.
 func count(c *loadstats.Count, f wireField) {
 	n, _ := protowire.ConsumeVarint(f.value)
 	n = min(n, maxCount)
@@ -245,7 +247,7 @@ func count(c *loadstats.Count, f wireField) {
 	}
 }
 
-// eachField calls read for each field of an encoded message, until it fails.
+// eachField calls read for each field of an encoded message, and stops at the first error.
 func eachField(b []byte, read func(wireField) error) error {
 	for len(b) > 0 {
 		f, err := nextField(b)

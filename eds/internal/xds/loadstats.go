@@ -30,7 +30,8 @@ type loadService struct {
 	server *Server
 }
 
-// StreamLoadStats receives load reports. A client sends its node, and reports once it was asked to.
+// StreamLoadStats implements the load reporting service (LRS). A client first sends its node, and starts to report once
+// the server has asked it to.
 func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_StreamLoadStatsServer) error {
 	id, done, err := l.server.admitReports(stream.Context())
 	if err != nil {
@@ -42,7 +43,7 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 	l.server.reporters.Store(address, over)
 	defer l.server.reporters.CompareAndDelete(address, over)
 	ask, received, end := latest.New[time.Duration](), make(chan mem.Buffer), make(chan error, 1)
-	go func() { end <- l.server.receiveReports(stream, received) }() // until the stream ends
+	go func() { end <- l.server.receiveReports(stream, received) }() // This goroutine runs until the stream ends.
 	r := reporting{server: l.server, id: id, from: fleet.PartyOf(address), ask: ask.Put, loadReport: loadReport{buffers: &l.server.counted}}
 	defer r.leave()
 	for {
@@ -68,16 +69,16 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 	}
 }
 
-// endReports ends the reports of a gRPC program that has ended its stream for discovery. grpc-js keeps
-// the stream for reports, and with it a program that has nothing left to do (seen with 1.14.1).
+// closeLoadStream closes the load reporting stream of a gRPC client that has closed its discovery stream. grpc-js would
+// keep the stream open, which prevents an otherwise finished process from exiting (seen with 1.14.1).
 func (s *Server) endReports(address string) {
 	if over, ok := s.reporters.LoadAndDelete(address); ok {
 		close(over.(chan struct{}))
 	}
 }
 
-// receiveReports hands over what one client sends, until its stream ends. It reads none of it: the stream's own
-// goroutine has a stack that is large enough for that, and this one would need another 4 KB for each client.
+// receiveReports forwards a client's messages until its stream ends. It does not decode them, because that would grow
+// this goroutine's stack by 4 KB per client, whereas the stream's own goroutine already has a large enough stack.
 func (s *Server) receiveReports(stream loadstatsv3.LoadReportingService_StreamLoadStatsServer, received chan<- mem.Buffer) (err error) {
 	defer s.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	for {
@@ -94,19 +95,19 @@ func (s *Server) receiveReports(stream loadstatsv3.LoadReportingService_StreamLo
 	}
 }
 
-// reporting is one client that reports.
+// loadReporter holds the state of one load reporting stream.
 type reporting struct {
 	server *Server
-	id     string // in its certificate, else that of its node
+	id     string // The ID in the client's certificate, or else its node ID.
 	from   netip.Addr
 	ask    func(every time.Duration)
-	client *loadstats.Client // nil until it has sent its node
-	last   time.Time         // when it sent something
+	client *loadstats.Client // Nil until the client has sent its node.
+	last   time.Time         // When the client last sent a message.
 	loadReport
 }
 
-// pause waits if a client reports far more often than it is asked to: the time that a report takes is that of
-// all clients.
+// throttle delays a client that reports much more often than requested, because processing reports takes time from all
+// other clients.
 func (r *reporting) pause(ctx context.Context) {
 	if early := time.Until(r.last.Add(loadstats.Soon / 2)); early > 0 {
 		select {
@@ -117,14 +118,16 @@ func (r *reporting) pause(ctx context.Context) {
 	r.last = time.Now()
 }
 
-// receive reads a message: the first has the client's node, each other one a report.
+// receive handles one message. The first message contains the client's node, and each later message contains a report.
 func (r *reporting) receive(b mem.Buffer) error {
 	defer b.Free()
 	if err := r.read(b.ReadOnlyData()); err != nil {
 		return status.Errorf(codes.InvalidArgument, "read a load report: %v", err)
 	}
 	if r.client != nil {
-		now := time.Now() // not after the snapshot by which its services are known: Idle goes by what a report lacks
+		// Read the clock before the snapshot that filters the report, because Idle draws conclusions from what a report
+		// lacks.
+		now := time.Now()
 		r.client.Report(r.server.believed(r.id, r.services), now)
 		r.give()
 		return nil
@@ -146,7 +149,7 @@ func (r *reporting) leave() {
 	}
 }
 
-// ended is the error of a stream whose client sent no more.
+// ignoreEOF returns nil if err means that the client closed the stream normally.
 func ended(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -154,8 +157,8 @@ func ended(err error) error {
 	return err
 }
 
-// admitReports returns the id in the certificate of a client that may report, and what to call at
-// the end of its stream.
+// admitReporter authenticates a load reporting client. It returns the ID in the client's certificate, and a function to
+// call when the stream ends.
 func (s *Server) admitReports(ctx context.Context) (id string, done func(), err error) {
 	address, state := peerOf(ctx)
 	if id, err = s.named(state); err != nil {
@@ -170,8 +173,8 @@ func (s *Server) admitReports(ctx context.Context) (id string, done func(), err 
 	return id, func() {}, nil
 }
 
-// believed is what of a report is about services that the client may read, and places that they
-// have. A client reports all of its clusters, and others are none of this server's.
+// filterReport removes the services that are unknown or that the client may not read, and the endpoints and localities
+// that a service does not have. A client reports on all its clusters, including those that do not come from rollcall.
 func (s *Server) believed(id string, report []loadstats.Service) []loadstats.Service {
 	snap := s.feed.newest.Load()
 	if snap == nil {
@@ -201,7 +204,7 @@ func (s *Server) believed(id string, report []loadstats.Service) []loadstats.Ser
 	return known
 }
 
-// localitiesOf returns where a service has endpoints.
+// localitiesOf returns the localities in which a service has endpoints.
 func localitiesOf(s registry.Service) map[fleet.Locality]bool {
 	all := make(map[fleet.Locality]bool)
 	for _, h := range s.Endpoints {

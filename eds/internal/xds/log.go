@@ -15,28 +15,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The kinds of requests in the log.
+// A verdict classifies a request by what it says about the previous response. The values appear in the log.
 const (
-	verdictSubscribe = "subscribe" // neither accepts nor rejects a response
+	verdictSubscribe = "subscribe" // Neither an ACK nor a NACK.
 	verdictACK       = "ack"
 	verdictNACK      = "nack"
-	verdictPoll      = "poll" // over REST, where only the version tells what was accepted
+	verdictPoll      = "poll" // A REST poll, in which only the version shows what the client accepted.
 )
 
-// request is what is logged of a discovery request.
+// requestInfo holds the details of a discovery request that are logged and recorded.
 type request struct {
-	typeURL  string // of other resources than assignments
+	typeURL  string // Empty for assignments.
 	node     string
 	names    []string
-	dropped  []string // delta: no longer asked for
+	dropped  []string // For delta, the names that were unsubscribed.
 	version  string
 	verdict  string
-	reason   string // of a NACK
-	repeated bool   // a NACK that says nothing new
+	reason   string // The reason for a NACK.
+	repeated bool   // True for a NACK that repeats an earlier one.
 }
 
-// heard notes a request of a client and logs it. Operators read of clients that connect, and
-// of responses that they reject.
+// recordRequest records a request in the ledger and logs it. New clients and NACKs are logged for operators, and
+// everything else at debug level.
 func (s *Server) heard(c *ledger.Account, r request) {
 	who, first := s.ledger.RecordRequest(c, r.node, r.verdict == verdictNACK && !r.repeated, time.Now())
 	if first {
@@ -54,7 +54,7 @@ func (s *Server) heard(c *ledger.Account, r request) {
 		"says", r.verdict, "names", sanitize.Few(r.names), "dropped", sanitize.Few(r.dropped), "version", sanitize.Shorten(r.version, maxVersion))...)
 }
 
-// kind is the attribute of what is asked for, unless it is assignments.
+// typeAttrs returns the log attribute for the resource type, or nil for assignments.
 func (r request) kind() []any {
 	if r.typeURL == "" {
 		return nil
@@ -62,21 +62,21 @@ func (r request) kind() []any {
 	return []any{"type", r.typeURL}
 }
 
-// The bounds of the lines about the clients of one address, which may reconnect under other
-// names.
+// The rate limit for log lines about clients. It applies per address, because clients may reconnect with different node
+// IDs.
 const (
-	clientLines = 10 // a second
+	clientLines = 10 // Lines per second.
 	clientBurst = 200
 )
 
-// logClient logs what concerns one client.
+// logClient logs a rate-limited message about one client.
 func (s *Server) logClient(level slog.Level, message string, who ledger.Identity, attrs ...any) {
 	s.logWithin(s.talk, fleet.PartyOf(who.Peer), level, message,
 		append([]any{"node", who.Node, "transport", who.Transport, "peer", who.Peer}, attrs...)...)
 }
 
-// libraryLogger logs go-control-plane's lines. Its info lines are about the normal course
-// of the protocol, so they are logged at debug level.
+// libraryLogger adapts l for go-control-plane. The library's info messages describe normal protocol activity, so they
+// are logged at debug level.
 func libraryLogger(l *slog.Logger) log.Logger {
 	return log.LoggerFuncs{
 		DebugFunc: func(f string, args ...any) { l.Debug(fmt.Sprintf(f, args...)) },
@@ -86,15 +86,16 @@ func libraryLogger(l *slog.Logger) log.Logger {
 	}
 }
 
-// refusalLines is how many refusals are logged, per second, of all clients together.
+// refusalLogRate is the maximum number of refusals logged per second, across all clients.
 const refusalLines = 10
 
-// logRefusal logs a refusal.
+// logRefusal logs a rate-limited warning about a request that could not be served.
 func (s *Server) logRefusal(message string, attrs ...any) {
 	s.logWithin(s.refusals, netip.Addr{}, slog.LevelWarn, message, attrs...)
 }
 
-// logWithin logs a line about a party, within the bound on those. The next line says how many were left out.
+// logLimited logs a message unless the rate limit for party is exceeded. The next message that is logged says how many
+// were suppressed.
 func (s *Server) logWithin(bound *ratelimit.Table, party netip.Addr, level slog.Level, message string, attrs ...any) {
 	ok, leftOut := bound.Allow(party, time.Now())
 	if !ok {

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	metadataKey  = "rollcall" // of what a node's metadata says to an EDS server
-	maxMetadata  = 4 << 10    // bytes of that
+	metadataKey  = "rollcall" // The key in a node's metadata that holds its settings for rollcall.
+	maxMetadata  = 4 << 10    // Maximum size of those settings in bytes.
 	fieldEntries = protowire.Number(1)
-	fieldKey     = protowire.Number(1) // of an entry
+	fieldKey     = protowire.Number(1) // The key of a map entry.
 )
 
-// readMetadata reads from a node's encoded metadata what is meant for rollcall, in addition to
-// what came before. Envoy's users have much else there.
+// readMetadata extracts rollcall's settings from a node's encoded metadata, and merges them into before. It skips all
+// other keys, where users often store a lot of data.
 func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
 	ours := before
 	for len(b) > 0 {
@@ -39,8 +39,8 @@ func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
 	return ours, nil
 }
 
-// pollMetadata is what is read of a poller's metadata: what its clusters use of that of endpoints. All else there is not
-// rollcall's, in whatever form it is.
+// pollMetadata decodes the endpoint_metadata setting from a REST client's node metadata. It ignores everything else,
+// however malformed, because that is not meant for rollcall.
 type pollMetadata struct{ *structpb.Struct }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -59,12 +59,12 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// said returns what a node says to rollcall in its metadata, and nil for what it does not say.
+// nodeSetting returns one of rollcall's settings from a node's metadata, or nil if it is not set.
 func said(node *corev3.Node, what string) *structpb.Value {
 	return node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()[what]
 }
 
-// forget takes what has been read out of a node's metadata, since a stream keeps its node.
+// deleteNodeSettings removes settings that have already been read, to save memory, because a stream retains its node.
 func forget(node *corev3.Node, what ...string) {
 	fields := node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()
 	for _, w := range what {
@@ -75,20 +75,21 @@ func forget(node *corev3.Node, what ...string) {
 	}
 }
 
-// What a node says of its clusters.
+// The node settings that describe a client's clusters.
 const (
 	saidPanic = "panic_threshold"
-	saidUses  = "endpoint_metadata" // what they use of it: keys of envoy.lb, and the id
+	// Lists the endpoint metadata that the clusters use: keys of envoy.lb, and "id".
+	saidUses = "endpoint_metadata"
 )
 
-// neverPanics reports whether a node says that its clusters have a panic threshold of 0.
+// hasPanicDisabled reports whether a node declares that its clusters have a panic threshold of 0.
 func neverPanics(node *corev3.Node) bool {
 	v := said(node, saidPanic)
 	_, number := v.GetKind().(*structpb.Value_NumberValue)
 	return number && v.GetNumberValue() == 0
 }
 
-// keyOf returns the key of an entry of a map; "" if it is broken.
+// mapEntryKey returns the key of an encoded map entry, or "" if the entry is malformed.
 func keyOf(b []byte) (key string) {
 	for len(b) > 0 {
 		f, err := nextField(b)

@@ -22,7 +22,8 @@ var (
 	descReporters = prometheus.NewDesc("rollcall_load_reporters", "xDS clients that report their requests to a service.", []string{"service"}, nil)
 )
 
-// Metrics are those of clients, and of what they report. snapshot returns the latest.
+// Metrics returns a collector for metrics about clients and their load reports. snapshot must return the latest
+// Snapshot.
 func (s *Server) Metrics(snapshot func() *registry.Snapshot) prometheus.Collector {
 	return metric.Set{
 		Of: []*prometheus.Desc{
@@ -52,7 +53,7 @@ func (s *Server) measureClients(w metric.Writer, snap *registry.Snapshot) {
 	w.Counter(descPushes, float64(responses))
 	w.Counter(descPushBytes, float64(bytes))
 	behind, asking := s.ledger.BehindCounts(), s.ledger.SubscriberCounts()
-	for _, of := range snap.Services { // names that clients alone know have no series
+	for _, of := range snap.Services { // Names that only clients use get no time series.
 		w.Gauge(descBehind, float64(behind[of.Name]), of.Name)
 		w.Gauge(descAsking, float64(asking[of.Name]), of.Name)
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// errPanicked ends a stream whose handler panicked; its client reconnects.
+// errPanicked closes a stream whose handler panicked. The client then reconnects.
 var errPanicked = status.Error(codes.Internal, "internal error: the log of this EDS server has the cause")
 
-// catchStream makes a panic end its stream only: gRPC would let it end the process.
+// recoverStream returns an interceptor that confines a panic to its stream. gRPC would let the panic crash the process.
 func catchStream(c panics.Catcher) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 		defer c.Catch(panics.XDS, func(any) { err = errPanicked })
@@ -21,7 +21,7 @@ func catchStream(c panics.Catcher) grpc.StreamServerInterceptor {
 	}
 }
 
-// catchCall is catchStream for a call with one answer.
+// recoverUnary is like recoverStream, for unary calls.
 func catchCall(c panics.Catcher) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 		defer c.Catch(panics.XDS, func(any) { err = errPanicked })

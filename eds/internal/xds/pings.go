@@ -7,17 +7,20 @@ import (
 	"time"
 )
 
-// Envoy counts the time-out of a keepalive ping from the start of the turn of its event loop in which it sends that ping. If it
-// has read a large response in that turn, on a busy machine for seconds, the time-out is over at once, and Envoy closes the
-// connection (seen with 1.40.0). Any frame that it finds at the next turn extends the time-out (ConnectionImpl::onBeforeFrameReceived).
-// So a client that was sent much receives pings until it has answered them. A server that hangs sends none, and is left as before.
+// This file works around a keepalive problem in Envoy (seen with 1.40.0). Envoy measures the timeout of a keepalive
+// ping from the start of the event loop iteration that sends the ping. If it processed a large response in the same
+// iteration, which can take seconds on a busy machine, the timeout expires immediately and Envoy closes the connection.
+// Any frame that arrives before the next iteration extends the timeout (ConnectionImpl::onBeforeFrameReceived).
+//
+// After sending a client a lot of data, the server therefore pings it until it has answered. A hung server sends no
+// pings, so Envoy still detects it.
 const (
-	much      = 200 << 10 // bytes within a second; on a quiet machine Envoy reads them in 40 ms
+	much      = 200 << 10 // Bytes within one second that trigger pings. An idle Envoy processes this much in 40 ms.
 	pingEvery = 400 * time.Millisecond
-	maxPings  = 50 // that are not answered
+	maxPings  = 50
 )
 
-// RFC 9113, sections 6.2, 6.7 and 6.10.
+// HTTP/2 frame types and flags, from RFC 9113, sections 6.2, 6.7 and 6.10.
 const (
 	frameHeaders      = 0x1
 	framePing         = 0x6
@@ -27,20 +30,20 @@ const (
 	ping              = "\x00\x00\x08\x06\x00\x00\x00\x00\x00rollcall"
 )
 
-// pinged is a connection that has these pings between the frames that gRPC writes, which has no call for one.
+// pingingConn inserts these pings between the frames that gRPC writes, because gRPC has no API for sending a ping.
 type pinged struct {
 	net.Conn
 	unanswered atomic.Int32
 	closed     atomic.Bool
 
-	mu      sync.Mutex // held while something is written
-	head    []byte     // of the frame that is being written, until it is whole
-	left    int        // bytes of its payload
-	headers bool       // a block of headers is not whole: no other frame may follow
+	mu      sync.Mutex // Held during writes.
+	head    []byte     // The part of the current frame's header that has been written so far.
+	left    int        // Payload bytes of the current frame that have not been written yet.
+	headers bool       // True inside a header block, which no other frame may interrupt.
 	since   time.Time
-	written int  // since then
-	due     bool // much was written since the last ping
-	watched bool // look is about to be called
+	written int  // Bytes written since windowStart.
+	due     bool // True if pingThreshold was reached since the last ping.
+	watched bool // True while a call to pingIfNeeded is scheduled.
 }
 
 // Write implements net.Conn.
@@ -62,7 +65,7 @@ func (p *pinged) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// follow notes where frames end.
+// trackFrames keeps track of the frame boundaries in the written bytes.
 func (p *pinged) follow(b []byte) {
 	for len(b) > 0 {
 		if p.left > 0 {
@@ -79,7 +82,8 @@ func (p *pinged) follow(b []byte) {
 	}
 }
 
-// look sends a ping while the client may be busy. A write that waits for the client ends with the connection.
+// pingIfNeeded sends a ping and reschedules itself for as long as the client may be busy. If the write blocks, closing
+// the connection unblocks it.
 func (p *pinged) look() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +95,7 @@ func (p *pinged) look() {
 	if p.left == 0 && len(p.head) == 0 && !p.headers {
 		p.due = false
 		p.unanswered.Add(1)
-		_, _ = p.Conn.Write([]byte(ping)) // gRPC's next read or write has the error
+		_, _ = p.Conn.Write([]byte(ping)) // gRPC sees the error on its next read or write.
 	}
 	time.AfterFunc(pingEvery, p.look)
 }
@@ -102,7 +106,7 @@ func (p *pinged) Close() error {
 	return p.Conn.Close()
 }
 
-// answered notes the answer to a ping, which may be one of gRPC's own. One goroutine calls it.
+// onPingAck records a ping ACK, which may be for one of gRPC's own pings. Only one goroutine may call it.
 func (p *pinged) answered() {
 	if p.unanswered.Load() > 0 {
 		p.unanswered.Add(-1)

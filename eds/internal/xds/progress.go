@@ -8,30 +8,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// maxTried bounds how many responses are remembered that a client has not accepted.
+// maxUnaccepted limits how many unaccepted responses are remembered.
 const maxTried = 16
 
-// progress is how far a client is with the resources of one type. It has no clock and no I/O.
+// progress tracks which resources of one type a client has accepted and rejected. It has no clock and does no I/O.
 //
-// An Envoy accepts or rejects a response, and names what it rejects only in words. So after a
-// NACK it is sent half as many changes to what it has, and twice as many after each ACK. A
-// change that is rejected by itself is not sent again until its content is another: all others
-// reach the client, beside the content that it accepted last of that one.
+// Envoy accepts or rejects a response as a whole, and identifies the bad resource only in free text, so progress finds
+// that resource by bisection. After a NACK, the next response contains half as many changes, and after each ACK twice
+// as many. A change that is rejected on its own is not sent again until its content changes. The client keeps the last
+// accepted version of that resource, and receives all other changes.
 type progress struct {
-	has  routing.Set // what the client has accepted
-	sent routing.Set // what it has once it accepts the last response; has, if it has answered that
-	due  bool        // it waits for a response, whatever it has
+	has routing.Set // What the client has accepted.
+	// What the client will have if it accepts the latest response. Equal to accepted once it has answered.
+	sent routing.Set
+	due  bool // True if the client needs a response even if nothing has changed.
 
-	came     string // the version that it connected with, while this server does not know its content
-	rejected string // the version of a response that was rejected as a whole; "" for none
+	// The version that the client connected with, for as long as its content is unknown to this server.
+	came     string
+	rejected string // The version of a response that was rejected as a whole, or "".
 
-	most    int               // changes in a response after a NACK; 0 for any number
-	refused map[string]string // versions that the client rejects, by name
-	tried   []routing.Set     // responses since has, of which it may have applied a part
+	most    int               // Maximum number of changes per response while bisecting. Zero means no limit.
+	refused map[string]string // The versions that the client has rejected, by resource name.
+	tried   []routing.Set     // Responses sent since the last ACK, which the client may have applied in part.
 }
 
-// next returns what the client is to have after the next response, on the way to want, and
-// whether there is something to send. waits is for resources that have to wait for others.
+// next returns what the client should have after the next response, as a step toward want, and whether there is
+// anything to send. Resources for which mustWait returns true are held back.
 func (p *progress) next(want routing.Set, waits func(*routing.Resource) bool) (next routing.Set, ok bool) {
 	if p.came != "" && p.came == want.Version {
 		p.has, p.sent, p.came = want, want, ""
@@ -50,14 +52,15 @@ func (p *progress) next(want routing.Set, waits func(*routing.Resource) bool) (n
 			return p.most > 0 && changes > p.most
 		}
 	})
-	first := p.has.Version == "" // a part would take from the client what it has from another server
+	// A partial first response would remove resources that the client got from another server.
+	first := p.has.Version == ""
 	if first && (waiting || want.Version == p.rejected && !p.due) {
 		return next, false
 	}
 	return next, p.due || next.Version != p.sent.Version
 }
 
-// forget forgets what the client rejected of content that is no longer wanted.
+// pruneRejected forgets the rejected versions that are no longer in want.
 func (p *progress) forget(want routing.Set) {
 	maps.DeleteFunc(p.refused, func(name, version string) bool {
 		r := want.Find(name)
@@ -65,11 +68,11 @@ func (p *progress) forget(want routing.Set) {
 	})
 }
 
-// push notes that a response is sent after which the client has next. It returns what that has to
-// contain over delta, whichever part of earlier responses the client has applied.
+// recordSent records a response that brings the client to next. It returns the changes that a delta response must
+// contain, allowing for the client having applied any part of the earlier responses.
 func (p *progress) push(next routing.Set) (changed []*routing.Resource, removed []string) {
 	if p.sent.Version != p.has.Version {
-		p.try(p.sent) // it has not been answered
+		p.try(p.sent) // The previous response was never answered.
 	}
 	changed, removed = next.Diff(p.has)
 	for _, tried := range p.tried {
@@ -91,7 +94,7 @@ func (p *progress) try(s routing.Set) {
 	p.tried = append(p.tried, s)
 }
 
-// accept notes an ACK of the last response.
+// ack records an ACK of the latest response.
 func (p *progress) accept() {
 	if p.most > 0 {
 		if changed, _ := p.sent.Diff(p.has); len(changed) < p.most {
@@ -102,8 +105,8 @@ func (p *progress) accept() {
 	p.has, p.came, p.rejected, p.tried = p.sent, "", "", nil
 }
 
-// refuse notes a NACK of the last response, and returns the names that it may be about. With
-// apart the client applies by itself what is good in a response, as gRPC's do.
+// nack records a NACK of the latest response, and returns the names of the resources that may have caused it.
+// appliesPartially is true for clients that apply the valid resources of a rejected response, as gRPC clients do.
 func (p *progress) refuse(apart bool) (names []string) {
 	changed, _ := p.sent.Diff(p.has)
 	for _, r := range changed {
@@ -125,14 +128,14 @@ func (p *progress) refuse(apart bool) (names []string) {
 	}
 	p.try(p.sent)
 	if p.came == "" && p.has.Version == "" {
-		p.has = routing.SetOf(nil) // it has answered
+		p.has = routing.SetOf(nil) // The client has answered, so the next response is no longer its first.
 	}
 	p.sent = p.has
 	return names
 }
 
-// taken returns what the client uses of clusters. An Envoy that rejects all of a response together
-// takes the good ones among them.
+// inUse returns the clusters that the client is using. An Envoy that rejects a response still applies the valid
+// clusters in it.
 func (p *progress) taken() routing.Set {
 	if n := len(p.tried); p.rejected != "" && n > 0 {
 		return p.tried[n-1]
@@ -140,13 +143,13 @@ func (p *progress) taken() routing.Set {
 	return p.has
 }
 
-// lacks reports whether the client has yet to take a cluster, in any version.
+// lacks reports whether the client has no version of the named cluster.
 func (p *progress) lacks(name string) bool { return p.taken().Find(name) == nil }
 
-// rejects reports whether the client rejects a resource, and has no older content of it.
+// isBlocked reports whether the client rejects a resource and has no older version of it.
 func (p *progress) rejects(name string) bool { return p.refused[name] != "" && p.lacks(name) }
 
-// refuses lists what the client rejects.
+// rejectedNames returns the names of the resources that the client rejects, or "*" if it rejected a whole response.
 func (p *progress) refuses() []string {
 	if p.rejected != "" {
 		return []string{routing.Wildcard}

@@ -2,10 +2,10 @@ package xds
 
 import "sync/atomic"
 
-// pushed counts responses with assignments, over gRPC and REST.
+// responseStats counts the responses sent over gRPC and REST, and their bytes.
 type pushed struct{ responses, bytes atomic.Uint64 }
 
-// add counts a response; 0 bytes are none.
+// add counts a response of the given size. A size of 0 means that nothing was sent.
 func (p *pushed) add(bytes int) {
 	if bytes == 0 {
 		return
@@ -14,7 +14,7 @@ func (p *pushed) add(bytes int) {
 	p.bytes.Add(uint64(bytes))
 }
 
-// Pushed returns how many responses with assignments were sent, and their bytes.
+// ResponseStats returns the number of responses that have been sent, and their total size in bytes.
 func (s *Server) Pushed() (responses, bytes uint64) {
 	return s.pushed.responses.Load(), s.pushed.bytes.Load()
 }

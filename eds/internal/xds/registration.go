@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// registration is a service in the form of Envoy's v1 service discovery.
+// registration describes a service in the format of Envoy's v1 service discovery API.
 type registration struct {
 	Hosts []registeredHost `json:"hosts"`
 }
@@ -26,10 +26,9 @@ type registeredTags struct {
 	Weight uint32 `json:"load_balancing_weight"`
 }
 
-// ServeRegistration answers GET /v1/registration/{service}: 200 with the hosts
-// that serve it, none for an unknown service; 503 until the pool has settled.
-// Weights are not scaled, though v1 defines them from 1 to 100
-// (Envoy 1.8, api-v1/cluster_manager/sds).
+// ServeRegistration handles GET /v1/registration/{service}. It responds with 200 and the service's endpoints, which are
+// empty for an unknown service, or with 503 until the gossip pool has settled. Weights are not scaled, although the v1
+// API defines them as 1 to 100 (Envoy 1.8, api-v1/cluster_manager/sds).
 func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, service string) {
 	id, err := s.named(r.TLS)
 	if err != nil {

@@ -8,15 +8,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// An Envoy's NACK begins with the whole resource that it rejects, and ends with the reason. Of
-// a large resource it sends the first 4 KB alone.
+// The message in an Envoy's NACK starts with the whole rejected resource and ends with the reason. For a large
+// resource, Envoy sends only the first 4 KB, so the reason is lost.
 const (
 	reasonBegins = "Proto constraint validation failed"
 	cutOff       = "...(truncated)"
 	reasonLost   = "the client cut off its reason: its own log has it"
 )
 
-// reasonOf returns the part of a NACK's message that says why.
+// extractReason returns the part of a NACK's message that gives the reason.
 func reasonOf(message string) string {
 	if i := strings.LastIndex(message, reasonBegins); i >= 0 {
 		return message[i:]
@@ -27,14 +27,14 @@ func reasonOf(message string) string {
 	return message
 }
 
-// An Envoy without ads_config rejects each cluster and listener from here, since these name ADS as the
-// source of endpoints and routes.
+// An Envoy without ads_config rejects every cluster and listener from this server, because they specify ADS as the
+// source of their endpoints and routes.
 const (
 	withoutADS = "ADS must be configured"
 	needsADS   = "dynamic_resources of its bootstrap needs ads_config, also where clusters come by CDS of its own: "
 )
 
-// explained puts in front of a reason what the client's owner can do about it.
+// withAdvice prefixes a known NACK reason with advice on how to fix the client's configuration.
 func explained(reason string) string {
 	if !strings.Contains(reason, withoutADS) {
 		return reason
@@ -42,8 +42,8 @@ func explained(reason string) string {
 	return sanitize.Clip(needsADS+reason, ledger.MaxDetail)
 }
 
-// why returns the reason for the NACK of the response with this nonce. One that was lost is
-// looked for in what the client asked for.
+// nackReason returns the reason for the NACK of the response with this nonce. If the client truncated the reason,
+// nackReason tries to reconstruct it by validating the subscribed assignments.
 func (s *stream) why(nonce, reason string) string {
 	if reason != reasonLost || !s.client.Acks.IsPending(nonce) {
 		return reason
@@ -55,7 +55,7 @@ func (s *stream) why(nonce, reason string) string {
 	return reason
 }
 
-// faults returns what Envoy's rules say against the first assignment that breaks them.
+// firstInvalid returns the validation error of the first invalid assignment, or nil.
 func faults(list []*assignment.Assignment) error {
 	for _, a := range list {
 		if err := a.Check(); err != nil {

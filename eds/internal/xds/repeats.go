@@ -11,28 +11,28 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 )
 
-// The bounds of what is kept of polls.
+// Limits on the cache of decoded polls.
 const (
 	maxRepeats    = 10_000
-	maxRepeatSize = 1024 // bytes of names, version and node id
+	maxRepeatSize = 1024 // Maximum total size of a poll's names, version and node details, in bytes.
 )
 
-// repeats are recent polls, decoded. An Envoy that received nothing new repeats its
-// request with each poll, and most of that is about itself: decoding it costs more than
-// all the rest of the answer.
+// pollCache caches recently decoded polls. An Envoy repeats the same request until it receives something new. Most of
+// that request describes the Envoy itself, and decoding it costs more than all the rest of the response.
 type repeats struct {
 	mu    sync.Mutex
-	polls map[poll]*discoveryv3.DiscoveryRequest // read-only
-	said  *structpb.Struct                       // by the metadata of the last one: most say the same, and share it
+	polls map[poll]*discoveryv3.DiscoveryRequest // The cached requests are read-only.
+	// Node metadata of the latest poll. Most polls have equal metadata and share this value.
+	said *structpb.Struct
 }
 
-// poll identifies a request: the digest of its body, and the version of the API.
+// pollKey identifies a request by its API version and the digest of its body.
 type poll struct {
 	typeURL string
 	digest  [sha256.Size]byte
 }
 
-// decode is decodePoll with a cache. What it returns is read-only.
+// decode is a caching wrapper around decodePoll. The result is read-only.
 func (r *repeats) decode(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
 	key := poll{typeURL, sha256.Sum256(body)}
 	if req := r.find(key); req != nil {
@@ -51,7 +51,7 @@ func (r *repeats) find(key poll) *discoveryv3.DiscoveryRequest {
 	return r.polls[key]
 }
 
-// keep keeps of req what an answer is made of.
+// store caches the parts of req that are needed to answer it.
 func (r *repeats) keep(key poll, req *discoveryv3.DiscoveryRequest) {
 	size := len(req.GetVersionInfo()) + len(req.GetNode().GetId())
 	size += len(req.GetNode().GetLocality().GetRegion()) + len(req.GetNode().GetLocality().GetZone()) + proto.Size(req.GetNode().GetMetadata())
@@ -72,7 +72,8 @@ func (r *repeats) keep(key poll, req *discoveryv3.DiscoveryRequest) {
 		r.said = m
 	}
 	kept.Node.Metadata = r.said
-	if r.polls == nil || len(r.polls) == maxRepeats { // those that are still in use return with the next polls
+	// Start over when full. Polls that are still in use will be cached again.
+	if r.polls == nil || len(r.polls) == maxRepeats {
 		r.polls = make(map[poll]*discoveryv3.DiscoveryRequest)
 	}
 	r.polls[key] = kept

@@ -16,31 +16,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// What is kept of a request besides its names, in bytes: longer versions and
-// nonces are not from this server, and compare as such.
+// Size limits, in bytes, for the request fields other than names. Truncating is safe, because a longer version or nonce
+// cannot come from this server, and still matches none of its own.
 const (
 	maxTypeURL = 256
 	maxVersion = 256
 	maxNonce   = 64
-	maxPlace   = 1024 // a locality; no member has a longer one
+	maxPlace   = 1024 // No member can have a longer locality.
 )
 
-// The numbers of the fields of messages within a request that are read here.
+// Numbers of the nested request fields that are decoded by hand.
 const (
-	fieldNodeID  protowire.Number = 1 // of Node
+	fieldNodeID  protowire.Number = 1 // In Node.
 	fieldMeta    protowire.Number = 3
 	fieldPlace   protowire.Number = 4
 	fieldAgent   protowire.Number = 6
-	fieldCode    protowire.Number = 1 // of Status
-	fieldMessage protowire.Number = 2 // of Status
+	fieldCode    protowire.Number = 1 // In Status.
+	fieldMessage protowire.Number = 2 // In Status.
 )
 
-// fields are the fields of a request that are read. All others are skipped: a client may
-// send them in any number, and an empty message takes 2 bytes on the wire and 100 in memory.
+// requestFields lists the fields of a request that are decoded. All others are skipped, because a client could repeat
+// them any number of times, and an empty message takes 2 bytes on the wire but 100 in memory.
 type fields struct {
 	node, refusal protowire.Number
 	texts         []protowire.Number
-	lists         []protowire.Number // of names, or by name
+	lists         []protowire.Number // Repeated fields that hold resource names or are keyed by them.
 }
 
 var (
@@ -48,12 +48,11 @@ var (
 	deltaFields = fields{node: 1, refusal: 7, texts: []protowire.Number{2, 6}, lists: []protowire.Number{3, 4, 5}}
 )
 
-// requestReader returns a function that reads a request into v; nil if v is not a request.
-// Of each list one more name than most is read: enough to be refused.
+// requestReader returns a function that decodes a discovery request into v, or nil if v is another message. It reads at
+// most maxNames+1 entries of each list, which is enough for the request to be rejected.
 //
-// Of a node only the id and the locality are read, and what its metadata say to rollcall. Envoy's
-// lists each of its 500 extensions: 150 KB in memory for each stream, which go-control-plane would
-// keep for as long as it lasts.
+// From the node, it keeps only the ID, the locality and rollcall's settings. An Envoy's node lists all of its 500
+// extensions, which take 150 KB of memory that go-control-plane would retain for the life of each stream.
 func requestReader(v any, most int) func([]byte) error {
 	switch req := v.(type) {
 	case *discoveryv3.DiscoveryRequest:
@@ -73,14 +72,14 @@ func requestReader(v any, most int) func([]byte) error {
 	}
 }
 
-// trim cuts the fields that a client may make of any length, and that go-control-plane
-// keeps until the next request: this is the only list of what is kept.
+// truncateRequest shortens the fields whose length the client controls and that go-control-plane retains until the next
+// request. Any field that is retained must be handled here.
 func trim(r *discoveryv3.DiscoveryRequest) {
 	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion), sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	r.ProtoReflect().SetUnknown(nil)
 }
 
-// trimDelta is trim for delta.
+// truncateDeltaRequest is like truncateRequest, for delta requests.
 func trimDelta(r *discoveryv3.DeltaDiscoveryRequest) {
 	r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	for name, version := range r.InitialResourceVersions {
@@ -89,13 +88,13 @@ func trimDelta(r *discoveryv3.DeltaDiscoveryRequest) {
 	r.ProtoReflect().SetUnknown(nil)
 }
 
-// read reads b into m but for the node and the refusal, which it returns. What lies
-// between fields that are passed over is merged, as protobuf merges what is concatenated.
+// read decodes b into m, except for the node and the error detail, which it returns. It merges each run of wanted
+// fields into m, which is valid because protobuf treats concatenated messages as merged.
 func (f fields) read(b []byte, most int, m proto.Message) (n *corev3.Node, refusal *status.Status, err error) {
 	proto.Reset(m)
 	merge := proto.UnmarshalOptions{Merge: true}
 	listed := make(map[protowire.Number]int, len(f.lists))
-	rest := 0 // of b, what was not read yet begins there
+	rest := 0 // Offset in b of the first byte that has been neither merged nor skipped.
 	for at := 0; at < len(b); {
 		next, err := nextField(b[at:])
 		if err != nil {
@@ -127,12 +126,12 @@ func (f fields) read(b []byte, most int, m proto.Message) (n *corev3.Node, refus
 	return n, refusal, merge.Unmarshal(b[rest:], m)
 }
 
-// wireField is a field of an encoded message.
+// wireField is one field of an encoded protobuf message.
 type wireField struct {
 	num   protowire.Number
 	typ   protowire.Type
-	value []byte // what follows the tag
-	size  int    // of the tag and the value, in bytes
+	value []byte // The bytes after the tag.
+	size  int    // Size of the tag and the value in bytes.
 }
 
 // nextField returns the field at the beginning of b.
@@ -145,7 +144,7 @@ func nextField(b []byte) (f wireField, err error) {
 	return f, nil
 }
 
-// bytes is the content of a field of type bytes.
+// bytes returns the content of a length-delimited field.
 func (f wireField) bytes() []byte {
 	content, _ := protowire.ConsumeBytes(f.value)
 	return content
@@ -153,14 +152,14 @@ func (f wireField) bytes() []byte {
 
 var errNotUTF8 = errors.New("not valid UTF-8")
 
-// Names of gRPC clients.
+// User agent names of gRPC clients.
 const (
-	agentGRPC = "gRPC" // begins all: "gRPC Go", "gRPC C-core linux Python" and others
+	agentGRPC = "gRPC" // The common prefix of "gRPC Go", "gRPC C-core linux Python" and the others.
 	agentJava = "gRPC Java"
 )
 
-// readNode reads the id and the locality of an encoded node, whether it is a gRPC client, and what
-// of its metadata is meant for rollcall, in addition to a node that came before.
+// readNode decodes a node's ID, its locality, rollcall's settings in its metadata and, for gRPC clients, its user
+// agent. It merges them into before, which may be nil.
 func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 	n := before
 	if n == nil {
@@ -199,8 +198,7 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 	return n, nil
 }
 
-// readRefusal reads an encoded error detail, but for its details, in addition to one that
-// came before.
+// readErrorDetail decodes the code and message of an error detail, and merges them into before, which may be nil.
 func readRefusal(b []byte, before *status.Status) (*status.Status, error) {
 	s := before
 	if s == nil {

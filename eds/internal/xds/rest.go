@@ -28,19 +28,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The bounds of a poll. Envoy asks for one name.
+// Limits on a REST poll. Envoy requests only one name per poll.
 const (
-	maxBody          = 1 << 20 // bytes
+	maxBody          = 1 << 20
 	maxPollNames     = 100
-	maxPollNameBytes = 32 << 10 // of all of them
+	maxPollNameBytes = 32 << 10 // Total for all names.
 	bodyWait         = 5 * time.Second
 )
 
-// typeV2 is the type URL of a load assignment of the v2 API. The messages are alike in
-// every field that is used, so that one encoding serves both.
+// typeV2 is the type URL of a load assignment in the v2 API. The v2 and v3 messages are identical in every field that
+// rollcall uses, so one encoding serves both.
 const typeV2 = "type.googleapis.com/envoy.api.v2.ClusterLoadAssignment"
 
-// flavor is a version of the REST API.
+// restAPI describes one version of the REST API.
 type flavor struct{ transport, typeURL string }
 
 var (
@@ -48,14 +48,14 @@ var (
 	flavorV2 = flavor{ledger.TransportRESTv2, typeV2}
 )
 
-// ServeRESTv3 answers POST /v3/discovery:endpoints: a DiscoveryRequest as JSON,
-// with 200 and the services that it names; with 304 when its version_info is the current
-// one and stays so for as long as the poll may be held; with 503 until the pool has
-// settled; else with an error.
+// ServeRESTv3 handles POST /v3/discovery:endpoints, whose body is a DiscoveryRequest in JSON. It responds with:
+//   - 200 and the requested services,
+//   - 304 if version_info is current and stays current for the duration of a long poll,
+//   - 503 until the gossip pool has settled, or
+//   - another error status if the request is invalid or not allowed.
 func (s *Server) ServeRESTv3(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, flavorV3) }
 
-// ServeRESTv2 answers POST /v2/discovery:endpoints, the same with the type URL of
-// the v2 API.
+// ServeRESTv2 handles POST /v2/discovery:endpoints. It differs from ServeRESTv3 only in the type URL.
 func (s *Server) ServeRESTv2(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, flavorV2) }
 
 func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f flavor) {
@@ -91,8 +91,8 @@ func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f flavor) {
 	}
 }
 
-// mayPoll returns why a client may not poll for some service. The client, nil if there are too many, is
-// listed with that.
+// authorizePoll returns an error if the client may not read one of the requested services. A denied client still
+// appears in the client list, with the reason. c is nil if there are too many clients.
 func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.DiscoveryRequest) error {
 	if s.opts.Policy == nil {
 		return nil
@@ -110,9 +110,9 @@ func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.Discover
 	return err
 }
 
-// polled notes and logs a poll, and returns the answer and whether it may be sent. A poll
-// that finds nothing new is held for at most hold. req is not kept meanwhile: an Envoy's
-// describes the whole Envoy, in 77 KB of JSON.
+// handlePoll records and logs a poll, and returns the response and whether it may be sent. If nothing is new, it waits
+// up to maxWait for a change. It does not retain req while it waits, because an Envoy's request describes the whole
+// Envoy in 77 KB of JSON.
 func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, hold time.Duration) (current resources.Push, settled bool) {
 	q := question{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{At: s.place(req.GetNode().GetLocality()), Uses: s.forms.of(req.GetNode())}}
 	c.Acks.Subscribe(q.names)
@@ -125,15 +125,15 @@ func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3
 	return current, settled
 }
 
-// question is what the answer to a poll depends on.
+// pollQuery holds everything that the response to a poll depends on.
 type question struct {
 	names   []string
-	version string // that the client has
+	version string // The version that the client has.
 	form    resources.Variant
 }
 
-// answer returns the current answer to a poll. It notes that the client has the version that it
-// names, and what it is about to receive.
+// pollResponse returns the current response to a poll. It records in the ledger which version the client has, and what
+// it is about to be sent.
 func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, settled bool) {
 	prior := q.version
 	if c.Acks.WasSentVersion(q.version) {
@@ -143,20 +143,20 @@ func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, 
 	if !settled {
 		return current, false
 	}
-	if q.form.Uses.Version(q.version) == current.Version { // it has this and more
+	if q.form.Uses.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
 		current.Version = q.version
 	}
 	if c.Acks.AckPoll(q.version, current.Response("")) {
-		s.ledger.Signal() // leaving endpoints do not wait for polls: no lookSoon
+		s.ledger.Signal() // Departures do not wait for REST clients, so CheckDeparturesSoon is not needed.
 	}
-	if q.version != "" && q.version != current.Version { // the client has something older
+	if q.version != "" && q.version != current.Version { // The client has an older version.
 		current.AddDeparted(c.Acks.AckedSeq, time.Now())
 	}
 	c.Acks.RecordPollResponse(q.version, current.Response(""))
 	return current, true
 }
 
-// polling notes and logs a poll that current is the answer to.
+// recordPoll records and logs a poll whose response is current.
 func (s *Server) polling(c *ledger.Account, req *discoveryv3.DiscoveryRequest, current resources.Push) {
 	r := request{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll}
 	if e := req.GetErrorDetail(); e != nil {
@@ -166,13 +166,13 @@ func (s *Server) polling(c *ledger.Account, req *discoveryv3.DiscoveryRequest, c
 	s.heard(c, r)
 }
 
-// poller returns which REST client sent a request.
+// poller identifies the REST client that sent a request.
 func (f flavor) poller(req *discoveryv3.DiscoveryRequest, address string) ledger.Poller {
 	return ledger.PollerOf(f.transport, req.GetNode().GetId(), address, req.GetResourceNames())
 }
 
-// readPoll reads a poll, and closes its body: it may be held for long. With an error it
-// returns the status of the answer.
+// readPoll decodes a poll and closes its body, since the poll may then wait for a long time. On error, it also returns
+// the HTTP status to respond with.
 func (s *Server) readPoll(w http.ResponseWriter, r *http.Request, typeURL string) (req *discoveryv3.DiscoveryRequest, status int, err error) {
 	if ct := r.Header.Get("Content-Type"); ct != "" && ct != "application/json" {
 		if mediaType, _, err := mime.ParseMediaType(ct); err != nil || mediaType != "application/json" {
@@ -189,9 +189,9 @@ func (s *Server) readPoll(w http.ResponseWriter, r *http.Request, typeURL string
 
 func readBody(w http.ResponseWriter, r *http.Request) (body []byte, status int, err error) {
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(bodyWait)) // fails in tests without a connection
+	_ = control.SetReadDeadline(time.Now().Add(bodyWait)) // This fails only in tests that have no real connection.
 	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	_ = control.SetReadDeadline(time.Time{}) // or a poll that is held would end with it
+	_ = control.SetReadDeadline(time.Time{}) // Clear the deadline, or it would cancel a long poll.
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
@@ -204,9 +204,9 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, status int, 
 	return textfile.Text(body), 0, nil
 }
 
-// pollRequest is what is read of a DiscoveryRequest as JSON, with fields in either of
-// their spellings (ProtoJSON). All else is skipped: an Envoy's node has 500 extensions,
-// and a tree of them takes many times the bytes of the body.
+// pollRequest holds the relevant fields of a DiscoveryRequest in JSON, in both spellings that ProtoJSON allows.
+// Everything else is skipped, because an Envoy's node lists 500 extensions, which would take many times the size of the
+// body once decoded.
 type pollRequest struct {
 	Version  string    `json:"version_info"`
 	Version2 string    `json:"versionInfo"`
@@ -219,11 +219,11 @@ type pollRequest struct {
 	Refusal2 *pollNACK `json:"errorDetail"`
 }
 
-// maxPollRepeats is how many names are read, with repeats.
+// maxRawPollNames limits how many names are read before duplicates are removed.
 const maxPollRepeats = 10 * maxPollNames
 
-// pollNames are read one by one: a name takes 3 bytes of a body and many times that in
-// memory.
+// pollNames decodes names one at a time to enforce a limit, because a name can take 3 bytes in the body but many times
+// that in memory.
 type pollNames []string
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -233,7 +233,7 @@ func (n *pollNames) UnmarshalJSON(b []byte) error {
 	switch first, err := d.Token(); {
 	case err != nil:
 		return err
-	case first == nil: // null
+	case first == nil: // The value is JSON null.
 		return nil
 	case first != json.Delim('['):
 		return errors.New("resource_names is not a list")
@@ -262,7 +262,7 @@ type pollPlace struct {
 	Zone   string `json:"zone"`
 }
 
-// message is p as over gRPC; nil for none, and for one that no member has.
+// toProto converts p to a protobuf message. It returns nil if p is empty or too long to match any member.
 func (p pollPlace) message() *corev3.Locality {
 	if p == (pollPlace{}) || len(p.Region)+len(p.Zone) > maxPlace {
 		return nil
@@ -274,9 +274,8 @@ type pollNACK struct {
 	Message string `json:"message"`
 }
 
-// decodePoll reads a DiscoveryRequest, from an Envoy of any version: unknown
-// fields, new or obsolete, are ignored. Its names are sorted and
-// without repeats, at least one.
+// decodePoll decodes a DiscoveryRequest from any Envoy version, ignoring unknown fields. The names in the result are
+// sorted and unique, and there is at least one.
 func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
 	var read pollRequest
 	err := json.Unmarshal(body, &read)
@@ -307,8 +306,8 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 	return req, errors.Join(checkNode(req.GetNode().GetId()), checkCount(len(req.ResourceNames), maxPollNames), checkSize(bytesOf(slices.Values(req.ResourceNames)), maxPollNameBytes), checkNames(req.ResourceNames))
 }
 
-// restResponse is a DiscoveryResponse as JSON, in pieces around the shared
-// assignments.
+// restResponse returns a DiscoveryResponse in JSON. It is split into pieces so that the shared assignments need not be
+// copied.
 func restResponse(p resources.Push, typeURL string) (pieces [][]byte, err error) {
 	version, err := json.Marshal(p.Version)
 	if err != nil {
@@ -323,7 +322,8 @@ func restResponse(p resources.Push, typeURL string) (pieces [][]byte, err error)
 		if i > 0 {
 			next = append(next, ',')
 		}
-		pieces = append(pieces, fmt.Appendf(next, `{"@type":%q,`, typeURL), j[1:]) // never "{}": cluster_name is not empty
+		// The JSON is never "{}", because cluster_name is not empty.
+		pieces = append(pieces, fmt.Appendf(next, `{"@type":%q,`, typeURL), j[1:])
 		next = nil
 	}
 	return append(pieces, append(next, "]}\n"...)), nil
@@ -333,8 +333,7 @@ var errTooMany = errors.New("too many REST clients, in total or from this addres
 
 var errNotSettled = errors.New("gossip has not settled, so the list of endpoints may be incomplete: ask again in a moment")
 
-// writeJSON answers 200 with what encode returns, piece by piece, and returns how many bytes were
-// written.
+// writeJSON responds with 200 and the pieces that encode returns. It returns the number of bytes written.
 func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written int) {
 	pieces, err := encode()
 	if err != nil {
@@ -349,14 +348,14 @@ func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written 
 	w.Header().Set("Content-Length", strconv.Itoa(size))
 	for _, b := range pieces {
 		n, err := w.Write(b)
-		if written += n; err != nil { // the client has disconnected
+		if written += n; err != nil { // The client has disconnected.
 			break
 		}
 	}
 	return written
 }
 
-// refuse answers with a problem document.
+// writeError responds with a problem document.
 func refuse(w http.ResponseWriter, status int, err error) {
 	problem.Errorf(status, "%v", err).Write(w)
 }

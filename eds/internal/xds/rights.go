@@ -11,19 +11,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// policyEvery is how often a server looks whether it has another policy.
+// policyPollInterval is how often the server checks whether the policy has changed.
 const policyEvery = 250 * time.Millisecond
 
-// Why a client has no endpoints of a service for which it asks.
+// The reasons why a client receives no endpoints for a service that it subscribes to.
 const (
 	deniedByPolicy = "--xds-policy does not let this client read it"
 	deniedByLength = "the name is too long for a service"
 )
 
-// A stream often has all services of a client. So one that the client may not have, or that cannot
-// exist, never ends it: the client receives no endpoints of that service, and all of the others.
+// One stream often carries all of a client's services. Subscribing to a forbidden or invalid service therefore never
+// closes the stream. The client receives no endpoints for that service, and receives the other services as usual.
 
-// rightsOf returns what a client with an id has, by a policy; nil: it may read every service.
+// accessCheckFor returns the access check for the client with the given ID. A nil policy allows every service.
 func rightsOf(policy Policy, id string) ledger.AccessCheck {
 	return func(service string) (denied string) {
 		switch {
@@ -37,21 +37,22 @@ func rightsOf(policy Policy, id string) ledger.AccessCheck {
 	}
 }
 
-// readers are the streams that ask for endpoints. They follow a policy that changes.
+// authorizer applies the current policy to the streams that subscribe to endpoints, and updates them when it changes.
 type readers struct {
-	policy func() Policy // nil: every client may read every service
+	policy func() Policy // If nil, every client may read every service.
 	cache  *resources.Cache
-	denied func(id string, services []string, why string) // called for those that a client asks for, and may not have
+	// Called with the subscribed services that a client may not read.
+	denied func(id string, services []string, why string)
 
 	mu      sync.Mutex
-	streams map[*stream]string // the id of each; none without a policy
+	streams map[*stream]string // The client ID of each stream. Empty if there is no policy.
 }
 
 func newReaders(policy func() Policy, cache *resources.Cache, denied func(id string, services []string, why string)) *readers {
 	return &readers{policy: policy, cache: cache, denied: denied, streams: make(map[*stream]string)}
 }
 
-// join gives a stream the rights of its client, from here on.
+// addStream installs a stream's access check, and keeps it up to date from now on.
 func (r *readers) join(s *stream) {
 	if r.policy == nil {
 		s.client.Acks.SetAccessCheck(rightsOf(nil, s.id))
@@ -69,7 +70,7 @@ func (r *readers) forget(s *stream) {
 	delete(r.streams, s)
 }
 
-// run has all streams follow the policy until ctx ends. It calls changed after each other one.
+// run applies policy changes to all streams until ctx is done, and calls changed after each of them.
 func (r *readers) run(ctx context.Context, changed func()) {
 	if r.policy == nil {
 		return
@@ -108,7 +109,7 @@ func (r *readers) follow(policy Policy) {
 	}
 }
 
-// denied counts and logs that a client asks for services that it may not have.
+// reportDenied counts and logs a client's subscription to services that it may not read.
 func (s *Server) denied(id string, services []string, why string) {
 	if len(services) == 0 {
 		return

@@ -18,29 +18,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// fieldRemoved is that of the removed names in a DeltaDiscoveryResponse.
+// fieldRemoved is the number of the removed_resources field in a DeltaDiscoveryResponse.
 const fieldRemoved protowire.Number = 6
 
-// maxListeners is how many listeners a node may ask for.
+// maxListeners is the maximum number of listeners that a node may request.
 const maxListeners = 16
 
-// other is the part of a stream that serves clusters, routes and listeners. Its fields belong
-// to the stream's goroutine, but for the follower's.
+// configStream is the part of a stream that serves clusters, routes and listeners. Apart from the embedded
+// configSubscriber, its fields belong to the stream's goroutine.
 type other struct {
 	follower
-	nonces   map[string]string // of responses that the client has not judged, by type
-	judged   bool              // the request under way judged a response
-	listens  bool              // what its node's metadata says of listeners was read
-	routes   []string          // names of routes that it has asked for, sorted
-	serves   bool              // it is known as a gRPC server, see warnServer
-	initial  map[string]string // versions that it came with
-	carrying []mem.Buffer      // the resources of the response that is about to be sent
+	nonces   map[string]string // Nonces of the responses that await an ACK or NACK, by type URL.
+	judged   bool              // True if the current request is an ACK or NACK.
+	listens  bool              // True once the listeners have been read from the node's metadata.
+	routes   []string          // The subscribed route configuration names, sorted.
+	serves   bool              // True once warnIfGRPCServer has logged its warning.
+	initial  map[string]string // The versions that the client connected with.
+	carrying []mem.Buffer      // The resources of the response that is about to be sent.
 }
 
-// isRouted reports whether resources of a type come from the feed.
+// isConfigType reports whether typeURL is that of clusters, routes or listeners.
 func isRouted(typeURL string) bool { return slices.Contains(routed[:], typeURL) }
 
-// asks notes a request for clusters, routes or listeners, and whether it judges a response.
+// onConfigRequest records a request for clusters, routes or listeners, including any ACK or NACK in it.
 func (s *stream) asks(typeURL, nonce string, node *corev3.Node, r request) error {
 	id, err := s.meet(node)
 	if err != nil {
@@ -65,9 +65,9 @@ func (s *stream) asks(typeURL, nonce string, node *corev3.Node, r request) error
 	return nil
 }
 
-// judge notes what a request says of the last response of its type. One that names that response's
-// version has accepted it, whatever error is in it: of a response that removes a cluster and has
-// one that it rejects, Envoy 1.40.0 says so only with its next ACK.
+// recordVerdict records whether a request accepts or rejects the latest response of its type. A request that reports
+// that response's version is an ACK, even if it contains an error. The error then refers to an earlier response: if a
+// response removes one cluster and Envoy 1.40.0 rejects another, Envoy reports the error only with its next ACK.
 func (s *stream) judge(r *request) {
 	if r.version != "" && r.version == s.other.awaited(r.typeURL) {
 		r.verdict, r.reason = verdictSubscribe, ""
@@ -81,7 +81,7 @@ func (s *stream) judge(r *request) {
 	s.client.Acks.NackVersion(version, r.reason, time.Now())
 }
 
-// judging adds to a request what its error detail says.
+// withErrorDetail returns r with the verdict and reason that its error detail implies.
 func (r request) judging(refusal *rpcstatus.Status) request {
 	r.verdict = verdictSubscribe
 	if refusal != nil {
@@ -90,7 +90,7 @@ func (r request) judging(refusal *rpcstatus.Status) request {
 	return r
 }
 
-// follow opens a watch for clusters, routes or listeners.
+// watchConfig opens a watch for clusters, routes or listeners.
 func (s *stream) follow(typeURL string, node *corev3.Node, sub cachev3.Subscription, change func(*interest), send func(routing.Set)) (func(), error) {
 	a := ask{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
 	if err := s.within(len(a.names), bytesOf(slices.Values(a.names))); err != nil {
@@ -115,7 +115,7 @@ func (s *stream) follow(typeURL string, node *corev3.Node, sub cachev3.Subscript
 	}, send), nil
 }
 
-// explainRoutes logs each name of routes that do not exist once.
+// warnUnknownRoutes logs each newly subscribed route configuration name that does not exist.
 func (s *stream) explainRoutes(names []string) {
 	before := s.other.routes
 	s.other.routes = names
@@ -129,7 +129,7 @@ func (s *stream) explainRoutes(names []string) {
 	}
 }
 
-// listeners returns those that a node asks for in its metadata: rollcall: {listen: [IP:PORT]}.
+// requestedListeners returns the listeners that a node requests in its metadata, as rollcall: {listen: [IP:PORT]}.
 func (s *stream) listeners(node *corev3.Node) routing.Set {
 	var at []netip.AddrPort
 	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().GetValues() {
@@ -150,27 +150,28 @@ func (s *stream) listeners(node *corev3.Node) routing.Set {
 	return set
 }
 
-// followSotw opens a state-of-the-world watch. A request that judges no response is answered
-// with everything that it asks for, unless it is a first one whose version is current.
+// watchConfigSotw opens a state-of-the-world watch. A request that is neither an ACK nor a NACK is answered with all
+// subscribed resources, unless it is the first request and its version is current.
 func (s *stream) followSotw(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
 	judged := s.other.judged
 	return s.follow(req.GetTypeUrl(), req.GetNode(), sub, func(i *interest) {
 		if first := i.opened == 0; first {
 			i.came, i.prior = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
 			i.due = !i.all
-		} else if !judged && s.other.nonces[req.GetTypeUrl()] == "" { // else the client has yet to see a response
+		} else if !judged && s.other.nonces[req.GetTypeUrl()] == "" {
+			// If a nonce is pending, a response is already on its way.
 			i.due = true
 		}
 	}, func(next routing.Set) {
 		select {
 		case out <- routedSotw{answer{s}, req, next}:
-		default: // cannot happen: one watch, one response
+		default: // This cannot happen, because each watch sends only one response.
 		}
 	})
 }
 
-// followDelta opens a delta watch. A name that is subscribed, or no longer while the wildcard
-// covers it, is answered whatever the client has.
+// watchConfigDelta opens a delta watch. A name is sent regardless of what the client has if it was just subscribed, or
+// if it was just unsubscribed but is still covered by the wildcard.
 func (s *stream) followDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
 	initial := s.other.initial
 	s.other.initial = nil
@@ -186,12 +187,12 @@ func (s *stream) followDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription
 	}, func(next routing.Set) {
 		select {
 		case out <- routedDelta{answer{s}, req, next}:
-		default: // cannot happen: the channel holds two for each type
+		default: // This cannot happen, because the channel has room for two responses per type.
 		}
 	})
 }
 
-// routedSotw answers with everything that the stream asks for of one type.
+// configSotwResponse is a state-of-the-world response with all subscribed resources of one type.
 type routedSotw struct {
 	answer
 	req  *discoveryv3.DiscoveryRequest
@@ -203,8 +204,7 @@ var _ cachev3.Response = routedSotw{}
 // GetRequest returns the request that opened the watch.
 func (r routedSotw) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
 
-// GetDiscoveryResponse returns the response without its resources, which come in when it is
-// sent.
+// GetDiscoveryResponse returns the response without its resources, which sotwStream.Send adds.
 func (r routedSotw) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
 	other := r.stream.other
 	push := other.push(r.req.GetTypeUrl(), r.next)
@@ -215,7 +215,7 @@ func (r routedSotw) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, erro
 	return &discoveryv3.DiscoveryResponse{VersionInfo: push.version, TypeUrl: r.req.GetTypeUrl()}, nil
 }
 
-// routedDelta answers with what the client does not have of one type.
+// configDeltaResponse is a delta response with the resources of one type that the client does not have.
 type routedDelta struct {
 	answer
 	req  *discoveryv3.DeltaDiscoveryRequest
@@ -227,7 +227,7 @@ var _ cachev3.DeltaResponse = routedDelta{}
 // GetDeltaRequest returns the request that opened the watch.
 func (r routedDelta) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
 
-// GetDeltaDiscoveryResponse returns the response without its resources.
+// GetDeltaDiscoveryResponse returns the response without its resources, which deltaStream.Send adds.
 func (r routedDelta) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	other := r.stream.other
 	push := other.push(r.req.GetTypeUrl(), r.next)
@@ -244,8 +244,8 @@ func (r routedDelta) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryRes
 	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: push.version, TypeUrl: r.req.GetTypeUrl()}, nil
 }
 
-// warm sends the endpoints of clusters that have changed again. Envoy needs them before it
-// uses such a cluster, and over delta it does not ask for them again.
+// warmClusters resends the endpoints of updated clusters. Envoy needs them before it can use such a cluster, but over
+// delta xDS it does not request them again.
 func (s *stream) warm(clusters []string) {
 	if !s.started {
 		s.warming = slices.Compact(slices.Sorted(slices.Values(append(s.warming, clusters...))))

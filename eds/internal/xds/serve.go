@@ -28,34 +28,36 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// The settings of the gRPC server.
+// Settings of the gRPC server. Sizes are in bytes.
 const (
-	readBuffer    = 4 << 10          // bytes, of each connection: requests are small and Envoys many
-	writeBuffer   = 16 << 10         // bytes, of each connection that is written to: a change is written to all at once
-	streamWindow  = 256 << 10        // bytes that a client may send before they are read: an Envoy's first request fits
-	connWindow    = 16 << 20         // likewise, of all its streams together
-	handshakeTime = 5 * time.Second  // Stop waits for handshakes, so this bounds Serve too
-	pingAfter     = 10 * time.Second // of silence, to find an Envoy that vanished
+	// Per connection. It is small because requests are small and there are many Envoys.
+	readBuffer = 4 << 10
+	// Per connection being written to. A change is written to all connections at once.
+	writeBuffer  = 16 << 10
+	streamWindow = 256 << 10 // Flow control window of a stream. It fits an Envoy's first request.
+	connWindow   = 16 << 20  // Flow control window of a connection.
+	// Stop waits for handshakes, so this also limits how long Serve takes to return.
+	handshakeTime = 5 * time.Second
+	pingAfter     = 10 * time.Second // Idle time before a keepalive ping, which detects an Envoy that has vanished.
 	pingTimeout   = 5 * time.Second
-	minClientPing = time.Second // below any interval that an Envoy is set to ping at
+	minClientPing = time.Second // This is shorter than any ping interval that Envoys are configured with.
 	stopTimeout   = 2 * time.Second
-	maxHeaders    = 64 << 10 // bytes of a stream's; Envoy sends less than 1 KiB
+	maxHeaders    = 64 << 10 // Per stream. Envoy sends less than 1 KiB.
 )
 
-// What a request may contain: in its first one a client that reconnects over delta sends
-// each name twice, once with the version that it has.
+// Allowances, in bytes, for computing the maximum request size. A client that reconnects over delta xDS sends each name
+// twice in its first request: once to subscribe, and once with the version that it has.
 const (
-	nodeRoom    = 1 << 20 // bytes; Envoy's node, with 500 extensions, takes 50 KB
+	nodeRoom    = 1 << 20 // An Envoy's node, with its 500 extensions, takes 50 KB.
 	versionRoom = 64
-	fieldRoom   = 16 // of a name and of a version
+	fieldRoom   = 16 // Protobuf overhead of a name or a version.
 )
 
-// requestSize is the maximum size of a request, in bytes, with this number of names and
-// bytes of names.
+// maxRequestSize returns the maximum size in bytes of a request with the given number and total size of names.
 func requestSize(names, size int) int { return nodeRoom + 2*size + names*(versionRoom+2*fieldRoom) }
 
-// Serve serves gRPC on lis until ctx ends, and closes lis. It returns once every
-// stream has ended, at most five seconds later: nil then, an error if lis broke.
+// Serve serves gRPC on lis until ctx is done, and closes lis. It then waits up to five seconds for all streams to end.
+// It returns an error only if lis failed.
 func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,8 +79,8 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 		return fmt.Errorf("serve xDS on %s: %w", lis.Addr(), err)
 	case <-ctx.Done():
 	}
-	// The end of ctx has ended the streams, or GracefulStop would wait for them.
-	// One that cannot write to its client has not noticed: Stop cuts it off.
+	// Canceling ctx has already ended the streams, which GracefulStop would otherwise wait for. A stream that is
+	// blocked on a write does not notice the cancellation, so Stop closes it after a timeout.
 	force := time.AfterFunc(stopTimeout, server.Stop)
 	defer force.Stop()
 	server.GracefulStop()
@@ -88,7 +90,7 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 	return nil
 }
 
-// grpcServer registers everything that is served. ctx ends its streams.
+// newGRPCServer returns a gRPC server with all services registered. Canceling ctx ends its streams.
 func (s *Server) grpcServer(ctx context.Context) *grpc.Server {
 	transport := insecure.NewCredentials()
 	if s.opts.TLS != nil {
@@ -105,7 +107,8 @@ func (s *Server) grpcServer(ctx context.Context) *grpc.Server {
 		grpc.MaxHeaderListSize(maxHeaders),
 		grpc.ReadBufferSize(readBuffer),
 		grpc.WriteBufferSize(writeBuffer),
-		grpc.StaticStreamWindowSize(streamWindow), // or gRPC would ping the client after each request, to find a better one
+		// With a dynamic window, gRPC would ping the client after each request to tune its size.
+		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.ConnectionTimeout(handshakeTime),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
@@ -133,7 +136,7 @@ func (s *Server) serveDelta(grpcStream streamv3.DeltaStream, transport, typeURL 
 	})
 }
 
-// serveStream runs one stream from beginning to end.
+// serveStream authenticates and registers a discovery stream, runs handle, and cleans up afterwards.
 func (s *Server) serveStream(ctx context.Context, transport, typeURL string, handle func(*stream) error) error {
 	address, state := peerOf(ctx)
 	id, err := s.named(state)
@@ -166,12 +169,12 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 	return err
 }
 
-// errCutExpired ends a stream whose client's certificate has ended, if Options say so.
+// errCertExpired closes a stream whose client certificate has expired, if Options.CutExpired is set.
 var errCutExpired = status.Error(codes.Unauthenticated, "the client certificate has expired")
 
-// expires marks c once its certificate has ended. Its stream stays, unless Options
-// say otherwise: an Envoy reads its certificate only as it starts, and one that is cut off
-// receives no more changes.
+// watchCertExpiry starts a timer that marks c when its certificate expires. The stream stays open unless
+// Options.CutExpired is set, because Envoy reads its certificate only at startup, and would receive no more updates if
+// it were disconnected.
 func (s *Server) expires(ctx context.Context, c *ledger.Account, address string, end time.Time) *time.Timer {
 	return time.AfterFunc(time.Until(end), func() {
 		node := s.ledger.MarkCertExpired(c, end)
@@ -182,10 +185,10 @@ func (s *Server) expires(ctx context.Context, c *ledger.Account, address string,
 	})
 }
 
-// cutKey is the key of the function in a stream's context that ends the stream.
+// cancelStreamKey is the context key for the function that closes a stream.
 type cutKey struct{}
 
-// end forgets a stream; one that the client did not close counts as broken.
+// removeStream releases a stream's state. A stream that the client did not close counts as broken.
 func (s *Server) end(st *stream) {
 	s.arrivals.remove(st)
 	s.readers.forget(st)
@@ -199,12 +202,11 @@ func (s *Server) end(st *stream) {
 	s.publisher.CheckDeparturesSoon()
 }
 
-// maxOtherStreams bounds the open streams of health and reflection. Such streams only wait for
-// changes of health.
+// maxAuxiliaryStreams limits the open health and reflection streams. Such streams only wait for health changes.
 const maxOtherStreams = 1000
 
-// boundOthers bounds all streams but those of discovery, which the table of clients bounds: those of
-// load reports to as many as there may be clients. One address may have a quarter of them.
+// limitAuxiliaryStreams returns an interceptor that limits all streams other than discovery streams, which the ledger
+// limits. There may be as many load reporting streams as clients. One address may use a quarter of each limit.
 func (s *Server) boundOthers() grpc.StreamServerInterceptor {
 	others, reports := newStreamRoom(maxOtherStreams), newStreamRoom(s.opts.MaxClients)
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -226,13 +228,13 @@ func (s *Server) boundOthers() grpc.StreamServerInterceptor {
 	}
 }
 
-// newStreamRoom returns room for so many streams, for which none waits.
+// newStreamBudget returns a budget for limit streams. A stream that does not fit is rejected without waiting.
 func newStreamRoom(most int) *fairsem.Budget {
 	return fairsem.New(fairsem.Options{Total: int64(most), Waiting: most})
 }
 
-// endWith makes the streams of every service end with ctx too: health and reflection know
-// only their stream's own context.
+// cancelStreamsWith returns an interceptor that also cancels every stream when ctx is done. The health and reflection
+// services watch only their stream's own context.
 func endWith(ctx context.Context) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		both, cancel := context.WithCancelCause(stream.Context())
@@ -242,10 +244,11 @@ func endWith(ctx context.Context) grpc.StreamServerInterceptor {
 	}
 }
 
+// cancelableStream is a server stream whose context has been replaced.
 type ending struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-// Context ends with the stream or the server.
+// Context returns a context that is canceled when the stream ends or the server stops.
 func (e ending) Context() context.Context { return e.ctx }

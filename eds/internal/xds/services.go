@@ -17,7 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// registerDiscovery registers the services of discovery: one for all types, and one for each.
+// registerDiscovery registers the aggregated discovery service, the discovery service for each resource type, and the
+// load reporting service.
 func (s *Server) registerDiscovery(server *grpc.Server) {
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, aggregatedService{server: s})
 	endpointservicev3.RegisterEndpointDiscoveryServiceServer(server, endpointService{server: s})
@@ -27,7 +28,7 @@ func (s *Server) registerDiscovery(server *grpc.Server) {
 	loadstatsv3.RegisterLoadReportingServiceServer(server, loadService{server: s})
 }
 
-// isDiscovery reports whether a method is of one of these services.
+// isDiscovery reports whether a full gRPC method name belongs to a discovery service.
 func isDiscovery(method string) bool {
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	return strings.HasPrefix(service, "envoy.service.") && strings.HasSuffix(service, "DiscoveryService")
@@ -38,12 +39,12 @@ type endpointService struct {
 	server *Server
 }
 
-// StreamEndpoints serves EDS, state of the world.
+// StreamEndpoints serves state-of-the-world EDS.
 func (e endpointService) StreamEndpoints(stream endpointservicev3.EndpointDiscoveryService_StreamEndpointsServer) error {
 	return e.server.serveSotw(stream, ledger.TransportEDS, assignment.TypeURL)
 }
 
-// DeltaEndpoints serves EDS, incremental.
+// DeltaEndpoints serves delta EDS.
 func (e endpointService) DeltaEndpoints(stream endpointservicev3.EndpointDiscoveryService_DeltaEndpointsServer) error {
 	return e.server.serveDelta(stream, ledger.TransportDeltaEDS, assignment.TypeURL)
 }
@@ -53,12 +54,12 @@ type aggregatedService struct {
 	server *Server
 }
 
-// StreamAggregatedResources serves ADS, state of the world.
+// StreamAggregatedResources serves state-of-the-world ADS.
 func (a aggregatedService) StreamAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_StreamAggregatedResourcesServer) error {
 	return a.server.serveSotw(stream, ledger.TransportADS, resourcev3.AnyType)
 }
 
-// DeltaAggregatedResources serves ADS, incremental.
+// DeltaAggregatedResources serves delta ADS.
 func (a aggregatedService) DeltaAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer) error {
 	return a.server.serveDelta(stream, ledger.TransportDeltaADS, resourcev3.AnyType)
 }
@@ -68,12 +69,12 @@ type clusterService struct {
 	server *Server
 }
 
-// StreamClusters serves CDS, state of the world.
+// StreamClusters serves state-of-the-world CDS.
 func (s clusterService) StreamClusters(stream clusterservicev3.ClusterDiscoveryService_StreamClustersServer) error {
 	return s.server.serveSotw(stream, ledger.TransportCDS, routing.ClusterURL)
 }
 
-// DeltaClusters serves CDS, incremental.
+// DeltaClusters serves delta CDS.
 func (s clusterService) DeltaClusters(stream clusterservicev3.ClusterDiscoveryService_DeltaClustersServer) error {
 	return s.server.serveDelta(stream, ledger.TransportDeltaCDS, routing.ClusterURL)
 }
@@ -83,12 +84,12 @@ type listenerService struct {
 	server *Server
 }
 
-// StreamListeners serves LDS, state of the world.
+// StreamListeners serves state-of-the-world LDS.
 func (s listenerService) StreamListeners(stream listenerservicev3.ListenerDiscoveryService_StreamListenersServer) error {
 	return s.server.serveSotw(stream, ledger.TransportLDS, routing.ListenerURL)
 }
 
-// DeltaListeners serves LDS, incremental.
+// DeltaListeners serves delta LDS.
 func (s listenerService) DeltaListeners(stream listenerservicev3.ListenerDiscoveryService_DeltaListenersServer) error {
 	return s.server.serveDelta(stream, ledger.TransportDeltaLDS, routing.ListenerURL)
 }
@@ -98,12 +99,12 @@ type routeService struct {
 	server *Server
 }
 
-// StreamRoutes serves RDS, state of the world.
+// StreamRoutes serves state-of-the-world RDS.
 func (s routeService) StreamRoutes(stream routeservicev3.RouteDiscoveryService_StreamRoutesServer) error {
 	return s.server.serveSotw(stream, ledger.TransportRDS, routing.RoutesURL)
 }
 
-// DeltaRoutes serves RDS, incremental.
+// DeltaRoutes serves delta RDS.
 func (s routeService) DeltaRoutes(stream routeservicev3.RouteDiscoveryService_DeltaRoutesServer) error {
 	return s.server.serveDelta(stream, ledger.TransportDeltaRDS, routing.RoutesURL)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// OnStreamRequest reads a state-of-the-world request for what it acknowledges, and
-// takes out what it asks for. go-control-plane calls it for stale nonces too, which
-// acks tells apart.
+// OnStreamRequest records the ACK or NACK in a state-of-the-world request. It also moves the resource names out of the
+// request, so that go-control-plane does not store them. go-control-plane calls it even for stale nonces, which
+// ledger.Acks recognizes.
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
 	if isRouted(req.GetTypeUrl()) {
 		err := s.asks(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
@@ -54,17 +54,19 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 	return nil
 }
 
-// renews reports whether a request with so many names that judges no response may be for a cluster that was
-// updated, see CreateWatch. One that has other names than before is for those, if clusters come from this server:
-// it knows which of them it has updated. From elsewhere new and updated ones may come together.
+// mayFollowClusterUpdate reports whether a request that is neither an ACK nor a NACK may have been caused by a cluster
+// update (see CreateWatch). If this server provides the clusters, it knows which of them it has updated, so a different
+// number of names is attributed to added or removed clusters. If clusters come from elsewhere, new and updated clusters
+// may arrive together.
 func (s *stream) renews(names int) bool {
 	return names == len(s.subscribed.names) || s.other == nil || !s.other.follows(routing.ClusterURL)
 }
 
-// crossed has go-control-plane read a request that the client sent before it received the
-// latest response, and reports whether it did; latest is that response's nonce, "" once it was
-// answered. Without it the request would be ignored, though it may be the last one: gRPC's clients do not answer a
-// response of a type that they no longer ask for.
+// adoptPendingNonce handles a request that crossed the latest response on the wire, and reports whether this request
+// did. latest is that response's nonce, or "" if it has been answered.
+//
+// go-control-plane would ignore such a request as stale, so its nonce is replaced. The request may be the client's
+// last, because gRPC clients do not answer a response of a type that they no longer subscribe to.
 func (s *stream) crossed(req *discoveryv3.DiscoveryRequest, latest string) bool {
 	if latest == "" {
 		return false
@@ -73,14 +75,13 @@ func (s *stream) crossed(req *discoveryv3.DiscoveryRequest, latest string) bool 
 	return true
 }
 
-// CreateWatch opens a state-of-the-world watch. go-control-plane makes a channel
-// of capacity one for each, and drops what is in the older one.
+// CreateWatch opens a state-of-the-world watch. go-control-plane creates a channel of capacity one for each watch, and
+// discards the contents of the previous channel.
 //
-// A request that judges no response is answered though nothing may have changed: the
-// first one, whatever version it names, and each one that repeats a nonce. Envoy
-// repeats it when it needs the names again: for a cluster that CDS updated, or removed
-// and added again, or that shares its service with another one. That cluster waits for
-// the answer.
+// A request that is neither an ACK nor a NACK is answered even if nothing has changed. That applies to the first
+// request, whatever version it reports, and to any request that repeats a nonce. Envoy repeats a nonce when it needs
+// the endpoints again, for a cluster that CDS updated, that was removed and added again, or that shares its service
+// with another cluster. That cluster waits for the response.
 func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
 	if isRouted(req.GetTypeUrl()) {
 		return s.followSotw(req, sub, out)
@@ -102,12 +103,12 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 	return s.interest(ch, func() {
 		select {
 		case out <- sotwResponse{answer{s}, req}:
-		default: // cannot happen: one watch, one response
+		default: // This cannot happen, because each watch sends only one response.
 		}
 	})
 }
 
-// OnStreamResponse notes what go-control-plane is about to send.
+// OnStreamResponse records the response that go-control-plane is about to send.
 func (s *stream) OnStreamResponse(_ context.Context, _ int64, _ *discoveryv3.DiscoveryRequest, resp *discoveryv3.DiscoveryResponse) {
 	if isRouted(resp.GetTypeUrl()) {
 		s.other.nonces[resp.GetTypeUrl()] = resp.GetNonce()
@@ -118,7 +119,7 @@ func (s *stream) OnStreamResponse(_ context.Context, _ int64, _ *discoveryv3.Dis
 	}
 }
 
-// sotwResponse answers with every name that the stream asked for.
+// sotwResponse is a state-of-the-world response with all subscribed assignments.
 type sotwResponse struct {
 	answer
 	req *discoveryv3.DiscoveryRequest
@@ -129,8 +130,7 @@ var _ cachev3.Response = sotwResponse{}
 // GetRequest returns the request that opened the watch.
 func (r sotwResponse) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
 
-// GetDiscoveryResponse collects what is current. The resources come in when the
-// response is sent.
+// GetDiscoveryResponse collects the current assignments. They are added to the message by sotwStream.Send.
 func (r sotwResponse) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
 	p := r.stream.collect(true)
 	return &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Err()

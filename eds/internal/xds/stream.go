@@ -26,40 +26,42 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The bounds of one stream. reflect.Select, which go-control-plane waits with,
-// panics past 65,536 cases, so the number of types must be bounded.
+// Limits on one stream. The number of types must be limited because go-control-plane waits with reflect.Select, which
+// panics with more than 65,536 cases.
 const (
-	maxNameLen = 1024 // bytes of a node id, and of a name in a poll
-	maxTypes   = 32   // that are not ours, on an aggregated stream
+	maxNameLen = 1024 // Maximum length in bytes of a node ID, and of a name in a poll.
+	maxTypes   = 32   // Maximum number of unserved resource types on an ADS stream.
 )
 
-// stream is one gRPC stream. It is the cachev3.ConfigWatcher and the callbacks
-// of a go-control-plane server of its own, which calls it from the stream's
-// goroutine only; that server keeps the protocol, the stream keeps the state.
+// stream holds the state of one gRPC discovery stream. It implements cachev3.ConfigWatcher and the callbacks for its
+// own go-control-plane server, which calls it only from the stream's goroutine. That server handles the protocol, and
+// stream keeps the state.
 type stream struct {
 	server      *Server
 	client      *ledger.Account
-	defaultType string // of requests that name none; "" on ADS
+	defaultType string // Type URL for requests that omit it. Empty on ADS.
 	watcher     *resources.Watcher
-	asked       asked                // by a request, until its watch is opened
-	subscribed  subscription         // what all of them come to
-	all         bool                 // the wildcard was part of it when the watch was opened last
-	id          string               // of its certificate, else the node id that it sent first
-	node        string               // the node id that it sent first
-	grpc        bool                 // a gRPC client without a proxy
-	java        bool                 // grpc-java
-	started     bool                 // a first request for assignments was seen
-	met         bool                 // a first request of any kind was
-	other       *other               // clusters, routes and listeners; nil until it asks for any
-	warming     []string             // clusters that changed before it asked for endpoints
-	others      map[string]*unserved // further types that were asked for
-	missing     *missing             // the answer to a request for one of them, until its watch is opened
-	pushing     resources.Push       // collected, until it is sent
-	sentAt      time.Time            // when the last response with assignments was
-	size        int                  // of their bytes
+	asked       asked        // The current request, until its watch is opened.
+	subscribed  subscription // The endpoint subscription that results from all requests so far.
+	all         bool         // True if the subscription was a wildcard when the latest watch was opened.
+	id          string       // The ID in the client's certificate, or else the first node ID that it sent.
+	node        string       // The first node ID that the client sent.
+	grpc        bool         // True for a proxyless gRPC client.
+	java        bool         // True for grpc-java.
+	started     bool         // True after the first request for assignments.
+	met         bool         // True after the first request of any type.
+	// State for clusters, routes and listeners. Nil until the client requests any of them.
+	other   *other
+	warming []string             // Clusters that were updated before the first request for assignments.
+	others  map[string]*unserved // The requested types that this server does not serve, by type URL.
+	// The response to the current request for an unserved type, until its watch is opened.
+	missing *missing
+	pushing resources.Push // The collected assignments, until they are sent.
+	sentAt  time.Time      // When the latest response with assignments was sent.
+	size    int            // Size of those assignments in bytes.
 
-	closed atomic.Bool             // by the client, without an error
-	cut    context.CancelCauseFunc // ends the stream
+	closed atomic.Bool             // True if the client closed the stream cleanly.
+	cut    context.CancelCauseFunc // Closes the stream.
 }
 
 func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
@@ -71,22 +73,23 @@ func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
 	return st
 }
 
-// received notes the end of the stream, from go-control-plane's receiving goroutine.
+// recordRecvError records whether the client closed the stream cleanly. It runs on go-control-plane's receiving
+// goroutine.
 func (s *stream) received(err error) {
 	if errors.Is(err, io.EOF) {
 		s.closed.Store(true)
 	}
 }
 
-// shared replaces names, in place, by the strings that all clients share: each client's
-// own copy would be kept for as long as it subscribes.
+// internNames replaces each name in place with its interned copy. Otherwise every client would retain its own copy for
+// as long as it is subscribed.
 func shared(names []string) {
 	for i, name := range names {
 		names[i] = unique.Make(name).Value()
 	}
 }
 
-// interest applies a request to the watcher and the acknowledgements, and opens a watch.
+// watchEndpoints applies a subscription change to the watcher and the ledger, and opens a watch.
 func (s *stream) interest(ch resources.WatchRequest, notify func()) (cancel func(), err error) {
 	size := 0
 	if len(ch.Add) > 0 {
@@ -107,7 +110,7 @@ func (s *stream) interest(ch resources.WatchRequest, notify func()) (cancel func
 	s.subscribed.names = s.watcher.Names
 	s.client.Acks.Subscribe(ch.Add)
 	s.client.Acks.Unsubscribe(ch.Remove)
-	if s.all && !ch.All { // it has received services that it no longer asks for
+	if s.all && !ch.All { // The wildcard has ended, so stop tracking the services that only it covered.
 		s.client.Acks.Retain(s.subscribed.names.Has)
 	}
 	s.all = ch.All
@@ -116,12 +119,12 @@ func (s *stream) interest(ch resources.WatchRequest, notify func()) (cancel func
 	return cancel, nil
 }
 
-// explain counts and logs those of names that the client asks for, and may not have.
+// reportDeniedNames counts and logs the names that the client may not read.
 func (s *stream) explain(names []string) {
-	if len(names) == 0 { // as in each ACK
+	if len(names) == 0 { // This is the common case, because an ACK adds no names.
 		return
 	}
-	denied := make(map[string][]string) // by the reason
+	denied := make(map[string][]string) // Keyed by reason.
 	for _, name := range names {
 		if why := s.client.Acks.Denied(name); why != "" {
 			denied[why] = append(denied[why], name)
@@ -132,7 +135,7 @@ func (s *stream) explain(names []string) {
 	}
 }
 
-// checkNode refuses ids that could not be shown or listed in a policy.
+// checkNode rejects a node ID that could not be displayed or listed in a policy.
 func checkNode(id string) error {
 	if sanitize.HasControls(id) {
 		return errors.New("the node id has control characters, or is not UTF-8")
@@ -140,7 +143,8 @@ func checkNode(id string) error {
 	return nil
 }
 
-// meet returns the id of the node, which only the first request of a stream must contain.
+// identifyNode validates the node in a request, applies its settings to the stream, and returns its ID. Only the first
+// request on a stream has to contain the node.
 func (s *stream) meet(node *corev3.Node) (id string, err error) {
 	if err := checkNode(node.GetId()); err != nil {
 		s.server.opts.Refused(refusedNode)
@@ -155,7 +159,7 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 		s.client.NoPanic.Store(true)
 	}
 	switch {
-	case s.grpc: // they have no metadata
+	case s.grpc: // Assignments for gRPC clients contain no metadata anyway.
 		s.watcher.Uses = assignment.MetadataFilter{}
 	case !s.started && said(node, saidUses) != nil:
 		s.watcher.Uses = s.server.forms.of(node)
@@ -170,22 +174,24 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 			s.watcher.At = s.server.place(l)
 			s.server.ledger.SetLocality(s.client, s.watcher.At.Locality)
 		}
-		node.Locality = nil // or go-control-plane would keep it
+		node.Locality = nil // Otherwise go-control-plane would retain it.
 	}
 	return node.GetId(), nil
 }
 
-// place returns where a client is. It is kept for each, so that clients in one zone share its name.
+// clientZone returns a client's locality and the server's default zone preference. The locality is interned, because it
+// is stored for every client.
 func (s *Server) place(l *corev3.Locality) zoneaware.Client {
 	return zoneaware.Client{Scope: s.opts.Near, Locality: unique.Make(fleet.Locality{
 		Region: sanitize.Clip(l.GetRegion(), fleet.MaxServiceName), Zone: sanitize.Clip(l.GetZone(), fleet.MaxServiceName),
 	}).Value()}
 }
 
-// ask keeps what a request asks for until its watch is opened. A request out of
-// bounds is refused before it costs anything.
+// stageSubscription stores the names in a request until its watch is opened. It rejects a request that exceeds the
+// limits before doing any work for it.
 func (s *stream) ask(a asked) error {
-	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == "" }) // Envoy would reject its assignment
+	// Envoy would reject an assignment without a name.
+	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == "" })
 	s.asked = a
 	count := max(len(a.names), len(a.dropped), len(a.initial))
 	size := max(bytesOf(slices.Values(a.names)), bytesOf(slices.Values(a.dropped)), bytesOf(maps.Keys(a.initial)))
@@ -196,7 +202,7 @@ func (s *stream) ask(a asked) error {
 	return nil
 }
 
-// within refuses too many names, and too many bytes of names.
+// checkNameLimits returns an error if the number or total size of names exceeds the limits.
 func (s *stream) within(count, size int) error {
 	if err := errors.Join(checkCount(count, s.server.opts.MaxNames), checkSize(size, s.server.opts.MaxNameBytes)); err != nil {
 		s.server.opts.Refused(refusedNames)
@@ -205,18 +211,19 @@ func (s *stream) within(count, size int) error {
 	return nil
 }
 
-// finish notes which services the client is to be sent again after it acknowledged a
-// response: those in which it has acknowledged that endpoints leave, but still has them.
+// afterAck stages the follow-up to an ACK. It marks for resending the services in which the client has acknowledged a
+// leaving endpoint that must now be removed, and computes the client's cooldown.
 func (s *stream) finish(acked ledger.Response) {
 	s.asked.finish = s.server.publisher.PendingRemovals(s.watcher, acked.Items)
 	s.asked.rest = rest(s.size, time.Since(s.sentAt))
 }
 
-// A client with a response of this size is busy for some milliseconds.
-const large = 32 << 10 // bytes
+// minCooldownSize is the response size, in bytes, from which a client gets a cooldown. Such a response keeps the client
+// busy for several milliseconds.
+const large = 32 << 10
 
-// rest is for how long a client that has acknowledged a response is spared of changes that can wait: they take a
-// quarter of its time at most.
+// cooldownAfter returns how long to delay non-urgent changes after a client has acknowledged a response. The client
+// then spends at most a quarter of its time on such changes.
 func rest(size int, took time.Duration) time.Duration {
 	if size < large {
 		return 0
@@ -224,37 +231,36 @@ func rest(size int, took time.Duration) time.Duration {
 	return min(3*took, time.Second)
 }
 
-// collect takes what the response that is about to be sent carries.
+// collect gathers the assignments for the response that is about to be sent.
 func (s *stream) collect(full bool) resources.Push {
 	s.client.Acks.BeginResponse()
 	s.pushing = s.server.cache.Collect(s.watcher, full)
 	return s.pushing
 }
 
-// pushed notes that what was collected is on its way under this nonce.
+// recordSent records in the ledger that the collected assignments are being sent with this nonce.
 func (s *stream) pushed(nonce string, replaces bool) {
 	s.client.Acks.RecordSent(s.pushing.Response(nonce), replaces)
 }
 
-// heard notes a request and logs it.
+// recordRequest remembers the client's identity, then records and logs the request.
 func (s *stream) heard(r request) {
 	s.id, s.node = cmp.Or(s.id, r.node), cmp.Or(s.node, r.node)
 	s.server.heard(s.client, r)
 }
 
-// answer is what the two kinds of response have in common. Both are only filled
-// when go-control-plane asks for the message, so that a stream that was busy
-// sends what is current by then.
+// lazyResponse holds the methods that all response types share. A response is filled in only when go-control-plane asks
+// for its message, so a stream that was busy sends the content that is current by then.
 type answer struct{ stream *stream }
 
-// GetReturnedResources returns an empty map: what the client has is known from
-// the stale names. It may not be nil, go-control-plane writes to it.
+// GetReturnedResources returns an empty map, because the watcher already tracks what the client has. The map must not
+// be nil, since go-control-plane writes to it.
 func (answer) GetReturnedResources() map[string]string { return map[string]string{} }
 
 // GetNextVersionMap is the older name of GetReturnedResources.
 func (answer) GetNextVersionMap() map[string]string { return map[string]string{} }
 
-// GetResponseVersion returns the version of what was collected.
+// GetResponseVersion returns the version of the collected assignments.
 func (a answer) GetResponseVersion() string { return a.stream.pushing.Version }
 
 // GetVersion is the older name of GetResponseVersion.
@@ -263,7 +269,7 @@ func (a answer) GetVersion() (string, error) { return a.stream.pushing.Version, 
 // GetSystemVersion is the older name of GetResponseVersion.
 func (a answer) GetSystemVersion() (string, error) { return a.stream.pushing.Version, nil }
 
-// GetContext returns a context that carries nothing.
+// GetContext returns an empty context.
 func (answer) GetContext() context.Context { return context.Background() }
 
 func checkCount(n, limit int) error {
@@ -273,7 +279,7 @@ func checkCount(n, limit int) error {
 	return nil
 }
 
-// bytesOf is how many bytes names have.
+// totalLength returns the total length of names in bytes.
 func bytesOf(names iter.Seq[string]) (n int) {
 	for name := range names {
 		n += len(name)
@@ -300,7 +306,7 @@ func checkNames(names []string) error {
 	return nil
 }
 
-// The callbacks that need nothing done: newStream and Serve see to it.
+// These callbacks have nothing to do, because serveStream sets up and cleans up each stream.
 
 func (s *stream) OnStreamOpen(context.Context, int64, string) error { return nil }
 

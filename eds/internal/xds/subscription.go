@@ -9,16 +9,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// lastList is the latest list of any stream. Most Envoys of a fleet ask for the same
-// names, so that most share one list.
+// nameListCache remembers the most recent list of names from any stream. Most Envoys in a fleet subscribe to the same
+// names, so they can share one list.
 type lastList struct {
 	mu   sync.Mutex
 	list resources.Names
 
-	before, added, sum resources.Names // of the last with
+	before, added, sum resources.Names // The arguments and the result of the latest call to union.
 }
 
-// shared returns a list with the names of l.
+// intern returns a list equal to l, which is shared with other streams if possible.
 func (s *lastList) shared(l resources.Names) resources.Names {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,7 +28,7 @@ func (s *lastList) shared(l resources.Names) resources.Names {
 	return s.list
 }
 
-// with is l.With(added). When a service is new, each stream adds its name to the same list.
+// union is a memoized l.Union(added). When a service appears, every stream adds the same name to the same list.
 func (s *lastList) with(l, added resources.Names) resources.Names {
 	if len(l) == 0 || len(added) == 0 {
 		return l.Union(added)
@@ -41,41 +41,43 @@ func (s *lastList) with(l, added resources.Names) resources.Names {
 	return s.sum
 }
 
-// subscription is what a stream asks for, by the rules of the protocol: a request
-// without names asks for nothing, only "*" is the wildcard. (Only for listeners and
-// clusters an empty request means everything.) go-control-plane would keep a map, seven
-// times as large, and make a new one with each request in state of the world; so it is
-// not given the names.
+// subscription holds the services whose endpoints a stream subscribes to. As the xDS protocol specifies, a request
+// without names subscribes to nothing, and only "*" is a wildcard. (An empty request means everything only for
+// listeners and clusters.)
+//
+// The names are kept away from go-control-plane, which would store them in a map seven times as large, and rebuild it
+// for every state-of-the-world request.
 type subscription struct {
 	names resources.Names
-	all   bool // wildcard
+	all   bool // True for a wildcard subscription.
 }
 
-// empty reports whether nothing is asked for.
+// isEmpty reports whether nothing is subscribed.
 func (s *subscription) empty() bool { return !s.all && len(s.names) == 0 }
 
-// of returns those of names that are asked for.
+// filter removes the names that are not subscribed, in place.
 func (s *subscription) of(names []string) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return !s.all && !s.names.Has(name) })
 }
 
-// asked is what one request asks for.
+// stagedRequest holds the content of a request between its callback and the opening of its watch.
 type asked struct {
 	names   []string
-	dropped []string          // delta: no longer asked for
-	initial map[string]string // delta: versions by name, in a first request
-	finish  []string          // to be sent again, see stream.finish
-	rest    time.Duration     // see rest
-	again   bool              // state of the world: the client waits for an answer, even if nothing has changed
+	dropped []string          // For delta, the names to unsubscribe from.
+	initial map[string]string // For delta, the client's versions by name. Set only in the first request.
+	finish  []string          // Names to send again. See stream.afterAck.
+	rest    time.Duration     // See cooldownAfter.
+	// For state of the world, true if the client needs a response even if nothing has changed.
+	again bool
 }
 
-// set replaces all names, as a request in state of the world does.
+// set replaces all names, as a state-of-the-world request does.
 func (s *subscription) set(names []string) {
 	s.all = slices.Contains(names, resources.Wildcard)
 	s.names = resources.NamesOf(names)
 }
 
-// change adds names and then removes some, as a delta request does.
+// change adds names and then removes names, as a delta request does.
 func (s *subscription) change(last *lastList, add, remove []string) {
 	s.all = (s.all || slices.Contains(add, resources.Wildcard)) && !slices.Contains(remove, resources.Wildcard)
 	s.names = last.with(s.names, resources.NamesOf(add))

@@ -18,23 +18,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// Types that an Envoy asks for over ADS if its bootstrap says so, and of which there is nothing here.
-// It starts only once it has an answer, or after 15 s (initial_fetch_timeout). An error would end the
-// stream, and the endpoints with it.
+// Resource types that rollcall does not serve, but that an Envoy requests over ADS if its bootstrap says so. Envoy does
+// not start until it gets a response or 15 s have passed (initial_fetch_timeout). Returning an error would close the
+// stream, and with it stop the endpoint updates.
 const (
 	runtimeURL = "type.googleapis.com/envoy.service.runtime.v3.Runtime"
 	scopesURL  = "type.googleapis.com/envoy.config.route.v3.ScopedRouteConfiguration"
 	sdsURL     = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret" // #nosec G101 -- the name of a type
 )
 
-// answerable reports whether Envoy starts at once with the answer that there is nothing of a type. In
-// state of the world it ignores a response without the resource that it asks for. Over delta it starts
-// without a secret that is removed, but waits for good for the configuration of a filter (1.40.0).
+// acceptsEmptyReply reports whether Envoy starts immediately when it is told that there are no resources of a type.
+// With state of the world, it ignores a response that lacks the requested resource. With delta, it starts without a
+// secret that is reported as removed, but waits forever for a filter's configuration (1.40.0).
 func answerable(typeURL string, delta bool) bool {
 	return typeURL == runtimeURL || typeURL == scopesURL || typeURL == sdsURL && delta
 }
 
-// askedBy is the setting that makes an Envoy ask for a type that is not served.
+// settingByType maps each unserved type to the Envoy setting that causes requests for it.
 var askedBy = map[string]string{
 	sdsURL:     "sds_config of a transport socket",
 	runtimeURL: "rtds_layer of layered_runtime",
@@ -44,16 +44,17 @@ var askedBy = map[string]string{
 	"type.googleapis.com/envoy.config.endpoint.v3.LbEndpoint":       "leds_cluster_locality_config of an assignment",
 }
 
-// unserved is what a stream asks for of one type that is not served.
+// unservedType holds a stream's state for one resource type that is not served.
 type unserved struct {
 	answered bool
-	names    resources.Names // state of the world: that the last answer was about
+	names    resources.Names // For state of the world, the names that the latest response covered.
 }
 
-// served reports whether there are resources of a type.
+// isServed reports whether this server provides resources of a type.
 func served(typeURL string) bool { return typeURL == assignment.TypeURL || isRouted(typeURL) }
 
-// beside notes a request for a type that is not served, and what is to be said about it: s.missing.
+// onUnservedType records a request for a type that is not served. If the request should be answered, it stores the
+// response in s.unservedReply.
 func (s *stream) beside(typeURL string, node *corev3.Node, names []string, delta bool) error {
 	s.missing = nil
 	if len(typeURL) > maxTypeURL {
@@ -77,16 +78,17 @@ func (s *stream) beside(typeURL string, node *corev3.Node, names []string, delta
 	switch {
 	case !answerable(typeURL, delta), len(names) > s.server.opts.MaxNames, bytesOf(slices.Values(names)) > s.server.opts.MaxNameBytes:
 		return nil
-	case delta && len(names) > 0, typeURL == scopesURL && !asked.answered: // which are asked for without names
+	case delta && len(names) > 0, typeURL == scopesURL && !asked.answered:
+		// Scoped routes are requested without names.
 	case !delta && slices.ContainsFunc(names, fresh):
-	default: // an ACK
+	default: // The request is an ACK.
 		return nil
 	}
 	s.missing = &missing{typeURL: typeURL, names: names, asked: asked}
 	return nil
 }
 
-// explainType logs that a client asks for a type that is not served.
+// warnUnservedType logs that a client has requested a type that is not served.
 func (s *stream) explainType(typeURL string, answered bool) {
 	message := "client asks for a resource type that is not served, and is answered that there is none: take the setting that does so out of its configuration, or give it another source"
 	if !answered {
@@ -99,14 +101,14 @@ func (s *stream) explainType(typeURL string, answered bool) {
 		"type", sanitize.Shorten(typeURL, ledger.MaxNode), "setting", cmp.Or(askedBy[typeURL], "unknown"))
 }
 
-// missing is the answer that resources do not exist.
+// emptyReply is a response that says that the requested resources do not exist.
 type missing struct {
 	typeURL string
 	names   []string
 	asked   *unserved
 }
 
-// unservedVersion is that of all that is answered of such types: it never changes.
+// unservedVersion is the constant version of all responses for unserved types.
 const unservedVersion = "1"
 
 // runtimes returns an empty Runtime for each name.
@@ -121,8 +123,7 @@ func (m *missing) runtimes() (list []*anypb.Any, err error) {
 	return list, nil
 }
 
-// sendMissing answers a state-of-the-world request for a type that is not served, where Envoy takes an
-// answer: it ignores one without the resource that it asks for.
+// sendEmptyReply answers a state-of-the-world request for an unserved type, if onUnservedType has prepared a response.
 func (s *stream) sendMissing(req *cachev3.Request, out chan<- cachev3.Response) {
 	m := s.missing
 	if m == nil {
@@ -131,11 +132,11 @@ func (s *stream) sendMissing(req *cachev3.Request, out chan<- cachev3.Response) 
 	s.missing, m.asked.answered, m.asked.names = nil, true, resources.NamesOf(m.names)
 	select {
 	case out <- missingSotw{answer{s}, req, m}:
-	default: // cannot happen: one watch, one response
+	default: // This cannot happen, because each watch sends only one response.
 	}
 }
 
-// sendMissingDelta answers a delta request for a type that is not served.
+// sendEmptyDeltaReply is like sendEmptyReply, for a delta request.
 func (s *stream) sendMissingDelta(req *cachev3.DeltaRequest, out chan<- cachev3.DeltaResponse) {
 	m := s.missing
 	if m == nil {
@@ -144,7 +145,7 @@ func (s *stream) sendMissingDelta(req *cachev3.DeltaRequest, out chan<- cachev3.
 	s.missing, m.asked.answered = nil, true
 	select {
 	case out <- missingDelta{answer{s}, req, m}:
-	default: // cannot happen: the channel holds two for each type
+	default: // This cannot happen, because the channel has room for two responses per type.
 	}
 }
 
@@ -156,10 +157,10 @@ type missingSotw struct {
 
 var _ cachev3.Response = missingSotw{}
 
-// GetRequest returns the request that is answered.
+// GetRequest returns the request that is being answered.
 func (r missingSotw) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
 
-// GetDiscoveryResponse returns the whole response.
+// GetDiscoveryResponse returns the complete response, including its resources.
 func (r missingSotw) GetDiscoveryResponse() (resp *discoveryv3.DiscoveryResponse, err error) {
 	resp = &discoveryv3.DiscoveryResponse{VersionInfo: unservedVersion, TypeUrl: r.typeURL}
 	if r.typeURL == runtimeURL {
@@ -176,10 +177,10 @@ type missingDelta struct {
 
 var _ cachev3.DeltaResponse = missingDelta{}
 
-// GetDeltaRequest returns the request that is answered.
+// GetDeltaRequest returns the request that is being answered.
 func (r missingDelta) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
 
-// GetDeltaDiscoveryResponse returns the whole response.
+// GetDeltaDiscoveryResponse returns the complete response, including its resources.
 func (r missingDelta) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	resp := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: unservedVersion, TypeUrl: r.typeURL}
 	if r.typeURL != runtimeURL {

@@ -8,11 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
-// applies is how long an Envoy may take to use another cluster once it was sent: it waits for the
-// endpoints, which follow at once.
+// clusterWarmupTime is how long an Envoy may take to start using a cluster after it was sent. It first waits for the
+// endpoints, which follow immediately.
 const applies = 2 * time.Second
 
-// Idle reports whether no client reports a request in flight at an endpoint; see loadstats.Table.
+// Idle reports whether no client reports a request in flight to a draining endpoint. See loadstats.Table.
 func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
 	lacking := make(map[loadstats.Reporter]bool)
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
@@ -24,10 +24,12 @@ func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
 	return s.loads.Idle(e, now)
 }
 
-// Unsure returns the machines (fleet.Party) of clients that may have requests in flight at an endpoint
-// although none is reported. An Envoy's reports lack the requests of a cluster that another one has
-// replaced (seen with 1.40.0), and those to endpoints that it was not sent as unhealthy, as those are that have left
-// its part. Other clients count by locality, or report nothing.
+// UnconfirmedMachines returns the machines (see fleet.Party) whose clients may still have requests in flight to an
+// endpoint, even though none are reported.
+//
+// An Envoy's reports omit the requests of a cluster that has been replaced (seen with 1.40.0). They also omit requests
+// to endpoints that were removed without being sent as unhealthy first, such as endpoints that left the Envoy's part of
+// the service. Other clients count by locality, or do not report at all.
 func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 	cleared, shown := s.loads.Cleared(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
@@ -46,6 +48,6 @@ func (s *Server) Unsure(e loadstats.Leaver) []netip.Addr {
 	return machines
 }
 
-// LetGo takes an endpoint of a program that drains out of the assignments in which it stays as unhealthy.
-// Clients then close their connections to it once no request needs them.
+// StopLingering removes a draining endpoint from the assignments that have kept it as unhealthy for the sake of load
+// reports. Clients then close their connections to it once their requests have finished.
 func (s *Server) LetGo(e loadstats.Leaver) { s.publisher.StopLingering(e.Service, e.Addr) }

@@ -6,15 +6,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// views are the parts of one table that clients may read. Those with the same rights share one:
-// it has a copy of all their routes.
+// filteredTables caches the parts of one routing table that clients may read. Clients with the same permissions share a
+// filtered table, because each contains a copy of all their routes.
 type views struct {
 	mu    sync.Mutex
 	whole *routing.Table
-	parts map[string]*routing.Table // by which clusters are in them, one bit for each
+	parts map[string]*routing.Table // Keyed by a bitmap of the readable clusters.
 }
 
-// of returns the part of whole that a client may read.
+// get returns the part of full that a client may read.
 func (v *views) of(whole *routing.Table, may func(service string) bool) *routing.Table {
 	if may == nil {
 		return whole
@@ -38,14 +38,14 @@ func (v *views) of(whole *routing.Table, may func(service string) bool) *routing
 	return part
 }
 
-// configurations is the last RouteConfiguration that was made for clients that do not have all
-// virtual hosts, as some lead to clusters that they are yet to accept. Most have the same ones.
+// routeConfigCache caches the latest RouteConfiguration built for clients that do not get all virtual hosts, because
+// some hosts refer to clusters that they have not accepted yet. Most such clients need the same hosts.
 type configurations struct {
 	mu   sync.Mutex
 	last routing.Set
 }
 
-// of joins virtual hosts, which most often are all of a table.
+// get returns the RouteConfiguration for hosts, which are usually all the virtual hosts of table.
 func (c *configurations) of(hosts routing.Set, table *routing.Table) routing.Set {
 	if table.Routes.Version == hosts.Version {
 		return table.Routes
