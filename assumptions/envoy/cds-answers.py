@@ -1,7 +1,7 @@
 """Over ADS without delta, Envoy takes the good clusters of a response with a bad one. If the response also removes a
 cluster, Envoy answers it only with its next request, whose error is about the earlier response.
 
-Relied on by eds/internal/xds/routed.go: judge.
+Relied on by eds/internal/xds/configstream.go: judge.
 Relied on by docs/internals/xds.md: how an Envoy reacts.
 """
 from envoy.config.cluster.v3 import cluster_pb2

@@ -79,7 +79,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
 	handler := api.New(api.Options{
-		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, Standings: discovery.Standings, Route: discovery.RouteStanding,
+		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, Standings: discovery.ServiceAcks, Route: discovery.RouteAckStatus,
 		Refuses: func(context.Context, netip.AddrPort) bool { return false }, Preview: discovery.Preview,
 		Acked: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
 			if behind := s.behind.Load(); behind != nil {

@@ -133,7 +133,7 @@ func newRig(t testing.TB) *rig {
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
 	programs := lifecycle.New(lifecycle.Options{
-		Store: registrations, Standings: discovery.Standings, Check: func(probe.Key) {}, Places: connlimit.New(2, 1),
+		Store: registrations, Standings: discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(2, 1),
 		Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} }, Note: store.Note, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -161,7 +161,7 @@ func newRig(t testing.TB) *rig {
 		},
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
-		Standings: discovery.Standings, Preview: discovery.Preview, Acked: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {
+		Standings: discovery.ServiceAcks, Preview: discovery.Preview, Acked: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {
 			r.asking.Lock()
 			defer r.asking.Unlock()
 			r.asked = append(r.asked, q)

@@ -18,7 +18,7 @@ import (
 const (
 	refusedClient = "xds_clients"
 	refusedNames  = "xds_names"
-	refusedRead   = "xds_policy"
+	refusedPolicy = "xds_policy"
 	refusedCert   = "xds_certificate"
 	refusedBytes  = "request_bytes"
 	refusedNode   = "xds_node"
@@ -27,7 +27,7 @@ const (
 )
 
 // Refusals lists every reason that Options.Refused can be called with.
-var Refusals = []string{refusedClient, refusedNames, refusedRead, refusedCert, refusedBytes, refusedNode, refusedHandshake}
+var Refusals = []string{refusedClient, refusedNames, refusedPolicy, refusedCert, refusedBytes, refusedNode, refusedHandshake}
 
 // Policy decides which services each client may read. A Policy is immutable, so a policy change is detected by
 // comparing values.
@@ -40,14 +40,14 @@ type Policy interface {
 
 // authorize returns an error for the first of names that the client may not read. It is meant for HTTP requests, which
 // cover only a few services.
-func (s *Server) allowed(id string, names []string) error {
+func (s *Server) authorize(id string, names []string) error {
 	if s.opts.Policy == nil {
 		return nil
 	}
 	policy := s.opts.Policy()
 	for _, name := range names {
 		if !policy.Allows(id, name) {
-			s.opts.Refused(refusedRead)
+			s.opts.Refused(refusedPolicy)
 			s.logRefusal("client may not read a service", "id", sanitize.Shorten(id, ledger.MaxNode), "service", sanitize.Shorten(name, ledger.MaxNode))
 			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it", sanitize.Shorten(id, ledger.MaxNode), sanitize.Shorten(name, ledger.MaxNode))
 		}
@@ -69,10 +69,10 @@ func peerOf(ctx context.Context) (address string, state *tls.ConnectionState) {
 
 // certificateID returns the ID in a client's certificate, or "" if there is no certificate. A certificate without a
 // name yields unnamedCertID, and a certificate with several names is rejected.
-func (s *Server) named(state *tls.ConnectionState) (string, error) {
+func (s *Server) certificateID(state *tls.ConnectionState) (string, error) {
 	id, err := certs.ID(state)
 	if errors.Is(err, certs.ErrNoName) {
-		return unnamed, nil
+		return unnamedCertID, nil
 	}
 	if err != nil {
 		s.opts.Refused(refusedCert)
@@ -82,4 +82,4 @@ func (s *Server) named(state *tls.ConnectionState) (string, error) {
 
 // unnamedCertID is the ID of a client whose certificate contains no name. The node ID must not be used in its place,
 // because the client chooses that freely.
-const unnamed = "(no name in the certificate)"
+const unnamedCertID = "(no name in the certificate)"

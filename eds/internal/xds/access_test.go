@@ -57,8 +57,8 @@ func TestServiceThatAClientMayNotReadHasNoEndpointsForItAndAllOthersHave(t *test
 			c.subscribe("mine", "theirs")
 			c.ack(next(t, c, "1", "mine: "+hostA, "theirs:"))
 			client := s.eventually(t, "acknowledged", acked("theirs"))
-			if client.Services[0].Denied != "" || client.Services[1].Denied != deniedByPolicy || refused.of(refusedRead) != 1 {
-				t.Errorf("the client is %+v, %d refusals were counted", client, refused.of(refusedRead))
+			if client.Services[0].Denied != "" || client.Services[1].Denied != deniedByPolicy || refused.of(refusedPolicy) != 1 {
+				t.Errorf("the client is %+v, %d refusals were counted", client, refused.of(refusedPolicy))
 			}
 			all := open(t, s.conn)
 			all.subscribe("*")
@@ -123,8 +123,8 @@ func TestPollWithoutReadPermissionIsForbidden(t *testing.T) {
 			denied++
 		}
 	}
-	if denied != 4 || s.Standings("theirs").Clients() != 0 || s.Standings("mine").Clients() != 1 {
-		t.Errorf("%d clients are listed as denied, want 4; %d and %d are waited for, want 0 and 1", denied, s.Standings("theirs").Clients(), s.Standings("mine").Clients())
+	if denied != 4 || s.ServiceAcks("theirs").Clients() != 0 || s.ServiceAcks("mine").Clients() != 1 {
+		t.Errorf("%d clients are listed as denied, want 4; %d and %d are waited for, want 0 and 1", denied, s.ServiceAcks("theirs").Clients(), s.ServiceAcks("mine").Clients())
 	}
 	w := httptest.NewRecorder()
 	s.ServeRegistration(w, httptest.NewRequest(http.MethodGet, "/v1/registration/mine", nil), "mine")
@@ -176,9 +176,9 @@ func TestConnectionWithoutAHandshakeIsCutOff(t *testing.T) {
 			defer conn.Close()
 			_, err = conn.Write([]byte(sent))
 			must(t, err)
-			must(t, conn.SetReadDeadline(time.Now().Add(4*handshakeTime)))
+			must(t, conn.SetReadDeadline(time.Now().Add(4*handshakeTimeout)))
 			if _, err := io.Copy(io.Discard, conn); err != nil && strings.Contains(err.Error(), "timeout") {
-				t.Errorf("still open after %s", 4*handshakeTime)
+				t.Errorf("still open after %s", 4*handshakeTimeout)
 			}
 		})
 	}

@@ -26,20 +26,20 @@ const (
 
 // encodedResponse is a response that is already encoded. Its buffers refer to the shared bytes of the assignments, so a
 // response that is waiting to be sent costs its stream only a few machine words per resource.
-type framed mem.BufferSlice
+type encodedResponse mem.BufferSlice
 
 // encodeResponse builds a response around resources that are already encoded.
-func frame(version, typeURL, nonce string, resources []mem.Buffer) framed {
-	head := appendText(nil, fieldVersion, version)
-	tail := appendText(appendText(nil, fieldTypeURL, typeURL), fieldNonce, nonce)
-	out := make(framed, 0, len(resources)+2)
+func encodeResponse(version, typeURL, nonce string, resources []mem.Buffer) encodedResponse {
+	head := appendStringField(nil, fieldVersion, version)
+	tail := appendStringField(appendStringField(nil, fieldTypeURL, typeURL), fieldNonce, nonce)
+	out := make(encodedResponse, 0, len(resources)+2)
 	out = append(out, mem.SliceBuffer(head))
 	out = append(out, resources...)
 	return append(out, mem.SliceBuffer(tail))
 }
 
 // appendStringField appends a string field. Like protobuf, it omits an empty string.
-func appendText(b []byte, num protowire.Number, s string) []byte {
+func appendStringField(b []byte, num protowire.Number, s string) []byte {
 	if s == "" {
 		return b
 	}
@@ -50,38 +50,38 @@ func appendText(b []byte, num protowire.Number, s string) []byte {
 // with requestReader.
 type codec struct {
 	grpcencoding.CodecV2
-	names    int // Maximum number of resource names in a request.
-	requests mem.BufferPool
+	maxNames    int // Maximum number of resource names in a request.
+	requestPool mem.BufferPool
 }
 
 // newCodec returns a codec for requests with at most maxNames names. It assembles requests in its own buffer pool,
 // because an Envoy's first request has 50 KB and gRPC's pool has no size between 32 KB and 1 MB.
-func newCodec(names int) codec {
-	return codec{grpcencoding.GetCodecV2(proto.Name), names, mem.NewTieredBufferPool(4<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
+func newCodec(maxNames int) codec {
+	return codec{grpcencoding.GetCodecV2(proto.Name), maxNames, mem.NewTieredBufferPool(4<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
 }
 
 // Marshal returns the encoding of v. The caller must not modify v while the result is in use.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	if f, ok := v.(framed); ok {
+	if f, ok := v.(encodedResponse); ok {
 		return mem.BufferSlice(f), nil
 	}
 	return c.CodecV2.Marshal(v)
 }
 
 // rawMessage is a message that has not been decoded. Its receiver must decode and free it.
-type unread struct{ mem.Buffer }
+type rawMessage struct{ mem.Buffer }
 
 // Unmarshal decodes data into v.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	if later, ok := v.(*unread); ok {
-		later.Buffer = data.MaterializeToBuffer(c.requests)
+	if raw, ok := v.(*rawMessage); ok {
+		raw.Buffer = data.MaterializeToBuffer(c.requestPool)
 		return nil
 	}
-	read := requestReader(v, c.names)
+	read := requestReader(v, c.maxNames)
 	if read == nil {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	b := data.MaterializeToBuffer(c.requests)
+	b := data.MaterializeToBuffer(c.requestPool)
 	defer b.Free()
 	if err := read(b.ReadOnlyData()); err != nil {
 		return fmt.Errorf("read a request: %w", err)
@@ -91,25 +91,25 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 
 // takeResources returns and clears the resources that were collected for the next response. encode returns an
 // assignment in the format of that response.
-func (s *stream) resources(typeURL string, form func(*assignment.Assignment) mem.BufferSlice) []mem.Buffer {
-	if isRouted(typeURL) {
-		defer func() { s.other.carrying = nil }()
-		return s.other.carrying
+func (s *stream) takeResources(typeURL string, encode func(*assignment.Assignment) mem.BufferSlice) []mem.Buffer {
+	if isConfigType(typeURL) {
+		defer func() { s.config.outgoing = nil }()
+		return s.config.outgoing
 	}
-	fields := make([]mem.Buffer, 0, len(s.pushing.Assignments))
-	for _, a := range s.pushing.Assignments {
-		fields = append(fields, form(a)...)
+	fields := make([]mem.Buffer, 0, len(s.collected.Assignments))
+	for _, a := range s.collected.Assignments {
+		fields = append(fields, encode(a)...)
 	}
-	s.pushing, s.sentAt, s.size = resources.Push{}, time.Now(), mem.BufferSlice(fields).Len()
+	s.collected, s.sentAt, s.sentBytes = resources.Push{}, time.Now(), mem.BufferSlice(fields).Len()
 	return fields
 }
 
 // send sends a response and counts it in the metrics.
-func (s *stream) send(over interface{ SendMsg(any) error }, f framed) error {
+func (s *stream) send(closed interface{ SendMsg(any) error }, f encodedResponse) error {
 	size := mem.BufferSlice(f).Len() // Measure the response before gRPC frees its buffers.
-	err := over.SendMsg(f)
+	err := closed.SendMsg(f)
 	if err == nil {
-		s.server.pushed.add(size)
+		s.server.stats.add(size)
 	}
 	return err
 }
@@ -123,25 +123,25 @@ type sotwStream struct {
 
 // Send adds the collected resources to resp and sends it.
 func (s sotwStream) Send(resp *discoveryv3.DiscoveryResponse) error {
-	if !served(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
+	if !isServed(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
 		return s.Stream.Send(resp)
 	}
-	form := (*assignment.Assignment).Sotw
+	encode := (*assignment.Assignment).Sotw
 	switch {
 	case s.stream.java:
-		form = (*assignment.Assignment).GRPCJava
+		encode = (*assignment.Assignment).GRPCJava
 	case s.stream.grpc:
-		form = (*assignment.Assignment).GRPC
+		encode = (*assignment.Assignment).GRPC
 	}
-	resources := s.stream.resources(resp.GetTypeUrl(), form)
-	return s.stream.send(s.Stream, frame(resp.GetVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
+	resources := s.stream.takeResources(resp.GetTypeUrl(), encode)
+	return s.stream.send(s.Stream, encodeResponse(resp.GetVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
 }
 
 // Recv receives a request. go-control-plane calls it on a separate goroutine.
 func (s sotwStream) Recv() (req *discoveryv3.DiscoveryRequest, err error) {
 	defer s.stream.server.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	req, err = s.Stream.Recv()
-	s.stream.received(err)
+	s.stream.recordRecvError(err)
 	return req, err
 }
 
@@ -153,17 +153,17 @@ type deltaStream struct {
 
 // Send adds the collected resources to resp and sends it.
 func (s deltaStream) Send(resp *discoveryv3.DeltaDiscoveryResponse) error {
-	if !served(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
+	if !isServed(resp.GetTypeUrl()) { // A response for an unserved type already contains its resources.
 		return s.DeltaStream.Send(resp)
 	}
-	resources := s.stream.resources(resp.GetTypeUrl(), (*assignment.Assignment).Delta)
-	return s.stream.send(s.DeltaStream, frame(resp.GetSystemVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
+	resources := s.stream.takeResources(resp.GetTypeUrl(), (*assignment.Assignment).Delta)
+	return s.stream.send(s.DeltaStream, encodeResponse(resp.GetSystemVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
 }
 
 // Recv receives a request. go-control-plane calls it on a separate goroutine.
 func (s deltaStream) Recv() (req *discoveryv3.DeltaDiscoveryRequest, err error) {
 	defer s.stream.server.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	req, err = s.DeltaStream.Recv()
-	s.stream.received(err)
+	s.stream.recordRecvError(err)
 	return req, err
 }

@@ -78,9 +78,9 @@ func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 		sotw := &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
 		delta := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
 		out := new(sending)
-		must(t, sotwStream{sendingSotw{out}, &stream{server: new(Server), pushing: p}}.Send(sotw))
+		must(t, sotwStream{sendingSotw{out}, &stream{server: new(Server), collected: p}}.Send(sotw))
 		gotSotw := marshal(t, c, out.sent)
-		must(t, deltaStream{sendingDelta{out}, &stream{server: new(Server), pushing: p}}.Send(delta))
+		must(t, deltaStream{sendingDelta{out}, &stream{server: new(Server), collected: p}}.Send(delta))
 		gotDelta := marshal(t, c, out.sent)
 
 		for _, a := range p.Assignments {
@@ -122,11 +122,11 @@ func marshal(t *testing.T, c codec, v any) []byte {
 func TestResponseCopiesNoAssignment(t *testing.T) {
 	p := pushOf(1, 1, 200)
 	shared := p.Assignments[0].Sotw()
-	f := frame(p.Version, assignment.TypeURL, "1", shared)
+	f := encodeResponse(p.Version, assignment.TypeURL, "1", shared)
 	if &f[1].ReadOnlyData()[0] != &shared[0].ReadOnlyData()[0] {
 		t.Error("the assignment was copied")
 	}
-	if allocs := testing.AllocsPerRun(100, func() { frame(p.Version, assignment.TypeURL, "1", shared) }); allocs > 8 {
+	if allocs := testing.AllocsPerRun(100, func() { encodeResponse(p.Version, assignment.TypeURL, "1", shared) }); allocs > 8 {
 		t.Errorf("a response makes %.0f allocations", allocs)
 	}
 }

@@ -39,7 +39,7 @@ func (w *walk) allow() {
 	list := w.some()
 	w.allowed = list
 	w.policy.Store(&rights{func(_, service string) bool { return slices.Contains(list, service) }})
-	w.s.feed.revised.Set() // as readers do
+	w.s.feed.policyChanged.Set() // as readers do
 }
 
 // reply answers the response of a type, and reports whether there was one.
@@ -58,11 +58,11 @@ func (w *walk) reply(typeURL string) bool {
 // reconnect has the client open another stream, with what it has.
 func (w *walk) reconnect(delta bool) {
 	before := w.envoy
-	w.s.feed.forget(before.follower)
+	w.s.feed.removeSubscriber(before.configSubscriber)
 	w.envoy = follows(w.s)
 	for _, typeURL := range walked {
-		has, i := before.of(typeURL).has, w.of(typeURL)
-		i.ask.typeURL = typeURL
+		has, i := before.subscriptionFor(typeURL).accepted, w.subscriptionFor(typeURL)
+		i.selection.typeURL = typeURL
 		versions := map[string]string{routing.RoutesName: has.Version}
 		if typeURL == routing.ClusterURL {
 			clear(versions)
@@ -71,9 +71,9 @@ func (w *walk) reconnect(delta bool) {
 			}
 		}
 		if delta {
-			i.connect(versions)
+			i.setInitialVersions(versions)
 		} else {
-			i.came = has.Version
+			i.initialVersion = has.Version
 		}
 		w.watch(typeURL)
 	}
@@ -88,8 +88,8 @@ func (w *walk) step() {
 	case 3:
 		time.Sleep(time.Duration(w.r.IntN(3000)) * time.Millisecond)
 	case 4:
-		w.watch(typeURL)                                       // asks again
-		w.s.RouteStanding(fleet.Route{Host: "a", Prefix: "/"}) // which is computed once for each state
+		w.watch(typeURL)                                        // asks again
+		w.s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"}) // which is computed once for each state
 	case 5:
 		if len(w.rejected) == 0 { // another server would not know what it rejects
 			w.reconnect(w.r.IntN(2) == 0)
@@ -102,7 +102,7 @@ func (w *walk) step() {
 
 // ends checks what the client has once there is nothing more to send.
 func (w *walk) ends() {
-	for quiet := 0; quiet < 3; time.Sleep(routesWait) {
+	for quiet := 0; quiet < 3; time.Sleep(maxRouteDelay) {
 		if quiet++; w.reply(walked[0]) || w.reply(walked[1]) {
 			quiet = 0
 		}
@@ -112,7 +112,7 @@ func (w *walk) ends() {
 	})
 	for _, typeURL := range walked {
 		var has []string
-		for _, r := range w.of(typeURL).has.Resources {
+		for _, r := range w.subscriptionFor(typeURL).accepted.Resources {
 			if typeURL == routing.ClusterURL || !slices.Contains(w.rejected, r.Name) { // sent before the cluster was rejected
 				has = append(has, r.Name)
 			}
@@ -122,7 +122,7 @@ func (w *walk) ends() {
 		}
 	}
 	for _, name := range want {
-		if st := w.s.RouteStanding(fleet.Route{Host: name, Prefix: "/"}); st.Have != 1 || st.Of != 1 {
+		if st := w.s.RouteAckStatus(fleet.Route{Host: name, Prefix: "/"}); st.Have != 1 || st.Of != 1 {
 			w.t.Errorf("%d of %d clients have the route to %s", st.Have, st.Of, name)
 		}
 	}

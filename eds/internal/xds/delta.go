@@ -17,41 +17,41 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 	if req.GetTypeUrl() == "" {
 		req.TypeUrl = s.defaultType
 	}
-	if isRouted(req.GetTypeUrl()) {
+	if isConfigType(req.GetTypeUrl()) {
 		initial := req.GetInitialResourceVersions()
 		req.InitialResourceVersions = nil
-		err := s.asks(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
-			request{names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe()}.judging(req.GetErrorDetail()))
+		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
+			requestInfo{names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe()}.withErrorDetail(req.GetErrorDetail()))
 		if err == nil {
-			s.other.initial = initial
+			s.config.initial = initial
 		}
 		return err
 	}
-	asks := asked{
+	staged := stagedRequest{
 		names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe(), initial: req.GetInitialResourceVersions(),
 	}
 	req.ResourceNamesSubscribe, req.ResourceNamesUnsubscribe, req.InitialResourceVersions = nil, nil, nil
-	if !served(req.GetTypeUrl()) {
-		return s.beside(req.GetTypeUrl(), req.GetNode(), asks.names, true)
+	if !isServed(req.GetTypeUrl()) {
+		return s.onUnservedType(req.GetTypeUrl(), req.GetNode(), staged.names, true)
 	}
-	node, err := s.meet(req.GetNode())
+	node, err := s.identifyNode(req.GetNode())
 	if err != nil {
 		return err
 	}
-	if err := s.ask(asks); err != nil {
+	if err := s.stageSubscription(staged); err != nil {
 		return err
 	}
-	r := request{node: node, names: asks.names, dropped: asks.dropped, verdict: verdictSubscribe}
+	r := requestInfo{node: node, names: staged.names, dropped: staged.dropped, verdict: verdictSubscribe}
 	if e := req.GetErrorDetail(); e != nil {
-		reason := s.why(req.GetResponseNonce(), e.GetMessage())
+		reason := s.nackReason(req.GetResponseNonce(), e.GetMessage())
 		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
 		r.names = sent.Names()
 	} else if sent, ok := s.client.Acks.Ack(req.GetResponseNonce()); ok {
 		r.verdict, r.version, r.names = verdictACK, sent.Version, sent.Names()
-		s.finish(sent)
+		s.afterAck(sent)
 	}
-	s.heard(r)
+	s.recordRequest(r)
 	return nil
 }
 
@@ -59,16 +59,16 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 // before each request and closes after it has canceled every watch. The Watcher ensures that the channel holds at most
 // one response with assignments.
 func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
-	if isRouted(req.GetTypeUrl()) {
-		return s.followDelta(req, sub, out)
+	if isConfigType(req.GetTypeUrl()) {
+		return s.watchConfigDelta(req, sub, out)
 	}
-	if !served(req.GetTypeUrl()) {
-		s.sendMissingDelta(req, out)
+	if !isServed(req.GetTypeUrl()) {
+		s.sendEmptyDeltaReply(req, out)
 		return nil, nil
 	}
-	return s.interest(s.deltaChange(), func() {
+	return s.watchEndpoints(s.deltaWatchRequest(), func() {
 		select {
-		case out <- deltaResponse{answer{s}, req}:
+		case out <- deltaResponse{lazyResponse{s}, req}:
 		default: // This cannot happen, because the channel has room for two responses per type.
 		}
 	})
@@ -77,51 +77,51 @@ func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscri
 // deltaWatchRequest applies the staged request to the subscription, and returns the resulting change. A name that is
 // subscribed again is also sent again, because the client may have discarded it. On the first request, names that the
 // client already has in their current version are not sent (see initial_resource_versions in DeltaDiscoveryRequest).
-func (s *stream) deltaChange() resources.WatchRequest {
-	s.subscribed.change(&s.server.names, s.asked.names, s.asked.dropped)
-	ch := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.of(s.asked.finish), Rest: s.asked.rest}
+func (s *stream) deltaWatchRequest() resources.WatchRequest {
+	s.subscribed.change(&s.server.names, s.staged.names, s.staged.dropped)
+	change := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.filter(s.staged.resend), Rest: s.staged.cooldown}
 	if !s.started {
 		// A warming cluster needs its endpoints even if the client already has them.
 		for _, name := range s.warming {
-			delete(s.asked.initial, name)
+			delete(s.staged.initial, name)
 		}
 		s.warming = nil
-		ch.Initial, ch.Priors = s.asked.initial, true
+		change.Initial, change.Priors = s.staged.initial, true
 		// A wildcard client waits for a response even if there are no resources.
-		ch.Due = ch.All && len(ch.Initial) == 0
+		change.Due = change.All && len(change.Initial) == 0
 	}
-	ch.Add = make([]string, 0, len(s.asked.names))
-	for _, name := range s.asked.names {
+	change.Add = make([]string, 0, len(s.staged.names))
+	for _, name := range s.staged.names {
 		if s.subscribed.names.Has(name) {
-			ch.Add = append(ch.Add, name)
+			change.Add = append(change.Add, name)
 		}
 	}
-	for _, name := range s.asked.dropped {
+	for _, name := range s.staged.dropped {
 		if name != resources.Wildcard && !s.subscribed.names.Has(name) {
-			ch.Remove = append(ch.Remove, name)
-			if ch.All { // The wildcard still covers the name, and the client expects to be sent its content.
-				ch.Resend = append(ch.Resend, name)
+			change.Remove = append(change.Remove, name)
+			if change.All { // The wildcard still covers the name, and the client expects to be sent its content.
+				change.Resend = append(change.Resend, name)
 			}
 		}
 	}
-	s.asked = asked{} // The staged request has been consumed.
-	return ch
+	s.staged = stagedRequest{} // The staged request has been consumed.
+	return change
 }
 
 // OnStreamDeltaResponse records the response that go-control-plane is about to send.
 func (s *stream) OnStreamDeltaResponse(_ int64, _ *discoveryv3.DeltaDiscoveryRequest, resp *discoveryv3.DeltaDiscoveryResponse) {
-	if isRouted(resp.GetTypeUrl()) {
-		s.other.nonces[resp.GetTypeUrl()] = resp.GetNonce()
+	if isConfigType(resp.GetTypeUrl()) {
+		s.config.nonces[resp.GetTypeUrl()] = resp.GetNonce()
 		return
 	}
-	if served(resp.GetTypeUrl()) {
-		s.pushed(resp.GetNonce(), false)
+	if isServed(resp.GetTypeUrl()) {
+		s.recordSent(resp.GetNonce(), false)
 	}
 }
 
 // deltaResponse is a delta response with the assignments that the client does not have yet.
 type deltaResponse struct {
-	answer
+	lazyResponse
 	req *discoveryv3.DeltaDiscoveryRequest
 }
 

@@ -17,14 +17,14 @@ import (
 
 // envoy follows clusters and routes without a network, and answers when it is told to.
 type envoy struct {
-	*follower
+	*configSubscriber
 	got map[string]routing.Set // responses that it has not answered, by type
 }
 
 func follows(s *Server) *envoy {
 	account, _ := s.ledger.Open(ledger.TransportADS, "10.0.0.1:1", time.Now())
-	e := &envoy{&follower{feed: s.feed, client: account}, make(map[string]routing.Set)}
-	s.feed.join(e.follower)
+	e := &envoy{&configSubscriber{feed: s.feed, client: account}, make(map[string]routing.Set)}
+	s.feed.addSubscriber(e.configSubscriber)
 	return e
 }
 
@@ -47,9 +47,9 @@ func feeding(t *testing.T, test func(t *testing.T, s *Server, open func() *envoy
 }
 
 func (e *envoy) watch(typeURL string) {
-	e.feed.watch(e.follower, typeURL, func(i *interest) { i.asks(ask{typeURL: typeURL, all: true}) }, func(next routing.Set) {
+	e.feed.watch(e.configSubscriber, typeURL, func(i *configSubscription) { i.setSelection(selection{typeURL: typeURL, all: true}) }, func(next routing.Set) {
 		go func() { // as the stream's goroutine does
-			e.push(typeURL, next)
+			e.buildResponse(typeURL, next)
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			e.got[typeURL] = next
@@ -65,7 +65,7 @@ func (e *envoy) answer(t *testing.T, typeURL string, rejects bool) {
 		t.Fatalf("no response of %s", typeURL)
 	}
 	delete(e.got, typeURL)
-	e.judge(typeURL, rejects, "no")
+	e.recordVerdict(typeURL, rejects, "no")
 	e.watch(typeURL)
 }
 
@@ -74,7 +74,7 @@ func (e *envoy) sent(typeURL string) (names []string) {
 	synctest.Wait()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, r := range e.of(typeURL).sent.Resources {
+	for _, r := range e.subscriptionFor(typeURL).sent.Resources {
 		names = append(names, r.Name)
 	}
 	return names
@@ -140,10 +140,10 @@ func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T
 		e.answer(t, routing.ClusterURL, false)
 		updates(s, "bad") // a leaves
 		clusters(e, "bad")
-		time.Sleep(answerWait / 2)
+		time.Sleep(ackTimeout / 2)
 		updates(s, "bad", "c")
 		clusters(e, "bad")
-		time.Sleep(answerWait)
+		time.Sleep(ackTimeout)
 		clusters(e, "bad", "c")
 		time.Sleep(time.Minute)
 		updates(s, "bad", "c", "d")
@@ -159,7 +159,7 @@ func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T
 func TestRoutesFollowClustersThatWereRejectedTogether(t *testing.T) {
 	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
 		e := open()
-		e.of(routing.ClusterURL).came = "1-1-another"
+		e.subscriptionFor(routing.ClusterURL).initialVersion = "1-1-another"
 		for _, names := range [][]string{{"a", "bad"}, {"a", "b", "bad"}} {
 			updates(s, names...)
 			e.answer(t, routing.ClusterURL, true)
@@ -175,7 +175,7 @@ func TestRoutesFollowClustersThatWereRejectedTogether(t *testing.T) {
 func reaches(t *testing.T, s *Server, name string, want bool) {
 	t.Helper()
 	synctest.Wait()
-	if st := s.Standings(name).At(service(name, hostA).Endpoints[0].Addr); st.Acked() != want {
+	if st := s.ServiceAcks(name).At(service(name, hostA).Endpoints[0].Addr); st.Acked() != want {
 		t.Errorf("the client stands at %+v for %s, want %t", st, name, want)
 	}
 }
@@ -219,7 +219,7 @@ func TestHoldersOfARouteAreCounted(t *testing.T) {
 		holders := func(host string, have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.RouteStanding(fleet.Route{Host: host, Prefix: "/"}); st.Have != have || st.Of != of || len(st.Behind) != of-have {
+			if st := s.RouteAckStatus(fleet.Route{Host: host, Prefix: "/"}); st.Have != have || st.Of != of || len(st.Behind) != of-have {
 				t.Errorf("%d of %d have the route to %s, %q are behind, want %d of %d", st.Have, st.Of, host, st.Behind, have, of)
 			}
 		}
@@ -235,7 +235,7 @@ func TestHoldersOfARouteAreCounted(t *testing.T) {
 		updates(s, "a", "b")
 		holders("a", 2, 2)
 		holders("b", 0, 2)
-		s.feed.forget(second.follower)
+		s.feed.removeSubscriber(second.configSubscriber)
 		holders("b", 0, 1)
 		holders("none", 0, 0)
 		updates(s, "b")
@@ -252,7 +252,7 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 		holders := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.ClusterStanding("a"); st.Have != have || st.Of != of {
+			if st := s.ClusterAckStatus("a"); st.Have != have || st.Of != of {
 				t.Errorf("%d of %d have the cluster, want %d of %d", st.Have, st.Of, have, of)
 			}
 		}
@@ -266,14 +266,14 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 		} {
 			change()
 			s.Update(settled(another))
-			if st := s.ClusterStanding("a"); st.Acked() {
+			if st := s.ClusterAckStatus("a"); st.Acked() {
 				t.Errorf("%s: all have the cluster at the moment in which it changes", what)
 			}
 			holders(0, 1)
 			e.answer(t, routing.ClusterURL, false)
 			holders(1, 1)
 		}
-		if st := s.ClusterStanding("none"); st.Of != 0 {
+		if st := s.ClusterAckStatus("none"); st.Of != 0 {
 			t.Errorf("%d clients follow a cluster that does not exist", st.Of)
 		}
 	})
@@ -286,7 +286,7 @@ func TestClientWithoutTheRouteIsBehind(t *testing.T) {
 		standing := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.Standings("a").At(service("a", hostA).Endpoints[0].Addr); st.Have != have || st.Of != of {
+			if st := s.ServiceAcks("a").At(service("a", hostA).Endpoints[0].Addr); st.Have != have || st.Of != of {
 				t.Errorf("%d of %d have the endpoint, want %d of %d", st.Have, st.Of, have, of)
 			}
 		}
@@ -306,18 +306,18 @@ func BenchmarkRouteStanding(b *testing.B) {
 		list = append(list, service("s"+string(rune('a'+i%26))+time.Duration(i).String(), hostA))
 	}
 	s.feed.update(settled(list...))
-	s.feed.take(<-s.feed.snapshots)
+	s.feed.applySnapshot(<-s.feed.snapshots)
 	for range 1000 {
 		e := follows(s)
-		s.feed.watch(e.follower, routing.RoutesURL, func(i *interest) { i.asks(ask{typeURL: routing.RoutesURL, all: true}) }, func(next routing.Set) {})
-		e.push(routing.RoutesURL, s.feed.latest().Hosts)
-		e.judge(routing.RoutesURL, false, "")
+		s.feed.watch(e.configSubscriber, routing.RoutesURL, func(i *configSubscription) { i.setSelection(selection{typeURL: routing.RoutesURL, all: true}) }, func(next routing.Set) {})
+		e.buildResponse(routing.RoutesURL, s.feed.latestTable().Hosts)
+		e.recordVerdict(routing.RoutesURL, false, "")
 	}
 	b.Run("all routes", func(b *testing.B) {
 		for b.Loop() {
-			s.feed.moves.Add(1)
+			s.feed.generation.Add(1)
 			for i := range list {
-				if st := s.RouteStanding(fleet.Route{Host: list[i].Name, Prefix: "/"}); !st.Acked() {
+				if st := s.RouteAckStatus(fleet.Route{Host: list[i].Name, Prefix: "/"}); !st.Acked() {
 					b.Fatal(st)
 				}
 			}

@@ -54,7 +54,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(append([]byte(http2.ClientPreface), 0, 0, 9, 0, 8, 0, 0, 0, 1, 3, 0, 0, 255, 255, 0, 0, 0, 0), uint64(2))
 	f.Fuzz(func(t *testing.T, sent []byte, seed uint64) {
 		room, random := fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), rand.New(rand.NewPCG(seed, 0))
-		m := newMeter(fed{r: bytes.NewReader(sent)}, room, func() {})
+		m := newMeteredConn(fed{r: bytes.NewReader(sent)}, room, func() {})
 		var got []byte
 		for {
 			p := make([]byte, 1+random.IntN(50))
@@ -98,14 +98,14 @@ func TestIncompleteMessagesAreBounded(t *testing.T) {
 		}
 	})
 	go func() { _, _ = conn.Write(sent) }()
-	must(t, conn.SetReadDeadline(time.Now().Add(3*messageWait)))
+	must(t, conn.SetReadDeadline(time.Now().Add(3*budgetTimeout)))
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the connection is not closed")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), messageWait)
+	ctx, cancel := context.WithTimeout(t.Context(), budgetTimeout)
 	defer cancel()
-	must(t, s.room.Take(ctx, fleet.PartyOf("127.0.0.1:1"), room)) // all of it is there again
-	s.room.Give(fleet.PartyOf("127.0.0.1:1"), room)
+	must(t, s.requestBudget.Take(ctx, fleet.PartyOf("127.0.0.1:1"), room)) // all of it is there again
+	s.requestBudget.Give(fleet.PartyOf("127.0.0.1:1"), room)
 	honest := openADS(t, s.conn)
 	honest.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{"a"}})
 	_, err = honest.recv()

@@ -11,12 +11,12 @@ import (
 
 // warnIfGRPCServer logs a warning, once per stream, if the client is an xDS-enabled gRPC server. rollcall does not
 // provide listeners for servers, so such an application would silently wait forever without accepting connections.
-func (s *stream) warnServer(listeners []string) {
-	if !s.grpc || s.other.serves {
+func (s *stream) warnIfGRPCServer(listeners []string) {
+	if !s.grpc || s.config.warnedGRPCServer {
 		return
 	}
-	if i := slices.IndexFunc(listeners, ofServer); i >= 0 {
-		s.other.serves = true
+	if i := slices.IndexFunc(listeners, isServerListener); i >= 0 {
+		s.config.warnedGRPCServer = true
 		s.server.logRefusal("gRPC server never serves: it waits for settings over xDS, which rollcall has for clients only; create it with grpc.NewServer and not xds.NewGRPCServer",
 			"node", sanitize.Shorten(s.id, ledger.MaxNode), "listener", sanitize.Shorten(listeners[i], ledger.MaxNode))
 	}
@@ -25,7 +25,7 @@ func (s *stream) warnServer(listeners []string) {
 // isServerListener reports whether a listener name belongs to a gRPC server rather than to a client's target. A server
 // builds the name from a template in its bootstrap and its listening address (gRFC A36), as in
 // "grpc/server?xds.resource.listening_address=0.0.0.0:50051".
-func ofServer(listener string) bool {
+func isServerListener(listener string) bool {
 	_, err := netip.ParseAddrPort(listener[strings.LastIndexAny(listener, "/=")+1:])
 	return err == nil
 }

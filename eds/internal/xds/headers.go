@@ -13,27 +13,27 @@ import (
 // gRPC keeps a stream's headers in memory for as long as the stream is open. The limit per header list multiplied by
 // the limit on streams would allow gigabytes, so all header lists also share a total budget.
 const (
-	freeHeaders   = 2 << 10  // Bytes per stream that are not charged. Envoy sends less than this.
-	allHeaders    = 64 << 20 // Total bytes that all streams may use beyond their free allowance.
-	headerField   = 64       // Memory that a header field uses in addition to its text, in bytes.
-	headerWaiters = 10_000   // Limits concurrent requests to the budget. None of them actually waits.
+	freeHeaderBytes     = 2 << 10  // Bytes per stream that are not charged. Envoy sends less than this.
+	maxTotalHeaderBytes = 64 << 20 // Total bytes that all streams may use beyond their free allowance.
+	headerFieldOverhead = 64       // Memory that a header field uses in addition to its text, in bytes.
+	maxHeaderWaiters    = 10_000   // Limits concurrent requests to the budget. None of them actually waits.
 )
 
 // limitHeaders returns an interceptor that rejects streams whose headers do not fit in the budget.
-func (s *Server) boundHeaders() grpc.StreamServerInterceptor {
-	room := fairsem.New(fairsem.Options{Total: allHeaders, Waiting: headerWaiters})
+func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
+	budget := fairsem.New(fairsem.Options{Total: maxTotalHeaderBytes, Waiting: maxHeaderWaiters})
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		size := headerSize(stream) - freeHeaders
+		size := headerSize(stream) - freeHeaderBytes
 		if size <= 0 {
 			return handler(srv, stream)
 		}
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
-		if room.Take(stream.Context(), from, size) != nil {
+		if budget.Take(stream.Context(), from, size) != nil {
 			s.opts.Refused(refusedBytes)
-			return status.Errorf(codes.ResourceExhausted, "the header fields of all streams take too much: send less than %d bytes", freeHeaders)
+			return status.Errorf(codes.ResourceExhausted, "the header fields of all streams take too much: send less than %d bytes", freeHeaderBytes)
 		}
-		defer room.Give(from, size)
+		defer budget.Give(from, size)
 		return handler(srv, stream)
 	}
 }
@@ -42,9 +42,9 @@ func (s *Server) boundHeaders() grpc.StreamServerInterceptor {
 func headerSize(stream grpc.ServerStream) (n int64) {
 	fields, _ := metadata.FromIncomingContext(stream.Context())
 	for name, values := range fields {
-		n += int64(len(name)) + headerField
+		n += int64(len(name)) + headerFieldOverhead
 		for _, v := range values {
-			n += int64(len(v)) + headerField
+			n += int64(len(v)) + headerFieldOverhead
 		}
 	}
 	return n

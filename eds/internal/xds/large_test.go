@@ -108,7 +108,7 @@ func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			all := halves(t, tt.write)
 			for _, most := range []int{1, 7, 100, len(all)} {
-				m := newMeter(fed{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
+				m := newMeteredConn(fed{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
 				var got bytes.Buffer
 				if _, err := io.CopyBuffer(&got, struct{ io.Reader }{m}, make([]byte, most)); err != nil {
 					t.Fatal(err)
@@ -116,11 +116,11 @@ func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 				if !bytes.Equal(got.Bytes(), all) {
 					t.Error("what is read is not what was sent")
 				}
-				if m.taken != tt.want {
-					t.Errorf("%d bytes count, want %d", m.taken, tt.want)
+				if m.reserved != tt.want {
+					t.Errorf("%d bytes count, want %d", m.reserved, tt.want)
 				}
 				must(t, m.Close())
-				if m.taken != 0 {
+				if m.reserved != 0 {
 					t.Error("it keeps its share when it is closed")
 				}
 			}
@@ -137,7 +137,7 @@ func TestReportOfManyLocalitiesTakesNoLongTime(t *testing.T) {
 	many.Endpoints[0].Locality.Zone = "a"
 	s := start(t, Options{})
 	s.Update(settled(many))
-	report := loadstats.Service{Name: "web", Places: make([]loadstats.Counted, maxCounted)}
+	report := loadstats.Service{Name: "web", Places: make([]loadstats.Counted, maxReportEntries)}
 	report.Places[0].At.Zone = "a"
 	for i := range report.Places[1:] {
 		report.Places[1+i].At.Zone = strconv.Itoa(i)
@@ -147,7 +147,7 @@ func TestReportOfManyLocalitiesTakesNoLongTime(t *testing.T) {
 		one := report
 		one.Places = slices.Clone(report.Places) // of which it leaves out some
 		began := time.Now()
-		if known := s.believed("", []loadstats.Service{one}); len(known) != 1 || len(known[0].Places) != 1 {
+		if known := s.filterReport("", []loadstats.Service{one}); len(known) != 1 || len(known[0].Places) != 1 {
 			t.Errorf("it believes %+v", known)
 		}
 		least = min(least, time.Since(began))

@@ -128,14 +128,14 @@ func TestClientThatGoesToAnotherServerReceivesNothingThatItHas(t *testing.T) {
 }
 
 func TestFormsOfAssignmentsAreBounded(t *testing.T) {
-	f := newForms(Options{})
-	for i := range 2 * maxForms {
-		u := f.of(using(t, []any{fmt.Sprint("tag-", i)}))
-		if all := u == (assignment.MetadataFilter{}); all != (i >= maxForms) {
+	f := newMetadataFilters(Options{})
+	for i := range 2 * maxMetadataFilters {
+		u := f.forNode(using(t, []any{fmt.Sprint("tag-", i)}))
+		if all := u == (assignment.MetadataFilter{}); all != (i >= maxMetadataFilters) {
 			t.Errorf("client %d receives all metadata: %t", i, all)
 		}
 	}
-	if f.of(using(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
+	if f.forNode(using(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
 		t.Error("a form that is known is refused")
 	}
 }

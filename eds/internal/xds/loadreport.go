@@ -19,31 +19,31 @@ import (
 
 // Numbers of the relevant fields, and of the messages that contain them.
 const (
-	reportNode    protowire.Number = 1 // In LoadStatsRequest.
-	reportCluster protowire.Number = 2
+	fieldReportNode    protowire.Number = 1 // In LoadStatsRequest.
+	fieldReportCluster protowire.Number = 2
 
-	inClusterName    protowire.Number = 1 // In ClusterStats.
-	inClusterPlaces  protowire.Number = 2
-	inClusterService protowire.Number = 6 // The EDS service name, if it differs from the cluster name.
+	fieldClusterName       protowire.Number = 1 // In ClusterStats.
+	fieldClusterLocalities protowire.Number = 2
+	fieldClusterService    protowire.Number = 6 // The EDS service name, if it differs from the cluster name.
 
-	inLocalityPlace    protowire.Number = 1 // In UpstreamLocalityStats.
-	inLocalityEndpoint protowire.Number = 7
+	fieldStatsLocality  protowire.Number = 1 // In UpstreamLocalityStats.
+	fieldStatsEndpoints protowire.Number = 7
 
-	inEndpointAddress protowire.Number = 1 // In UpstreamEndpointStats.
+	fieldEndpointAddress protowire.Number = 1 // In UpstreamEndpointStats.
 
-	countGood   protowire.Number = 2 // In UpstreamLocalityStats and UpstreamEndpointStats.
-	countActive protowire.Number = 3
-	countFailed protowire.Number = 4
+	fieldSuccessful protowire.Number = 2 // In UpstreamLocalityStats and UpstreamEndpointStats.
+	fieldInProgress protowire.Number = 3
+	fieldFailed     protowire.Number = 4
 
-	addressSocket protowire.Number = 1 // In Address.
-	socketIP      protowire.Number = 2 // In SocketAddress.
-	socketPort    protowire.Number = 3
+	fieldSocketAddress protowire.Number = 1 // In Address.
+	fieldSocketIP      protowire.Number = 2 // In SocketAddress.
+	fieldSocketPort    protowire.Number = 3
 )
 
 const (
 	// Maximum number of services, localities and endpoints read from one report. The rest is ignored.
-	maxCounted = 50_000
-	maxCount   = 1 << 32 // Each request counter is capped at this value, so that sums cannot overflow.
+	maxReportEntries = 50_000
+	maxCounterValue  = 1 << 32 // Each request counter is capped at this value, so that sums cannot overflow.
 )
 
 // loadReport holds the relevant parts of a LoadStatsRequest.
@@ -51,15 +51,15 @@ type loadReport struct {
 	node     *corev3.Node // Present in the first report. Some gRPC clients send it in every report.
 	counting loadstats.Counting
 	services []loadstats.Service
-	places   []loadstats.Counted // Counts by endpoint or locality. Each service refers to a subslice.
-	counted  int                 // Number of services and counts read so far.
+	counts   []loadstats.Counted // Counts by endpoint or locality. Each service refers to a subslice.
+	entries  int                 // Number of services and counts read so far.
 
 	buffers *sync.Pool // Pool of buffers for counts. It may be nil.
 }
 
 // getBuffer returns a pooled buffer for counts, or nil. Pooling matters because reports may contain 100,000 counts per
 // second.
-func (r *loadReport) take() []loadstats.Counted {
+func (r *loadReport) getBuffer() []loadstats.Counted {
 	if r.buffers != nil {
 		if b, ok := r.buffers.Get().(*[]loadstats.Counted); ok {
 			return (*b)[:0]
@@ -69,22 +69,22 @@ func (r *loadReport) take() []loadstats.Counted {
 }
 
 // release returns the buffer to the pool and clears the report, so that no memory is retained between reports.
-func (r *loadReport) give() {
-	r.buffers.Put(new(r.places))
+func (r *loadReport) release() {
+	r.buffers.Put(new(r.counts))
 	*r = loadReport{buffers: r.buffers}
 }
 
 func (r *loadReport) read(b []byte) error {
-	*r = loadReport{buffers: r.buffers, places: r.take()}
+	*r = loadReport{buffers: r.buffers, counts: r.getBuffer()}
 	return eachField(b, func(f wireField) (err error) {
 		switch {
 		case f.typ != protowire.BytesType:
-		case f.num == reportNode:
+		case f.num == fieldReportNode:
 			if r.node, err = readNode(f.bytes(), r.node); err == nil {
 				r.counting, err = countingOf(r.node, f.bytes())
 			}
-		case f.num == reportCluster:
-			err = r.cluster(f.bytes())
+		case f.num == fieldReportCluster:
+			err = r.readCluster(f.bytes())
 		}
 		return err
 	})
@@ -92,11 +92,11 @@ func (r *loadReport) read(b []byte) error {
 
 // Numbers of the fields that lead from a node to its Envoy version.
 const (
-	nodeBuild      protowire.Number = 8 // In Node.
-	buildVersion   protowire.Number = 1 // In BuildVersion.
-	versionMajor   protowire.Number = 1 // In SemanticVersion.
-	versionMinor   protowire.Number = 2
-	countsInFlight                  = 37 // Envoy 1.37 is the first to report endpoints that have no new requests.
+	fieldNodeBuild       protowire.Number = 8 // In Node.
+	fieldBuildVersion    protowire.Number = 1 // In BuildVersion.
+	fieldMajor           protowire.Number = 1 // In SemanticVersion.
+	fieldMinor           protowire.Number = 2
+	minMinorWithInFlight                  = 37 // Envoy 1.37 is the first to report endpoints that have no new requests.
 )
 
 // countingOf determines how a client counts requests, from its decoded node and the encoded form of that node.
@@ -105,71 +105,71 @@ func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
 		return loadstats.ByLocality, nil
 	}
 	var major, minor uint64
-	err := within(encoded, []protowire.Number{nodeBuild, buildVersion}, func(f wireField) {
+	err := eachNestedField(encoded, []protowire.Number{fieldNodeBuild, fieldBuildVersion}, func(f wireField) {
 		n, _ := protowire.ConsumeVarint(f.value)
 		switch {
 		case f.typ != protowire.VarintType:
-		case f.num == versionMajor:
+		case f.num == fieldMajor:
 			major = n
-		case f.num == versionMinor:
+		case f.num == fieldMinor:
 			minor = n
 		}
 	})
-	if major == 1 && minor < countsInFlight {
+	if major == 1 && minor < minMinorWithInFlight {
 		return loadstats.NewRequests, err
 	}
 	return loadstats.ByEndpoint, err
 }
 
 // eachNestedField calls read for each field of the nested message at path.
-func within(b []byte, path []protowire.Number, read func(wireField)) error {
+func eachNestedField(b []byte, path []protowire.Number, read func(wireField)) error {
 	return eachField(b, func(f wireField) error {
 		switch {
 		case len(path) == 0:
 			read(f)
 		case f.num == path[0] && f.typ == protowire.BytesType:
-			return within(f.bytes(), path[1:], read)
+			return eachNestedField(f.bytes(), path[1:], read)
 		}
 		return nil
 	})
 }
 
-func (r *loadReport) cluster(b []byte) error {
-	if r.counted >= maxCounted {
+func (r *loadReport) readCluster(b []byte) error {
+	if r.entries >= maxReportEntries {
 		return nil
 	}
-	r.counted++
+	r.entries++
 	var name, service string
-	from := len(r.places)
+	from := len(r.counts)
 	err := eachField(b, func(f wireField) error {
 		switch {
 		case f.typ != protowire.BytesType:
-		case f.num == inClusterName:
+		case f.num == fieldClusterName:
 			name = sanitize.Clip(string(f.bytes()), maxNameLen)
-		case f.num == inClusterService:
+		case f.num == fieldClusterService:
 			service = sanitize.Clip(string(f.bytes()), maxNameLen)
-		case f.num == inClusterPlaces:
-			return r.locality(f.bytes())
+		case f.num == fieldClusterLocalities:
+			return r.readLocality(f.bytes())
 		}
 		return nil
 	})
-	r.services = append(r.services, loadstats.Service{Name: cmp.Or(service, name), Places: r.places[from:len(r.places):len(r.places)]})
+	r.services = append(r.services, loadstats.Service{Name: cmp.Or(service, name), Places: r.counts[from:len(r.counts):len(r.counts)]})
 	return err
 }
 
 // readLocality reads the counts of a locality's endpoints, or of the locality as a whole if it lists no endpoints.
-func (r *loadReport) locality(b []byte) error {
-	var whole loadstats.Counted
-	var place corev3.Locality
-	single := false
+func (r *loadReport) readLocality(b []byte) error {
+	var total loadstats.Counted
+	var locality corev3.Locality
+	hasEndpoints := false
 	err := eachField(b, func(f wireField) error {
 		switch {
 		case f.typ == protowire.VarintType:
-			count(&whole.Count, f)
-		case f.typ == protowire.BytesType && f.num == inLocalityPlace && len(f.bytes()) <= maxPlace:
-			return proto.Unmarshal(f.bytes(), &place)
-		case f.typ == protowire.BytesType && f.num == inLocalityEndpoint:
-			single = true
+			addCounter(&total.Count, f)
+		case f.typ == protowire.BytesType && f.num == fieldStatsLocality && len(f.bytes()) <= maxLocality:
+			return proto.Unmarshal(f.bytes(), &locality)
+		case f.typ == protowire.BytesType && f.num == fieldStatsEndpoints:
+			hasEndpoints = true
 			e, err := readEndpointLoad(f.bytes())
 			if e.Addr.IsValid() {
 				r.add(e)
@@ -178,18 +178,18 @@ func (r *loadReport) locality(b []byte) error {
 		}
 		return nil
 	})
-	if !single {
-		whole.At = fleet.Locality{Region: place.GetRegion(), Zone: place.GetZone()}
-		r.add(whole)
+	if !hasEndpoints {
+		total.At = fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}
+		r.add(total)
 	}
 	return err
 }
 
 // add records the counts of an endpoint or locality, unless they are all zero.
 func (r *loadReport) add(c loadstats.Counted) {
-	if c.Count != (loadstats.Count{}) && r.counted < maxCounted {
-		r.places = append(r.places, c)
-		r.counted++
+	if c.Count != (loadstats.Count{}) && r.entries < maxReportEntries {
+		r.counts = append(r.counts, c)
+		r.entries++
 	}
 }
 
@@ -197,8 +197,8 @@ func readEndpointLoad(b []byte) (e loadstats.Counted, err error) {
 	err = eachField(b, func(f wireField) (err error) {
 		switch {
 		case f.typ == protowire.VarintType:
-			count(&e.Count, f)
-		case f.typ == protowire.BytesType && f.num == inEndpointAddress:
+			addCounter(&e.Count, f)
+		case f.typ == protowire.BytesType && f.num == fieldEndpointAddress:
 			e.Addr, err = readAddress(f.bytes())
 		}
 		return err
@@ -209,16 +209,16 @@ func readEndpointLoad(b []byte) (e loadstats.Counted, err error) {
 // readAddress decodes an Address message. It returns the zero value for anything other than an IP address with a port.
 func readAddress(b []byte) (addr netip.AddrPort, err error) {
 	err = eachField(b, func(f wireField) error {
-		if f.num != addressSocket || f.typ != protowire.BytesType {
+		if f.num != fieldSocketAddress || f.typ != protowire.BytesType {
 			return nil
 		}
 		var ip netip.Addr
 		var port uint64
 		err := eachField(f.bytes(), func(f wireField) error {
 			switch {
-			case f.num == socketIP && f.typ == protowire.BytesType:
+			case f.num == fieldSocketIP && f.typ == protowire.BytesType:
 				ip, _ = netip.ParseAddr(string(f.bytes()))
-			case f.num == socketPort && f.typ == protowire.VarintType:
+			case f.num == fieldSocketPort && f.typ == protowire.VarintType:
 				port, _ = protowire.ConsumeVarint(f.value)
 			}
 			return nil
@@ -233,16 +233,16 @@ func readAddress(b []byte) (addr netip.AddrPort, err error) {
 
 // addCounter adds a request counter field to c. Requests that got no connection count as failed but not as issued, so
 // the number of finished requests is the sum of successes and failures.
-func count(c *loadstats.Count, f wireField) {
+func addCounter(c *loadstats.Count, f wireField) {
 	n, _ := protowire.ConsumeVarint(f.value)
-	n = min(n, maxCount)
+	n = min(n, maxCounterValue)
 	switch f.num {
-	case countGood:
+	case fieldSuccessful:
 		c.Done += n
-	case countFailed:
+	case fieldFailed:
 		c.Done += n
 		c.Failed += n
-	case countActive:
+	case fieldInProgress:
 		c.Active += n
 	}
 }

@@ -66,8 +66,8 @@ func TestLoadReportIsRead(t *testing.T) {
 // A message of a few megabytes must not become hundreds of them.
 func TestLoadReportIsLimitedInServicesToo(t *testing.T) {
 	var r loadReport
-	must(t, r.read(bytes.Repeat([]byte{0x12, 0}, 2*maxCounted)))
-	if len(r.services) != maxCounted {
+	must(t, r.read(bytes.Repeat([]byte{0x12, 0}, 2*maxReportEntries)))
+	if len(r.services) != maxReportEntries {
 		t.Errorf("%d services are read", len(r.services))
 	}
 }

@@ -33,35 +33,35 @@ type loadService struct {
 // StreamLoadStats implements the load reporting service (LRS). A client first sends its node, and starts to report once
 // the server has asked it to.
 func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_StreamLoadStatsServer) error {
-	id, done, err := l.server.admitReports(stream.Context())
+	id, done, err := l.server.admitReporter(stream.Context())
 	if err != nil {
 		return err
 	}
 	defer done()
 	address, _ := peerOf(stream.Context())
-	over := make(chan struct{})
-	l.server.reporters.Store(address, over)
-	defer l.server.reporters.CompareAndDelete(address, over)
-	ask, received, end := latest.New[time.Duration](), make(chan mem.Buffer), make(chan error, 1)
-	go func() { end <- l.server.receiveReports(stream, received) }() // This goroutine runs until the stream ends.
-	r := reporting{server: l.server, id: id, from: fleet.PartyOf(address), ask: ask.Put, loadReport: loadReport{buffers: &l.server.counted}}
+	closed := make(chan struct{})
+	l.server.loadStreams.Store(address, closed)
+	defer l.server.loadStreams.CompareAndDelete(address, closed)
+	intervals, received, recvErr := latest.New[time.Duration](), make(chan mem.Buffer), make(chan error, 1)
+	go func() { recvErr <- l.server.receiveReports(stream, received) }() // This goroutine runs until the stream ends.
+	r := loadReporter{server: l.server, id: id, from: fleet.PartyOf(address), requestInterval: intervals.Put, loadReport: loadReport{buffers: &l.server.reportBuffers}}
 	defer r.leave()
 	for {
 		select {
-		case err := <-end:
+		case err := <-recvErr:
 			return err
-		case <-over:
+		case <-closed:
 			return nil
 		case <-stream.Context().Done():
 			return context.Cause(stream.Context())
 		case b := <-received:
-			r.pause(stream.Context())
+			r.throttle(stream.Context())
 			if err := r.receive(b); err != nil {
 				return err
 			}
-		case every := <-ask:
+		case interval := <-intervals:
 			if err := stream.Send(&loadstatsv3.LoadStatsResponse{
-				SendAllClusters: true, LoadReportingInterval: durationpb.New(every), ReportEndpointGranularity: true,
+				SendAllClusters: true, LoadReportingInterval: durationpb.New(interval), ReportEndpointGranularity: true,
 			}); err != nil {
 				return err
 			}
@@ -71,9 +71,9 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 
 // closeLoadStream closes the load reporting stream of a gRPC client that has closed its discovery stream. grpc-js would
 // keep the stream open, which prevents an otherwise finished process from exiting (seen with 1.14.1).
-func (s *Server) endReports(address string) {
-	if over, ok := s.reporters.LoadAndDelete(address); ok {
-		close(over.(chan struct{}))
+func (s *Server) closeLoadStream(address string) {
+	if closed, ok := s.loadStreams.LoadAndDelete(address); ok {
+		close(closed.(chan struct{}))
 	}
 }
 
@@ -82,9 +82,9 @@ func (s *Server) endReports(address string) {
 func (s *Server) receiveReports(stream loadstatsv3.LoadReportingService_StreamLoadStatsServer, received chan<- mem.Buffer) (err error) {
 	defer s.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	for {
-		var b unread
+		var b rawMessage
 		if err := stream.RecvMsg(&b); err != nil {
-			return ended(err)
+			return ignoreEOF(err)
 		}
 		select {
 		case received <- b.Buffer:
@@ -96,30 +96,30 @@ func (s *Server) receiveReports(stream loadstatsv3.LoadReportingService_StreamLo
 }
 
 // loadReporter holds the state of one load reporting stream.
-type reporting struct {
-	server *Server
-	id     string // The ID in the client's certificate, or else its node ID.
-	from   netip.Addr
-	ask    func(every time.Duration)
-	client *loadstats.Client // Nil until the client has sent its node.
-	last   time.Time         // When the client last sent a message.
+type loadReporter struct {
+	server          *Server
+	id              string // The ID in the client's certificate, or else its node ID.
+	from            netip.Addr
+	requestInterval func(every time.Duration)
+	client          *loadstats.Client // Nil until the client has sent its node.
+	lastMessage     time.Time         // When the client last sent a message.
 	loadReport
 }
 
 // throttle delays a client that reports much more often than requested, because processing reports takes time from all
 // other clients.
-func (r *reporting) pause(ctx context.Context) {
-	if early := time.Until(r.last.Add(loadstats.Soon / 2)); early > 0 {
+func (r *loadReporter) throttle(ctx context.Context) {
+	if early := time.Until(r.lastMessage.Add(loadstats.Soon / 2)); early > 0 {
 		select {
 		case <-ctx.Done():
 		case <-time.After(early):
 		}
 	}
-	r.last = time.Now()
+	r.lastMessage = time.Now()
 }
 
 // receive handles one message. The first message contains the client's node, and each later message contains a report.
-func (r *reporting) receive(b mem.Buffer) error {
+func (r *loadReporter) receive(b mem.Buffer) error {
 	defer b.Free()
 	if err := r.read(b.ReadOnlyData()); err != nil {
 		return status.Errorf(codes.InvalidArgument, "read a load report: %v", err)
@@ -128,8 +128,8 @@ func (r *reporting) receive(b mem.Buffer) error {
 		// Read the clock before the snapshot that filters the report, because Idle draws conclusions from what a report
 		// lacks.
 		now := time.Now()
-		r.client.Report(r.server.believed(r.id, r.services), now)
-		r.give()
+		r.client.Report(r.server.filterReport(r.id, r.services), now)
+		r.release()
 		return nil
 	}
 	if err := checkNode(r.node.GetId()); err != nil {
@@ -137,20 +137,20 @@ func (r *reporting) receive(b mem.Buffer) error {
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	r.id = cmp.Or(r.id, r.node.GetId())
-	place := r.node.GetLocality()
-	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: place.GetRegion(), Zone: place.GetZone()}, r.from, r.ask, r.last)
+	locality := r.node.GetLocality()
+	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}, r.from, r.requestInterval, r.lastMessage)
 	r.client.Counts(r.counting)
 	return nil
 }
 
-func (r *reporting) leave() {
+func (r *loadReporter) leave() {
 	if r.client != nil {
 		r.client.Leave()
 	}
 }
 
 // ignoreEOF returns nil if err means that the client closed the stream normally.
-func ended(err error) error {
+func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
@@ -159,15 +159,15 @@ func ended(err error) error {
 
 // admitReporter authenticates a load reporting client. It returns the ID in the client's certificate, and a function to
 // call when the stream ends.
-func (s *Server) admitReports(ctx context.Context) (id string, done func(), err error) {
+func (s *Server) admitReporter(ctx context.Context) (id string, done func(), err error) {
 	address, state := peerOf(ctx)
-	if id, err = s.named(state); err != nil {
+	if id, err = s.certificateID(state); err != nil {
 		s.logRefusal("stream refused: client certificate is not usable", "peer", address, "err", err)
 		return "", nil, status.Error(codes.Unauthenticated, err.Error())
 	}
-	end := certs.Ends(state)
-	if cut, ok := ctx.Value(cutKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired && !end.IsZero() {
-		timer := time.AfterFunc(time.Until(end), func() { cut(errCutExpired) })
+	expiry := certs.Ends(state)
+	if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired && !expiry.IsZero() {
+		timer := time.AfterFunc(time.Until(expiry), func() { cancelStream(errCertExpired) })
 		return id, func() { timer.Stop() }, nil
 	}
 	return id, func() {}, nil
@@ -175,7 +175,7 @@ func (s *Server) admitReports(ctx context.Context) (id string, done func(), err 
 
 // filterReport removes the services that are unknown or that the client may not read, and the endpoints and localities
 // that a service does not have. A client reports on all its clusters, including those that do not come from rollcall.
-func (s *Server) believed(id string, report []loadstats.Service) []loadstats.Service {
+func (s *Server) filterReport(id string, report []loadstats.Service) []loadstats.Service {
 	snap := s.feed.newest.Load()
 	if snap == nil {
 		return nil
@@ -186,16 +186,16 @@ func (s *Server) believed(id string, report []loadstats.Service) []loadstats.Ser
 	}
 	known, localities := report[:0], make(map[string]map[fleet.Locality]bool)
 	for _, r := range report {
-		of, found := snap.Find(r.Name)
+		service, found := snap.Find(r.Name)
 		if !found || policy != nil && !policy.Allows(id, r.Name) {
 			continue
 		}
 		r.Places = slices.DeleteFunc(r.Places, func(c loadstats.Counted) bool {
 			if c.Addr.IsValid() {
-				return len(of.At(c.Addr)) == 0
+				return len(service.At(c.Addr)) == 0
 			}
 			if localities[r.Name] == nil {
-				localities[r.Name] = localitiesOf(of)
+				localities[r.Name] = localitiesOf(service)
 			}
 			return !localities[r.Name][c.At]
 		})

@@ -24,7 +24,7 @@ const (
 )
 
 // requestInfo holds the details of a discovery request that are logged and recorded.
-type request struct {
+type requestInfo struct {
 	typeURL  string // Empty for assignments.
 	node     string
 	names    []string
@@ -37,25 +37,25 @@ type request struct {
 
 // recordRequest records a request in the ledger and logs it. New clients and NACKs are logged for operators, and
 // everything else at debug level.
-func (s *Server) heard(c *ledger.Account, r request) {
+func (s *Server) recordRequest(c *ledger.Account, r requestInfo) {
 	who, first := s.ledger.RecordRequest(c, r.node, r.verdict == verdictNACK && !r.repeated, time.Now())
 	if first {
 		s.logClient(slog.LevelInfo, "client connected", who, "services", sanitize.Few(r.names))
 	}
 	if r.verdict == verdictNACK && !r.repeated {
 		s.logClient(slog.LevelWarn, "client rejected a response: it keeps what it had before", who,
-			append(r.kind(), "services", sanitize.Few(r.names), "version", r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
+			append(r.typeAttrs(), "services", sanitize.Few(r.names), "version", r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
 		return
 	}
 	if !s.logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	s.logger.Debug("discovery request", append(r.kind(), "node", who.Node, "transport", who.Transport, "peer", who.Peer,
+	s.logger.Debug("discovery request", append(r.typeAttrs(), "node", who.Node, "transport", who.Transport, "peer", who.Peer,
 		"says", r.verdict, "names", sanitize.Few(r.names), "dropped", sanitize.Few(r.dropped), "version", sanitize.Shorten(r.version, maxVersion))...)
 }
 
 // typeAttrs returns the log attribute for the resource type, or nil for assignments.
-func (r request) kind() []any {
+func (r requestInfo) typeAttrs() []any {
 	if r.typeURL == "" {
 		return nil
 	}
@@ -65,13 +65,13 @@ func (r request) kind() []any {
 // The rate limit for log lines about clients. It applies per address, because clients may reconnect with different node
 // IDs.
 const (
-	clientLines = 10 // Lines per second.
-	clientBurst = 200
+	clientLogRate  = 10 // Lines per second.
+	clientLogBurst = 200
 )
 
 // logClient logs a rate-limited message about one client.
 func (s *Server) logClient(level slog.Level, message string, who ledger.Identity, attrs ...any) {
-	s.logWithin(s.talk, fleet.PartyOf(who.Peer), level, message,
+	s.logLimited(s.clientLogLimit, fleet.PartyOf(who.Peer), level, message,
 		append([]any{"node", who.Node, "transport", who.Transport, "peer", who.Peer}, attrs...)...)
 }
 
@@ -87,22 +87,22 @@ func libraryLogger(l *slog.Logger) log.Logger {
 }
 
 // refusalLogRate is the maximum number of refusals logged per second, across all clients.
-const refusalLines = 10
+const refusalLogRate = 10
 
 // logRefusal logs a rate-limited warning about a request that could not be served.
 func (s *Server) logRefusal(message string, attrs ...any) {
-	s.logWithin(s.refusals, netip.Addr{}, slog.LevelWarn, message, attrs...)
+	s.logLimited(s.refusalLogLimit, netip.Addr{}, slog.LevelWarn, message, attrs...)
 }
 
 // logLimited logs a message unless the rate limit for party is exceeded. The next message that is logged says how many
 // were suppressed.
-func (s *Server) logWithin(bound *ratelimit.Table, party netip.Addr, level slog.Level, message string, attrs ...any) {
-	ok, leftOut := bound.Allow(party, time.Now())
+func (s *Server) logLimited(limiter *ratelimit.Table, party netip.Addr, level slog.Level, message string, attrs ...any) {
+	ok, suppressed := limiter.Allow(party, time.Now())
 	if !ok {
 		return
 	}
-	if leftOut > 0 {
-		attrs = append(attrs, "left_out", leftOut)
+	if suppressed > 0 {
+		attrs = append(attrs, "left_out", suppressed)
 	}
 	s.logger.Log(context.Background(), level, message, attrs...)
 }

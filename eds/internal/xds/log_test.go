@@ -62,12 +62,12 @@ func TestLogLinesOfOneAddressAreBounded(t *testing.T) {
 	who := func(peer string) ledger.Identity {
 		return ledger.Identity{Node: "envoy", Transport: ledger.TransportADS, Peer: peer}
 	}
-	for range 2 * clientBurst {
+	for range 2 * clientLogBurst {
 		s.logClient(slog.LevelInfo, "client connected", who("10.0.0.1:1"))
 	}
 	s.logClient(slog.LevelInfo, "client connected", who("10.0.0.2:1"))
-	if n := len(log.with("peer=10.0.0.1:1")); n < clientBurst || n > clientBurst+10*clientLines {
-		t.Errorf("%d lines are logged at once, want %d", n, clientBurst)
+	if n := len(log.with("peer=10.0.0.1:1")); n < clientLogBurst || n > clientLogBurst+10*clientLogRate {
+		t.Errorf("%d lines are logged at once, want %d", n, clientLogBurst)
 	}
 	if n := len(log.with("peer=10.0.0.2:1")); n != 1 {
 		t.Errorf("%d lines of another address are logged, want 1", n)

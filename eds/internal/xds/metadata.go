@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	metadataKey  = "rollcall" // The key in a node's metadata that holds its settings for rollcall.
-	maxMetadata  = 4 << 10    // Maximum size of those settings in bytes.
-	fieldEntries = protowire.Number(1)
-	fieldKey     = protowire.Number(1) // The key of a map entry.
+	metadataKey        = "rollcall" // The key in a node's metadata that holds its settings for rollcall.
+	maxMetadataBytes   = 4 << 10    // Maximum size of those settings in bytes.
+	fieldStructEntries = protowire.Number(1)
+	fieldMapKey        = protowire.Number(1) // The key of a map entry.
 )
 
 // readMetadata extracts rollcall's settings from a node's encoded metadata, and merges them into before. It skips all
@@ -26,7 +26,7 @@ func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
 		if err != nil {
 			return nil, err
 		}
-		if entry.num == fieldEntries && entry.typ == protowire.BytesType && entry.size <= maxMetadata && keyOf(entry.bytes()) == metadataKey {
+		if entry.num == fieldStructEntries && entry.typ == protowire.BytesType && entry.size <= maxMetadataBytes && mapEntryKey(entry.bytes()) == metadataKey {
 			if ours == nil {
 				ours = new(structpb.Struct)
 			}
@@ -51,23 +51,23 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 		} `json:"rollcall"`
 	}
 	uses := new(structpb.Value)
-	if json.Unmarshal(b, &read) != nil || len(read.Rollcall.Uses) > maxMetadata || protojson.Unmarshal(read.Rollcall.Uses, uses) != nil {
+	if json.Unmarshal(b, &read) != nil || len(read.Rollcall.Uses) > maxMetadataBytes || protojson.Unmarshal(read.Rollcall.Uses, uses) != nil {
 		return nil
 	}
-	ours := structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{saidUses: uses}})
+	ours := structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{settingEndpointMetadata: uses}})
 	m.Struct = &structpb.Struct{Fields: map[string]*structpb.Value{metadataKey: ours}}
 	return nil
 }
 
 // nodeSetting returns one of rollcall's settings from a node's metadata, or nil if it is not set.
-func said(node *corev3.Node, what string) *structpb.Value {
-	return node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()[what]
+func nodeSetting(node *corev3.Node, key string) *structpb.Value {
+	return node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()[key]
 }
 
 // deleteNodeSettings removes settings that have already been read, to save memory, because a stream retains its node.
-func forget(node *corev3.Node, what ...string) {
+func deleteNodeSettings(node *corev3.Node, keys ...string) {
 	fields := node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()
-	for _, w := range what {
+	for _, w := range keys {
 		delete(fields, w)
 	}
 	if node != nil && len(fields) == 0 {
@@ -77,26 +77,26 @@ func forget(node *corev3.Node, what ...string) {
 
 // The node settings that describe a client's clusters.
 const (
-	saidPanic = "panic_threshold"
+	settingPanicThreshold = "panic_threshold"
 	// Lists the endpoint metadata that the clusters use: keys of envoy.lb, and "id".
-	saidUses = "endpoint_metadata"
+	settingEndpointMetadata = "endpoint_metadata"
 )
 
 // hasPanicDisabled reports whether a node declares that its clusters have a panic threshold of 0.
-func neverPanics(node *corev3.Node) bool {
-	v := said(node, saidPanic)
+func hasPanicDisabled(node *corev3.Node) bool {
+	v := nodeSetting(node, settingPanicThreshold)
 	_, number := v.GetKind().(*structpb.Value_NumberValue)
 	return number && v.GetNumberValue() == 0
 }
 
 // mapEntryKey returns the key of an encoded map entry, or "" if the entry is malformed.
-func keyOf(b []byte) (key string) {
+func mapEntryKey(b []byte) (key string) {
 	for len(b) > 0 {
 		f, err := nextField(b)
 		if err != nil {
 			return ""
 		}
-		if f.num == fieldKey && f.typ == protowire.BytesType {
+		if f.num == fieldMapKey && f.typ == protowire.BytesType {
 			key = string(f.bytes())
 		}
 		b = b[f.size:]

@@ -49,13 +49,13 @@ func (s *Server) measureClients(w metric.Writer, snap *registry.Snapshot) {
 	}
 	w.Gauge(descExpired, float64(count.Expired))
 	w.Gauge(descNACKs, float64(count.NACKing))
-	responses, bytes := s.Pushed()
+	responses, bytes := s.ResponseStats()
 	w.Counter(descPushes, float64(responses))
 	w.Counter(descPushBytes, float64(bytes))
 	behind, asking := s.ledger.BehindCounts(), s.ledger.SubscriberCounts()
-	for _, of := range snap.Services { // Names that only clients use get no time series.
-		w.Gauge(descBehind, float64(behind[of.Name]), of.Name)
-		w.Gauge(descAsking, float64(asking[of.Name]), of.Name)
+	for _, service := range snap.Services { // Names that only clients use get no time series.
+		w.Gauge(descBehind, float64(behind[service.Name]), service.Name)
+		w.Gauge(descAsking, float64(asking[service.Name]), service.Name)
 	}
 	refusals := snap.Refusals()
 	w.Gauge(descAskedOnly, float64(len(s.ledger.SubscribedNames(func(name string) bool {

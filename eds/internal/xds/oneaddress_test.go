@@ -113,7 +113,7 @@ func TestHeaderFieldsOfAllStreamsAreBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	large := metadata.AppendToOutgoingContext(ctx, "x-large", strings.Repeat("x", 60_000))
-	const fit = allHeaders / 4 / 60_000
+	const fit = maxTotalHeaderBytes / 4 / 60_000
 	open := 0
 	for ; open <= 2*fit; open++ {
 		if err := askOnce(large, conn, node); err != nil {

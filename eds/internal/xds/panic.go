@@ -14,7 +14,7 @@ import (
 var errPanicked = status.Error(codes.Internal, "internal error: the log of this EDS server has the cause")
 
 // recoverStream returns an interceptor that confines a panic to its stream. gRPC would let the panic crash the process.
-func catchStream(c panics.Catcher) grpc.StreamServerInterceptor {
+func recoverStream(c panics.Catcher) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 		defer c.Catch(panics.XDS, func(any) { err = errPanicked })
 		return handler(srv, stream)
@@ -22,7 +22,7 @@ func catchStream(c panics.Catcher) grpc.StreamServerInterceptor {
 }
 
 // recoverUnary is like recoverStream, for unary calls.
-func catchCall(c panics.Catcher) grpc.UnaryServerInterceptor {
+func recoverUnary(c panics.Catcher) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 		defer c.Catch(panics.XDS, func(any) { err = errPanicked })
 		return handler(ctx, req)

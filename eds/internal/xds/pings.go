@@ -15,9 +15,9 @@ import (
 // After sending a client a lot of data, the server therefore pings it until it has answered. A hung server sends no
 // pings, so Envoy still detects it.
 const (
-	much      = 200 << 10 // Bytes within one second that trigger pings. An idle Envoy processes this much in 40 ms.
-	pingEvery = 400 * time.Millisecond
-	maxPings  = 50
+	pingThreshold      = 200 << 10 // Bytes within one second that trigger pings. An idle Envoy processes this much in 40 ms.
+	pingInterval       = 400 * time.Millisecond
+	maxUnansweredPings = 50
 )
 
 // HTTP/2 frame types and flags, from RFC 9113, sections 6.2, 6.7 and 6.10.
@@ -27,87 +27,87 @@ const (
 	frameContinuation = 0x9
 	flagAck           = 0x1
 	flagEndHeaders    = 0x4
-	ping              = "\x00\x00\x08\x06\x00\x00\x00\x00\x00rollcall"
+	pingFrame         = "\x00\x00\x08\x06\x00\x00\x00\x00\x00rollcall"
 )
 
 // pingingConn inserts these pings between the frames that gRPC writes, because gRPC has no API for sending a ping.
-type pinged struct {
+type pingingConn struct {
 	net.Conn
 	unanswered atomic.Int32
 	closed     atomic.Bool
 
-	mu      sync.Mutex // Held during writes.
-	head    []byte     // The part of the current frame's header that has been written so far.
-	left    int        // Payload bytes of the current frame that have not been written yet.
-	headers bool       // True inside a header block, which no other frame may interrupt.
-	since   time.Time
-	written int  // Bytes written since windowStart.
-	due     bool // True if pingThreshold was reached since the last ping.
-	watched bool // True while a call to pingIfNeeded is scheduled.
+	mu            sync.Mutex // Held during writes.
+	header        []byte     // The part of the current frame's header that has been written so far.
+	remaining     int        // Payload bytes of the current frame that have not been written yet.
+	inHeaderBlock bool       // True inside a header block, which no other frame may interrupt.
+	windowStart   time.Time
+	written       int  // Bytes written since windowStart.
+	pingDue       bool // True if pingThreshold was reached since the last ping.
+	scheduled     bool // True while a call to pingIfNeeded is scheduled.
 }
 
 // Write implements net.Conn.
-func (p *pinged) Write(b []byte) (int, error) {
+func (p *pingingConn) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, err := p.Conn.Write(b)
-	p.follow(b[:n])
-	if now := time.Now(); now.Sub(p.since) > time.Second {
-		p.since, p.written = now, 0
+	p.trackFrames(b[:n])
+	if now := time.Now(); now.Sub(p.windowStart) > time.Second {
+		p.windowStart, p.written = now, 0
 	}
-	if p.written += n; p.written < much {
+	if p.written += n; p.written < pingThreshold {
 		return n, err
 	}
-	if p.due, p.written = true, 0; !p.watched {
-		p.watched = true
-		time.AfterFunc(pingEvery, p.look)
+	if p.pingDue, p.written = true, 0; !p.scheduled {
+		p.scheduled = true
+		time.AfterFunc(pingInterval, p.pingIfNeeded)
 	}
 	return n, err
 }
 
 // trackFrames keeps track of the frame boundaries in the written bytes.
-func (p *pinged) follow(b []byte) {
+func (p *pingingConn) trackFrames(b []byte) {
 	for len(b) > 0 {
-		if p.left > 0 {
-			n := min(p.left, len(b))
-			p.left, b = p.left-n, b[n:]
+		if p.remaining > 0 {
+			n := min(p.remaining, len(b))
+			p.remaining, b = p.remaining-n, b[n:]
 			continue
 		}
-		n := min(frameHead-len(p.head), len(b))
-		p.head, b = append(p.head, b[:n]...), b[n:]
-		if h := p.head; len(h) == frameHead {
-			p.head, p.left = h[:0], frameLength(h)
-			p.headers = (h[3] == frameHeaders || h[3] == frameContinuation) && h[4]&flagEndHeaders == 0
+		n := min(frameHeaderSize-len(p.header), len(b))
+		p.header, b = append(p.header, b[:n]...), b[n:]
+		if h := p.header; len(h) == frameHeaderSize {
+			p.header, p.remaining = h[:0], frameLength(h)
+			p.inHeaderBlock = (h[3] == frameHeaders || h[3] == frameContinuation) && h[4]&flagEndHeaders == 0
 		}
 	}
 }
 
 // pingIfNeeded sends a ping and reschedules itself for as long as the client may be busy. If the write blocks, closing
 // the connection unblocks it.
-func (p *pinged) look() {
+func (p *pingingConn) pingIfNeeded() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	unanswered := p.unanswered.Load()
-	if p.closed.Load() || unanswered >= maxPings || unanswered == 0 && !p.due {
-		p.watched = false
+	if p.closed.Load() || unanswered >= maxUnansweredPings || unanswered == 0 && !p.pingDue {
+		p.scheduled = false
 		return
 	}
-	if p.left == 0 && len(p.head) == 0 && !p.headers {
-		p.due = false
+	if p.remaining == 0 && len(p.header) == 0 && !p.inHeaderBlock {
+		p.pingDue = false
 		p.unanswered.Add(1)
-		_, _ = p.Conn.Write([]byte(ping)) // gRPC sees the error on its next read or write.
+		_, _ = p.Conn.Write([]byte(pingFrame)) // gRPC sees the error on its next read or write.
 	}
-	time.AfterFunc(pingEvery, p.look)
+	time.AfterFunc(pingInterval, p.pingIfNeeded)
 }
 
 // Close implements net.Conn.
-func (p *pinged) Close() error {
+func (p *pingingConn) Close() error {
 	p.closed.Store(true)
 	return p.Conn.Close()
 }
 
 // onPingAck records a ping ACK, which may be for one of gRPC's own pings. Only one goroutine may call it.
-func (p *pinged) answered() {
+func (p *pingingConn) onPingAck() {
 	if p.unanswered.Load() > 0 {
 		p.unanswered.Add(-1)
 	}

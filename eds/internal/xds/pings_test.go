@@ -29,7 +29,7 @@ type busyClient struct {
 func newBusyClient(t *testing.T) *busyClient {
 	near, far := net.Pipe()
 	failures := certs.NewFailures("xds", slog.New(slog.DiscardHandler), func() {})
-	conn, _, err := metered{insecure.NewCredentials(), fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 1}), func() {}, failures}.ServerHandshake(near)
+	conn, _, err := meteredCredentials{insecure.NewCredentials(), fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 1}), func() {}, failures}.ServerHandshake(near)
 	must(t, err)
 	c := &busyClient{Conn: conn, framer: http2.NewFramer(far, far)}
 	var reading sync.WaitGroup
@@ -51,7 +51,7 @@ func newBusyClient(t *testing.T) *busyClient {
 			c.mu.Unlock()
 		}
 	})
-	_, err = io.WriteString(far, preface)
+	_, err = io.WriteString(far, http2Preface)
 	must(t, err)
 	return c
 }
@@ -98,8 +98,8 @@ func TestClientThatWasSentMuchIsPingedUntilItAnswers(t *testing.T) {
 			t.Errorf("%d pings after its answers", n)
 		}
 		c.write(t, dataFrames(t, 20))
-		if n := c.after(time.Hour); n != maxPings {
-			t.Errorf("%d pings to a client that never answers, want %d", n, maxPings)
+		if n := c.after(time.Hour); n != maxUnansweredPings {
+			t.Errorf("%d pings to a client that never answers, want %d", n, maxUnansweredPings)
 		}
 	})
 }

@@ -156,9 +156,9 @@ func TestStreamFollowsAChangedPolicy(t *testing.T) {
 			may.set("theirs")
 			c.ack(next(t, c, "2", "mine:", "theirs: "+hostB))
 			all.ack(next(t, all, "2", "mine:", "theirs: "+hostB))
-			for deadline := time.Now().Add(patience); refused.of(refusedRead) < 3; time.Sleep(time.Millisecond) { // it counts them last
+			for deadline := time.Now().Add(patience); refused.of(refusedPolicy) < 3; time.Sleep(time.Millisecond) { // it counts them last
 				if time.Now().After(deadline) {
-					t.Fatalf("%d refusals were counted, want 3", refused.of(refusedRead))
+					t.Fatalf("%d refusals were counted, want 3", refused.of(refusedPolicy))
 				}
 			}
 		})

@@ -46,20 +46,20 @@ func (c *picky) follow(t *testing.T, want routing.Set) {
 		if !ok {
 			return
 		}
-		c.push(next)
+		c.recordSent(next)
 		c.responses++
 		if slices.ContainsFunc(listed(next), func(r string) bool { return slices.Contains(c.rejects, r) }) {
-			c.refuse(false)
+			c.nack(false)
 		} else {
-			c.accept()
+			c.ack()
 		}
 	}
-	t.Fatalf("responses without an end on the way to %q; it has %q", listed(want), listed(c.has))
+	t.Fatalf("responses without an end on the way to %q; it has %q", listed(want), listed(c.accepted))
 }
 
 func (c *picky) holds(t *testing.T, want ...string) {
 	t.Helper()
-	if got := listed(c.has); !slices.Equal(got, want) {
+	if got := listed(c.accepted); !slices.Equal(got, want) {
 		t.Errorf("the client has %q, want %q", got, want)
 	}
 }
@@ -71,12 +71,12 @@ func TestRejectedContentKeepsNothingElseBack(t *testing.T) {
 	c.holds(t, "a 1", "b 1", "c 1")
 	c.follow(t, set("a 2", "b 2", "d 1"))
 	c.holds(t, "a 2", "b 1")
-	if got := c.refuses(); !slices.Equal(got, []string{"b", "d"}) {
+	if got := c.rejectedNames(); !slices.Equal(got, []string{"b", "d"}) {
 		t.Errorf("it refuses %q", got)
 	}
 	c.follow(t, set("a 2", "b 3", "d 1"))
 	c.holds(t, "a 2", "b 3")
-	if got := c.refuses(); !slices.Equal(got, []string{"d"}) {
+	if got := c.rejectedNames(); !slices.Equal(got, []string{"d"}) {
 		t.Errorf("after other content it refuses %q", got)
 	}
 }
@@ -112,19 +112,19 @@ func TestOneRejectedOfManyIsFoundInFewResponses(t *testing.T) {
 // What a client has from another server is unknown: less than all could take some of it away.
 func TestClientThatKeepsUnknownContentIsSentAllOrNothing(t *testing.T) {
 	c := picky{rejects: []string{"b 1"}}
-	c.came = "1-2-another"
+	c.initialVersion = "1-2-another"
 	for _, want := range []routing.Set{set("a 1", "b 1"), set("a 1", "b 1", "c 1")} {
 		c.responses = 0
 		c.follow(t, want)
-		if c.responses != 1 || c.has.Version != "" {
-			t.Errorf("%d responses, it has %q", c.responses, listed(c.has))
+		if c.responses != 1 || c.accepted.Version != "" {
+			t.Errorf("%d responses, it has %q", c.responses, listed(c.accepted))
 		}
 	}
 	c.follow(t, set("a 1", "b 2"))
 	c.holds(t, "a 1", "b 2")
 	known := set("a 1")
 	c = picky{}
-	if c.came = known.Version; true {
+	if c.initialVersion = known.Version; true {
 		c.follow(t, known)
 	}
 	if c.responses > 0 {
@@ -136,17 +136,17 @@ func TestClientThatKeepsUnknownContentIsSentAllOrNothing(t *testing.T) {
 func TestDeltaTakesBackWhatAClientMayHaveApplied(t *testing.T) {
 	var p progress
 	next, _ := p.next(set("a 1", "b 1"), none)
-	p.push(next)
-	p.refuse(false)
+	p.recordSent(next)
+	p.nack(false)
 	next, ok := p.next(set("c 1"), none)
-	changed, removed := p.push(next)
+	changed, removed := p.recordSent(next)
 	if !ok || !slices.Equal(listed(routing.Set{Resources: changed}), []string{"c 1"}) || !slices.Equal(removed, []string{"a", "b"}) {
 		t.Errorf("sent %q, removed %q", listed(routing.Set{Resources: changed}), removed)
 	}
-	p.accept()
-	p.push(set("c 2", "d 1"))
-	p.refuse(false)
-	changed, removed = p.push(set("c 1"))
+	p.ack()
+	p.recordSent(set("c 2", "d 1"))
+	p.nack(false)
+	changed, removed = p.recordSent(set("c 1"))
 	if !slices.Equal(listed(routing.Set{Resources: changed}), []string{"c 1"}) || !slices.Equal(removed, []string{"d"}) {
 		t.Errorf("sent %q again, removed %q", listed(routing.Set{Resources: changed}), removed)
 	}

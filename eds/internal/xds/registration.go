@@ -30,28 +30,28 @@ type registeredTags struct {
 // empty for an unknown service, or with 503 until the gossip pool has settled. Weights are not scaled, although the v1
 // API defines them as 1 to 100 (Envoy 1.8, api-v1/cluster_manager/sds).
 func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, service string) {
-	id, err := s.named(r.TLS)
+	id, err := s.certificateID(r.TLS)
 	if err != nil {
-		refuse(w, http.StatusUnauthorized, err)
+		writeError(w, http.StatusUnauthorized, err)
 		return
 	}
-	if err := s.allowed(id, []string{service}); err != nil {
-		refuse(w, http.StatusForbidden, err)
+	if err := s.authorize(id, []string{service}); err != nil {
+		writeError(w, http.StatusForbidden, err)
 		return
 	}
 	endpoints, settled := s.cache.Endpoints(service)
 	s.logger.Debug("registration request", "peer", r.RemoteAddr, "service", sanitize.Shorten(service, ledger.MaxNode))
 	if !settled {
-		refuse(w, http.StatusServiceUnavailable, errNotSettled)
+		writeError(w, http.StatusServiceUnavailable, errNotSettled)
 		return
 	}
 	writeJSON(w, func() ([][]byte, error) {
-		b, err := json.Marshal(register(endpoints))
+		b, err := json.Marshal(newRegistration(endpoints))
 		return [][]byte{b}, err
 	})
 }
 
-func register(hosts []assignment.Endpoint) registration {
+func newRegistration(hosts []assignment.Endpoint) registration {
 	reg := registration{Hosts: []registeredHost{}}
 	for _, h := range hosts {
 		reg.Hosts = append(reg.Hosts, registeredHost{

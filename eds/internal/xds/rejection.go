@@ -11,17 +11,17 @@ import (
 // The message in an Envoy's NACK starts with the whole rejected resource and ends with the reason. For a large
 // resource, Envoy sends only the first 4 KB, so the reason is lost.
 const (
-	reasonBegins = "Proto constraint validation failed"
-	cutOff       = "...(truncated)"
-	reasonLost   = "the client cut off its reason: its own log has it"
+	reasonPrefix     = "Proto constraint validation failed"
+	truncationMarker = "...(truncated)"
+	reasonLost       = "the client cut off its reason: its own log has it"
 )
 
 // extractReason returns the part of a NACK's message that gives the reason.
-func reasonOf(message string) string {
-	if i := strings.LastIndex(message, reasonBegins); i >= 0 {
+func extractReason(message string) string {
+	if i := strings.LastIndex(message, reasonPrefix); i >= 0 {
 		return message[i:]
 	}
-	if strings.HasSuffix(strings.TrimSpace(message), cutOff) {
+	if strings.HasSuffix(strings.TrimSpace(message), truncationMarker) {
 		return reasonLost
 	}
 	return message
@@ -30,33 +30,33 @@ func reasonOf(message string) string {
 // An Envoy without ads_config rejects every cluster and listener from this server, because they specify ADS as the
 // source of their endpoints and routes.
 const (
-	withoutADS = "ADS must be configured"
-	needsADS   = "dynamic_resources of its bootstrap needs ads_config, also where clusters come by CDS of its own: "
+	adsMissingError  = "ADS must be configured"
+	adsMissingAdvice = "dynamic_resources of its bootstrap needs ads_config, also where clusters come by CDS of its own: "
 )
 
 // withAdvice prefixes a known NACK reason with advice on how to fix the client's configuration.
-func explained(reason string) string {
-	if !strings.Contains(reason, withoutADS) {
+func withAdvice(reason string) string {
+	if !strings.Contains(reason, adsMissingError) {
 		return reason
 	}
-	return sanitize.Clip(needsADS+reason, ledger.MaxDetail)
+	return sanitize.Clip(adsMissingAdvice+reason, ledger.MaxDetail)
 }
 
 // nackReason returns the reason for the NACK of the response with this nonce. If the client truncated the reason,
 // nackReason tries to reconstruct it by validating the subscribed assignments.
-func (s *stream) why(nonce, reason string) string {
+func (s *stream) nackReason(nonce, reason string) string {
 	if reason != reasonLost || !s.client.Acks.IsPending(nonce) {
 		return reason
 	}
 	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Variant)
-	if err := faults(current.Assignments); err != nil {
+	if err := firstInvalid(current.Assignments); err != nil {
 		return err.Error()
 	}
 	return reason
 }
 
 // firstInvalid returns the validation error of the first invalid assignment, or nil.
-func faults(list []*assignment.Assignment) error {
+func firstInvalid(list []*assignment.Assignment) error {
 	for _, a := range list {
 		if err := a.Check(); err != nil {
 			return err

@@ -23,7 +23,7 @@ func TestReasonOfANACKIsWhatFollowsTheResource(t *testing.T) {
 		"malformed IP address: localhost":             "malformed IP address: localhost",
 		"Unexpected EDS cluster (expecting svc): web": "Unexpected EDS cluster (expecting svc): web",
 	} {
-		if got := reasonOf(message); got != want {
+		if got := extractReason(message); got != want {
 			t.Errorf("of %.60q… the reason is %q, want %q", message, got, want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestNACKWithoutAReasonIsLoggedWithTheFaultyEndpoint(t *testing.T) {
 		assignment.Empty("api"),
 		assignment.New("web", assignment.WrapEndpoints([]*registry.Endpoint{registrytest.Endpoint(hostA), bad}), nil),
 	}
-	if err := faults(list); err == nil || !strings.Contains(err.Error(), `service "web", endpoint 10.0.0.2:80`) || strings.Contains(err.Error(), "10.0.0.1") {
+	if err := firstInvalid(list); err == nil || !strings.Contains(err.Error(), `service "web", endpoint 10.0.0.2:80`) || strings.Contains(err.Error(), "10.0.0.1") {
 		t.Errorf("the fault is %v", err)
 	}
 }

@@ -19,33 +19,33 @@ import (
 // Size limits, in bytes, for the request fields other than names. Truncating is safe, because a longer version or nonce
 // cannot come from this server, and still matches none of its own.
 const (
-	maxTypeURL = 256
-	maxVersion = 256
-	maxNonce   = 64
-	maxPlace   = 1024 // No member can have a longer locality.
+	maxTypeURL  = 256
+	maxVersion  = 256
+	maxNonce    = 64
+	maxLocality = 1024 // No member can have a longer locality.
 )
 
 // Numbers of the nested request fields that are decoded by hand.
 const (
-	fieldNodeID  protowire.Number = 1 // In Node.
-	fieldMeta    protowire.Number = 3
-	fieldPlace   protowire.Number = 4
-	fieldAgent   protowire.Number = 6
-	fieldCode    protowire.Number = 1 // In Status.
-	fieldMessage protowire.Number = 2 // In Status.
+	fieldNodeID        protowire.Number = 1 // In Node.
+	fieldNodeMetadata  protowire.Number = 3
+	fieldNodeLocality  protowire.Number = 4
+	fieldNodeUserAgent protowire.Number = 6
+	fieldStatusCode    protowire.Number = 1 // In Status.
+	fieldStatusMessage protowire.Number = 2 // In Status.
 )
 
 // requestFields lists the fields of a request that are decoded. All others are skipped, because a client could repeat
 // them any number of times, and an empty message takes 2 bytes on the wire but 100 in memory.
-type fields struct {
-	node, refusal protowire.Number
-	texts         []protowire.Number
-	lists         []protowire.Number // Repeated fields that hold resource names or are keyed by them.
+type requestFields struct {
+	node, errorDetail protowire.Number
+	stringFields      []protowire.Number
+	listFields        []protowire.Number // Repeated fields that hold resource names or are keyed by them.
 }
 
 var (
-	sotwFields  = fields{node: 2, refusal: 6, texts: []protowire.Number{1, 4, 5}, lists: []protowire.Number{3}}
-	deltaFields = fields{node: 1, refusal: 7, texts: []protowire.Number{2, 6}, lists: []protowire.Number{3, 4, 5}}
+	sotwFields  = requestFields{node: 2, errorDetail: 6, stringFields: []protowire.Number{1, 4, 5}, listFields: []protowire.Number{3}}
+	deltaFields = requestFields{node: 1, errorDetail: 7, stringFields: []protowire.Number{2, 6}, listFields: []protowire.Number{3, 4, 5}}
 )
 
 // requestReader returns a function that decodes a discovery request into v, or nil if v is another message. It reads at
@@ -53,18 +53,18 @@ var (
 //
 // From the node, it keeps only the ID, the locality and rollcall's settings. An Envoy's node lists all of its 500
 // extensions, which take 150 KB of memory that go-control-plane would retain for the life of each stream.
-func requestReader(v any, most int) func([]byte) error {
+func requestReader(v any, maxNames int) func([]byte) error {
 	switch req := v.(type) {
 	case *discoveryv3.DiscoveryRequest:
 		return func(b []byte) (err error) {
-			req.Node, req.ErrorDetail, err = sotwFields.read(b, most, req)
-			trim(req)
+			req.Node, req.ErrorDetail, err = sotwFields.read(b, maxNames, req)
+			truncateRequest(req)
 			return err
 		}
 	case *discoveryv3.DeltaDiscoveryRequest:
 		return func(b []byte) (err error) {
-			req.Node, req.ErrorDetail, err = deltaFields.read(b, most, req)
-			trimDelta(req)
+			req.Node, req.ErrorDetail, err = deltaFields.read(b, maxNames, req)
+			truncateDeltaRequest(req)
 			return err
 		}
 	default:
@@ -74,13 +74,13 @@ func requestReader(v any, most int) func([]byte) error {
 
 // truncateRequest shortens the fields whose length the client controls and that go-control-plane retains until the next
 // request. Any field that is retained must be handled here.
-func trim(r *discoveryv3.DiscoveryRequest) {
+func truncateRequest(r *discoveryv3.DiscoveryRequest) {
 	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion), sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	r.ProtoReflect().SetUnknown(nil)
 }
 
 // truncateDeltaRequest is like truncateRequest, for delta requests.
-func trimDelta(r *discoveryv3.DeltaDiscoveryRequest) {
+func truncateDeltaRequest(r *discoveryv3.DeltaDiscoveryRequest) {
 	r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	for name, version := range r.InitialResourceVersions {
 		r.InitialResourceVersions[name] = sanitize.Clip(version, maxVersion)
@@ -90,13 +90,13 @@ func trimDelta(r *discoveryv3.DeltaDiscoveryRequest) {
 
 // read decodes b into m, except for the node and the error detail, which it returns. It merges each run of wanted
 // fields into m, which is valid because protobuf treats concatenated messages as merged.
-func (f fields) read(b []byte, most int, m proto.Message) (n *corev3.Node, refusal *status.Status, err error) {
+func (f requestFields) read(b []byte, maxNames int, m proto.Message) (n *corev3.Node, errorDetail *status.Status, err error) {
 	proto.Reset(m)
 	merge := proto.UnmarshalOptions{Merge: true}
-	listed := make(map[protowire.Number]int, len(f.lists))
-	rest := 0 // Offset in b of the first byte that has been neither merged nor skipped.
-	for at := 0; at < len(b); {
-		next, err := nextField(b[at:])
+	listed := make(map[protowire.Number]int, len(f.listFields))
+	start := 0 // Offset in b of the first byte that has been neither merged nor skipped.
+	for offset := 0; offset < len(b); {
+		next, err := nextField(b[offset:])
 		if err != nil {
 			return nil, nil, err
 		}
@@ -105,25 +105,25 @@ func (f fields) read(b []byte, most int, m proto.Message) (n *corev3.Node, refus
 		case next.typ != protowire.BytesType:
 		case next.num == f.node:
 			n, err = readNode(next.bytes(), n)
-		case next.num == f.refusal:
-			refusal, err = readRefusal(next.bytes(), refusal)
-		case slices.Contains(f.lists, next.num):
+		case next.num == f.errorDetail:
+			errorDetail, err = readErrorDetail(next.bytes(), errorDetail)
+		case slices.Contains(f.listFields, next.num):
 			listed[next.num]++
-			keep = listed[next.num] <= most+1
+			keep = listed[next.num] <= maxNames+1
 		default:
-			keep = slices.Contains(f.texts, next.num)
+			keep = slices.Contains(f.stringFields, next.num)
 		}
-		if !keep && at > rest {
-			err = errors.Join(err, merge.Unmarshal(b[rest:at], m))
+		if !keep && offset > start {
+			err = errors.Join(err, merge.Unmarshal(b[start:offset], m))
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		if at += next.size; !keep {
-			rest = at
+		if offset += next.size; !keep {
+			start = offset
 		}
 	}
-	return n, refusal, merge.Unmarshal(b[rest:], m)
+	return n, errorDetail, merge.Unmarshal(b[start:], m)
 }
 
 // wireField is one field of an encoded protobuf message.
@@ -154,8 +154,8 @@ var errNotUTF8 = errors.New("not valid UTF-8")
 
 // User agent names of gRPC clients.
 const (
-	agentGRPC = "gRPC" // The common prefix of "gRPC Go", "gRPC C-core linux Python" and the others.
-	agentJava = "gRPC Java"
+	userAgentGRPC = "gRPC" // The common prefix of "gRPC Go", "gRPC C-core linux Python" and the others.
+	userAgentJava = "gRPC Java"
 )
 
 // readNode decodes a node's ID, its locality, rollcall's settings in its metadata and, for gRPC clients, its user
@@ -177,18 +177,18 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 				return nil, errNotUTF8
 			}
 			n.Id = sanitize.Clip(string(f.bytes()), maxNameLen)
-		case f.num == fieldAgent && string(f.bytes()) == agentJava:
-			n.UserAgentName = agentJava
-		case f.num == fieldAgent && bytes.HasPrefix(f.bytes(), []byte(agentGRPC)):
-			n.UserAgentName = agentGRPC
-		case f.num == fieldPlace && len(f.bytes()) <= maxPlace:
+		case f.num == fieldNodeUserAgent && string(f.bytes()) == userAgentJava:
+			n.UserAgentName = userAgentJava
+		case f.num == fieldNodeUserAgent && bytes.HasPrefix(f.bytes(), []byte(userAgentGRPC)):
+			n.UserAgentName = userAgentGRPC
+		case f.num == fieldNodeLocality && len(f.bytes()) <= maxLocality:
 			if n.Locality == nil {
 				n.Locality = new(corev3.Locality)
 			}
 			if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(f.bytes(), n.GetLocality()); err != nil {
 				return nil, err
 			}
-		case f.num == fieldMeta:
+		case f.num == fieldNodeMetadata:
 			if n.Metadata, err = readMetadata(f.bytes(), n.Metadata); err != nil {
 				return nil, err
 			}
@@ -199,7 +199,7 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 }
 
 // readErrorDetail decodes the code and message of an error detail, and merges them into before, which may be nil.
-func readRefusal(b []byte, before *status.Status) (*status.Status, error) {
+func readErrorDetail(b []byte, before *status.Status) (*status.Status, error) {
 	s := before
 	if s == nil {
 		s = &status.Status{}
@@ -210,14 +210,14 @@ func readRefusal(b []byte, before *status.Status) (*status.Status, error) {
 			return nil, err
 		}
 		switch {
-		case f.num == fieldCode && f.typ == protowire.VarintType:
+		case f.num == fieldStatusCode && f.typ == protowire.VarintType:
 			code, _ := protowire.ConsumeVarint(f.value)
 			s.Code = int32(code)
-		case f.num == fieldMessage && f.typ == protowire.BytesType:
+		case f.num == fieldStatusMessage && f.typ == protowire.BytesType:
 			if !utf8.Valid(f.bytes()) {
 				return nil, errNotUTF8
 			}
-			s.Message = sanitize.Clip(reasonOf(string(f.bytes())), ledger.MaxDetail)
+			s.Message = sanitize.Clip(extractReason(string(f.bytes())), ledger.MaxDetail)
 		}
 		b = b[f.size:]
 	}

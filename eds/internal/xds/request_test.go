@@ -30,7 +30,7 @@ func longest() (names []string, versions map[string]string) {
 	for i := range DefaultMaxNames {
 		name := fmt.Sprintf("%0*d", fleet.MaxServiceName, i)
 		names = append(names, name)
-		versions[name] = strings.Repeat("f", versionRoom/2)
+		versions[name] = strings.Repeat("f", versionAllowance/2)
 	}
 	return names, versions
 }
@@ -64,7 +64,7 @@ func TestTooLargeRequestIsRefused(t *testing.T) {
 	s := start(t, Options{MaxNames: 10})
 	s.Update(settled())
 	c := openADS(t, s.conn)
-	c.send(&discoveryv3.DiscoveryRequest{ResourceNames: []string{strings.Repeat("x", requestSize(10, DefaultMaxNameBytes))}})
+	c.send(&discoveryv3.DiscoveryRequest{ResourceNames: []string{strings.Repeat("x", maxRequestSize(10, DefaultMaxNameBytes))}})
 	wantEnd(t, c, codes.ResourceExhausted, "larger than max")
 }
 
@@ -129,10 +129,10 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 			must(t, newCodec(DefaultMaxNames).Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, got))
 			switch want := want.(type) { // what is cut is cut here, too
 			case *discoveryv3.DiscoveryRequest:
-				trim(want)
+				truncateRequest(want)
 				want.ErrorDetail, want.ResourceLocators = cut(want.GetErrorDetail()), nil
 			case *discoveryv3.DeltaDiscoveryRequest:
-				trimDelta(want)
+				truncateDeltaRequest(want)
 				want.ErrorDetail, want.ResourceLocatorsSubscribe, want.ResourceLocatorsUnsubscribe = cut(want.GetErrorDetail()), nil, nil
 			}
 			if gotID, wantID := idOf(got), sanitize.Shorten(idOf(want), maxNameLen); gotID != wantID {
@@ -150,7 +150,7 @@ func cut(d *rpcstatus.Status) *rpcstatus.Status {
 	if d == nil {
 		return nil
 	}
-	return &rpcstatus.Status{Code: d.Code, Message: sanitize.Clip(reasonOf(d.Message), ledger.MaxDetail)}
+	return &rpcstatus.Status{Code: d.Code, Message: sanitize.Clip(extractReason(d.Message), ledger.MaxDetail)}
 }
 
 // An empty message takes 2 bytes on the wire and 100 in memory.
@@ -218,7 +218,7 @@ func TestKeptPartsOfARequestAreBounded(t *testing.T) {
 	}
 	m := &discoveryv3.DiscoveryRequest{VersionInfo: "1"}
 	m.ProtoReflect().SetUnknown(protowire.AppendTag(nil, 1000, protowire.BytesType))
-	trim(m)
+	truncateRequest(m)
 	if len(m.ProtoReflect().GetUnknown()) > 0 {
 		t.Error("fields that are not known are kept")
 	}
@@ -237,7 +237,7 @@ func anonymous(m proto.Message) proto.Message {
 // Envoys come back all at once.
 func TestRequestIsReadIntoABufferOfItsSize(t *testing.T) {
 	for size := 8 << 10; size <= 1<<20; size += 4 << 10 {
-		if got := cap(*newCodec(DefaultMaxNames).requests.Get(size)); got > 64<<10 && got >= 2*size {
+		if got := cap(*newCodec(DefaultMaxNames).requestPool.Get(size)); got > 64<<10 && got >= 2*size {
 			t.Fatalf("%d bytes are read into %d", size, got)
 		}
 	}

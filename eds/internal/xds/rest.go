@@ -30,10 +30,10 @@ import (
 
 // Limits on a REST poll. Envoy requests only one name per poll.
 const (
-	maxBody          = 1 << 20
+	maxBodyBytes     = 1 << 20
 	maxPollNames     = 100
 	maxPollNameBytes = 32 << 10 // Total for all names.
-	bodyWait         = 5 * time.Second
+	bodyTimeout      = 5 * time.Second
 )
 
 // typeV2 is the type URL of a load assignment in the v2 API. The v2 and v3 messages are identical in every field that
@@ -41,11 +41,11 @@ const (
 const typeV2 = "type.googleapis.com/envoy.api.v2.ClusterLoadAssignment"
 
 // restAPI describes one version of the REST API.
-type flavor struct{ transport, typeURL string }
+type restAPI struct{ transport, typeURL string }
 
 var (
-	flavorV3 = flavor{ledger.TransportREST, assignment.TypeURL}
-	flavorV2 = flavor{ledger.TransportRESTv2, typeV2}
+	restV3 = restAPI{ledger.TransportREST, assignment.TypeURL}
+	restV2 = restAPI{ledger.TransportRESTv2, typeV2}
 )
 
 // ServeRESTv3 handles POST /v3/discovery:endpoints, whose body is a DiscoveryRequest in JSON. It responds with:
@@ -53,59 +53,59 @@ var (
 //   - 304 if version_info is current and stays current for the duration of a long poll,
 //   - 503 until the gossip pool has settled, or
 //   - another error status if the request is invalid or not allowed.
-func (s *Server) ServeRESTv3(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, flavorV3) }
+func (s *Server) ServeRESTv3(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, restV3) }
 
 // ServeRESTv2 handles POST /v2/discovery:endpoints. It differs from ServeRESTv3 only in the type URL.
-func (s *Server) ServeRESTv2(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, flavorV2) }
+func (s *Server) ServeRESTv2(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, restV2) }
 
-func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f flavor) {
+func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f restAPI) {
 	req, status, err := s.readPoll(w, r, f.typeURL)
 	if err != nil {
-		refuse(w, status, err)
+		writeError(w, status, err)
 		return
 	}
-	id, err := s.named(r.TLS)
+	id, err := s.certificateID(r.TLS)
 	if err != nil {
-		refuse(w, http.StatusUnauthorized, err)
+		writeError(w, http.StatusUnauthorized, err)
 		return
 	}
 	c, ok := s.ledger.Poll(f.poller(req, r.RemoteAddr), r.RemoteAddr, time.Now())
-	if err := s.mayPoll(c, cmp.Or(id, req.GetNode().GetId()), req); err != nil {
-		refuse(w, http.StatusForbidden, err)
+	if err := s.authorizePoll(c, cmp.Or(id, req.GetNode().GetId()), req); err != nil {
+		writeError(w, http.StatusForbidden, err)
 		return
 	}
 	if !ok {
 		s.opts.Refused(refusedClient)
-		refuse(w, http.StatusServiceUnavailable, errTooMany)
+		writeError(w, http.StatusServiceUnavailable, errTooManyPollers)
 		return
 	}
 	version := req.GetVersionInfo()
-	current, settled := s.polled(r.Context(), c, req, holdTime(r.Header))
+	current, settled := s.handlePoll(r.Context(), c, req, longPollDuration(r.Header))
 	switch {
 	case !settled:
-		refuse(w, http.StatusServiceUnavailable, errNotSettled)
+		writeError(w, http.StatusServiceUnavailable, errNotSettled)
 	case version == current.Version:
 		w.WriteHeader(http.StatusNotModified)
 	default:
-		s.pushed.add(writeJSON(w, func() ([][]byte, error) { return restResponse(current, f.typeURL) }))
+		s.stats.add(writeJSON(w, func() ([][]byte, error) { return restResponse(current, f.typeURL) }))
 	}
 }
 
 // authorizePoll returns an error if the client may not read one of the requested services. A denied client still
 // appears in the client list, with the reason. c is nil if there are too many clients.
-func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.DiscoveryRequest) error {
+func (s *Server) authorizePoll(c *ledger.Account, id string, req *discoveryv3.DiscoveryRequest) error {
 	if s.opts.Policy == nil {
 		return nil
 	}
-	err := s.allowed(id, req.GetResourceNames())
+	err := s.authorize(id, req.GetResourceNames())
 	if c == nil {
 		return err
 	}
-	c.Acks.SetAccessCheck(rightsOf(s.opts.Policy(), id))
+	c.Acks.SetAccessCheck(accessCheckFor(s.opts.Policy(), id))
 	c.Barred.Store(err != nil)
 	if err != nil {
 		c.Acks.Subscribe(req.GetResourceNames())
-		s.heard(c, request{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll})
+		s.recordRequest(c, requestInfo{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll})
 	}
 	return err
 }
@@ -113,37 +113,37 @@ func (s *Server) mayPoll(c *ledger.Account, id string, req *discoveryv3.Discover
 // handlePoll records and logs a poll, and returns the response and whether it may be sent. If nothing is new, it waits
 // up to maxWait for a change. It does not retain req while it waits, because an Envoy's request describes the whole
 // Envoy in 77 KB of JSON.
-func (s *Server) polled(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, hold time.Duration) (current resources.Push, settled bool) {
-	q := question{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{At: s.place(req.GetNode().GetLocality()), Uses: s.forms.of(req.GetNode())}}
+func (s *Server) handlePoll(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, maxWait time.Duration) (current resources.Push, settled bool) {
+	q := pollQuery{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{At: s.clientZone(req.GetNode().GetLocality()), Uses: s.metadataFilters.forNode(req.GetNode())}}
 	c.Acks.Subscribe(q.names)
-	s.ledger.SetLocality(c, q.form.At.Locality)
-	current, settled = s.answer(c, q)
-	s.polling(c, req, current)
-	if settled && q.version == current.Version && s.hold(ctx, c, q, hold) {
-		current, settled = s.answer(c, q)
+	s.ledger.SetLocality(c, q.variant.At.Locality)
+	current, settled = s.pollResponse(c, q)
+	s.recordPoll(c, req, current)
+	if settled && q.version == current.Version && s.longPoll(ctx, c, q, maxWait) {
+		current, settled = s.pollResponse(c, q)
 	}
 	return current, settled
 }
 
 // pollQuery holds everything that the response to a poll depends on.
-type question struct {
+type pollQuery struct {
 	names   []string
 	version string // The version that the client has.
-	form    resources.Variant
+	variant resources.Variant
 }
 
 // pollResponse returns the current response to a poll. It records in the ledger which version the client has, and what
 // it is about to be sent.
-func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, settled bool) {
+func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources.Push, settled bool) {
 	prior := q.version
 	if c.Acks.WasSentVersion(q.version) {
 		prior = ""
 	}
-	current, settled = s.cache.Lookup(q.names, prior, q.form)
+	current, settled = s.cache.Lookup(q.names, prior, q.variant)
 	if !settled {
 		return current, false
 	}
-	if q.form.Uses.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
+	if q.variant.Uses.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
 		current.Version = q.version
 	}
 	if c.Acks.AckPoll(q.version, current.Response("")) {
@@ -157,17 +157,17 @@ func (s *Server) answer(c *ledger.Account, q question) (current resources.Push, 
 }
 
 // recordPoll records and logs a poll whose response is current.
-func (s *Server) polling(c *ledger.Account, req *discoveryv3.DiscoveryRequest, current resources.Push) {
-	r := request{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll}
+func (s *Server) recordPoll(c *ledger.Account, req *discoveryv3.DiscoveryRequest, current resources.Push) {
+	r := requestInfo{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll}
 	if e := req.GetErrorDetail(); e != nil {
 		r.verdict, r.reason = verdictNACK, e.GetMessage()
 		r.repeated = !c.Acks.NackVersion(current.Version, r.reason, time.Now())
 	}
-	s.heard(c, r)
+	s.recordRequest(c, r)
 }
 
 // poller identifies the REST client that sent a request.
-func (f flavor) poller(req *discoveryv3.DiscoveryRequest, address string) ledger.Poller {
+func (f restAPI) poller(req *discoveryv3.DiscoveryRequest, address string) ledger.Poller {
 	return ledger.PollerOf(f.transport, req.GetNode().GetId(), address, req.GetResourceNames())
 }
 
@@ -183,21 +183,21 @@ func (s *Server) readPoll(w http.ResponseWriter, r *http.Request, typeURL string
 	if err != nil {
 		return nil, status, err
 	}
-	req, err = s.repeats.decode(body, typeURL)
+	req, err = s.pollCache.decode(body, typeURL)
 	return req, http.StatusBadRequest, errors.Join(err, r.Body.Close())
 }
 
 func readBody(w http.ResponseWriter, r *http.Request) (body []byte, status int, err error) {
 	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(bodyWait)) // This fails only in tests that have no real connection.
-	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	_ = control.SetReadDeadline(time.Now().Add(bodyTimeout)) // This fails only in tests that have no real connection.
+	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	_ = control.SetReadDeadline(time.Time{}) // Clear the deadline, or it would cancel a long poll.
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
-		return nil, http.StatusRequestEntityTooLarge, fmt.Errorf("the body is larger than %d bytes", maxBody)
+		return nil, http.StatusRequestEntityTooLarge, fmt.Errorf("the body is larger than %d bytes", maxBodyBytes)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, http.StatusRequestTimeout, fmt.Errorf("reading the body took longer than %s", bodyWait)
+		return nil, http.StatusRequestTimeout, fmt.Errorf("reading the body took longer than %s", bodyTimeout)
 	case err != nil:
 		return nil, http.StatusBadRequest, fmt.Errorf("read the body: %w", err)
 	}
@@ -208,19 +208,19 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, status int, 
 // Everything else is skipped, because an Envoy's node lists 500 extensions, which would take many times the size of the
 // body once decoded.
 type pollRequest struct {
-	Version  string    `json:"version_info"`
-	Version2 string    `json:"versionInfo"`
-	Node     pollNode  `json:"node"`
-	Names    pollNames `json:"resource_names"`
-	Names2   pollNames `json:"resourceNames"`
-	TypeURL  string    `json:"type_url"`
-	TypeURL2 string    `json:"typeUrl"`
-	Refusal  *pollNACK `json:"error_detail"`
-	Refusal2 *pollNACK `json:"errorDetail"`
+	Version          string    `json:"version_info"`
+	VersionCamel     string    `json:"versionInfo"`
+	Node             pollNode  `json:"node"`
+	Names            pollNames `json:"resource_names"`
+	NamesCamel       pollNames `json:"resourceNames"`
+	TypeURL          string    `json:"type_url"`
+	TypeURLCamel     string    `json:"typeUrl"`
+	ErrorDetail      *pollNACK `json:"error_detail"`
+	ErrorDetailCamel *pollNACK `json:"errorDetail"`
 }
 
 // maxRawPollNames limits how many names are read before duplicates are removed.
-const maxPollRepeats = 10 * maxPollNames
+const maxRawPollNames = 10 * maxPollNames
 
 // pollNames decodes names one at a time to enforce a limit, because a name can take 3 bytes in the body but many times
 // that in memory.
@@ -239,8 +239,8 @@ func (n *pollNames) UnmarshalJSON(b []byte) error {
 		return errors.New("resource_names is not a list")
 	}
 	for d.More() {
-		if len(*n) == maxPollRepeats {
-			return checkCount(maxPollRepeats+1, maxPollNames)
+		if len(*n) == maxRawPollNames {
+			return checkCount(maxRawPollNames+1, maxPollNames)
 		}
 		var name string
 		if err := d.Decode(&name); err != nil {
@@ -253,18 +253,18 @@ func (n *pollNames) UnmarshalJSON(b []byte) error {
 
 type pollNode struct {
 	ID       string       `json:"id"`
-	Locality pollPlace    `json:"locality"`
+	Locality pollLocality `json:"locality"`
 	Metadata pollMetadata `json:"metadata"`
 }
 
-type pollPlace struct {
+type pollLocality struct {
 	Region string `json:"region"`
 	Zone   string `json:"zone"`
 }
 
 // toProto converts p to a protobuf message. It returns nil if p is empty or too long to match any member.
-func (p pollPlace) message() *corev3.Locality {
-	if p == (pollPlace{}) || len(p.Region)+len(p.Zone) > maxPlace {
+func (p pollLocality) toProto() *corev3.Locality {
+	if p == (pollLocality{}) || len(p.Region)+len(p.Zone) > maxLocality {
 		return nil
 	}
 	return &corev3.Locality{Region: p.Region, Zone: p.Zone}
@@ -285,15 +285,15 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 	if err != nil {
 		return nil, fmt.Errorf("the body is not a DiscoveryRequest as JSON: %w", err)
 	}
-	if got := cmp.Or(read.TypeURL, read.TypeURL2); got != "" && got != typeURL {
+	if got := cmp.Or(read.TypeURL, read.TypeURLCamel); got != "" && got != typeURL {
 		return nil, fmt.Errorf("type_url is %q: want %s", sanitize.Shorten(got, ledger.MaxNode), typeURL)
 	}
 	req := &discoveryv3.DiscoveryRequest{
-		VersionInfo: sanitize.Clip(cmp.Or(read.Version, read.Version2), maxVersion), TypeUrl: typeURL,
-		Node: &corev3.Node{Id: sanitize.Clip(read.Node.ID, maxNameLen), Locality: read.Node.Locality.message(), Metadata: read.Node.Metadata.Struct}, ResourceNames: slices.Concat([]string(read.Names), []string(read.Names2)),
+		VersionInfo: sanitize.Clip(cmp.Or(read.Version, read.VersionCamel), maxVersion), TypeUrl: typeURL,
+		Node: &corev3.Node{Id: sanitize.Clip(read.Node.ID, maxNameLen), Locality: read.Node.Locality.toProto(), Metadata: read.Node.Metadata.Struct}, ResourceNames: slices.Concat([]string(read.Names), []string(read.NamesCamel)),
 	}
-	if e := cmp.Or(read.Refusal, read.Refusal2); e != nil {
-		req.ErrorDetail = &statusv1.Status{Message: sanitize.Clip(reasonOf(e.Message), ledger.MaxDetail)}
+	if e := cmp.Or(read.ErrorDetail, read.ErrorDetailCamel); e != nil {
+		req.ErrorDetail = &statusv1.Status{Message: sanitize.Clip(extractReason(e.Message), ledger.MaxDetail)}
 	}
 	if len(req.GetResourceNames()) == 0 {
 		return nil, errors.New("resource_names is empty: list the services to return")
@@ -303,7 +303,7 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 	}
 	slices.Sort(req.ResourceNames)
 	req.ResourceNames = slices.Compact(req.ResourceNames)
-	return req, errors.Join(checkNode(req.GetNode().GetId()), checkCount(len(req.ResourceNames), maxPollNames), checkSize(bytesOf(slices.Values(req.ResourceNames)), maxPollNameBytes), checkNames(req.ResourceNames))
+	return req, errors.Join(checkNode(req.GetNode().GetId()), checkCount(len(req.ResourceNames), maxPollNames), checkSize(totalLength(slices.Values(req.ResourceNames)), maxPollNameBytes), checkNames(req.ResourceNames))
 }
 
 // restResponse returns a DiscoveryResponse in JSON. It is split into pieces so that the shared assignments need not be
@@ -329,7 +329,7 @@ func restResponse(p resources.Push, typeURL string) (pieces [][]byte, err error)
 	return append(pieces, append(next, "]}\n"...)), nil
 }
 
-var errTooMany = errors.New("too many REST clients, in total or from this address: poll with one node id, or use gRPC")
+var errTooManyPollers = errors.New("too many REST clients, in total or from this address: poll with one node id, or use gRPC")
 
 var errNotSettled = errors.New("gossip has not settled, so the list of endpoints may be incomplete: ask again in a moment")
 
@@ -337,7 +337,7 @@ var errNotSettled = errors.New("gossip has not settled, so the list of endpoints
 func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written int) {
 	pieces, err := encode()
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return 0
 	}
 	size := 0
@@ -356,6 +356,6 @@ func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written 
 }
 
 // writeError responds with a problem document.
-func refuse(w http.ResponseWriter, status int, err error) {
+func writeError(w http.ResponseWriter, status int, err error) {
 	problem.Errorf(status, "%v", err).Write(w)
 }

@@ -162,7 +162,7 @@ func TestRESTRefusals(t *testing.T) {
 		{"another version's type", `{"type_url":"` + typeV2 + `","resource_names":["web"]}`, "", 400, "type_url"},
 		{"a form", pollBody("", "web"), "application/x-www-form-urlencoded", 415, "content type"},
 		{"no media type", pollBody("", "web"), ";", 415, "content type"},
-		{"large", `{"resource_names":["` + strings.Repeat("x", maxBody) + `"]}`, "", 413, "larger than"},
+		{"large", `{"resource_names":["` + strings.Repeat("x", maxBodyBytes) + `"]}`, "", 413, "larger than"},
 		{"JSON with a character set", pollBody("", "web"), "application/json; charset=utf-8", 200, ""},
 		{"fields of a later Envoy", `{"resource_names":["web"],"of_tomorrow":{"x":[1]},"node":{"id":"a","also":1}}`, "", 200, ""},
 		{"an error_detail of unknown type", rejected(`[{"@type":"type.googleapis.com/of.tomorrow.Error","why":{"x":[1]}}]`), "", 200, ""},

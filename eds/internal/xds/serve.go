@@ -31,30 +31,32 @@ import (
 // Settings of the gRPC server. Sizes are in bytes.
 const (
 	// Per connection. It is small because requests are small and there are many Envoys.
-	readBuffer = 4 << 10
+	readBufferSize = 4 << 10
 	// Per connection being written to. A change is written to all connections at once.
-	writeBuffer  = 16 << 10
-	streamWindow = 256 << 10 // Flow control window of a stream. It fits an Envoy's first request.
-	connWindow   = 16 << 20  // Flow control window of a connection.
+	writeBufferSize = 16 << 10
+	streamWindow    = 256 << 10 // Flow control window of a stream. It fits an Envoy's first request.
+	connWindow      = 16 << 20  // Flow control window of a connection.
 	// Stop waits for handshakes, so this also limits how long Serve takes to return.
-	handshakeTime = 5 * time.Second
-	pingAfter     = 10 * time.Second // Idle time before a keepalive ping, which detects an Envoy that has vanished.
-	pingTimeout   = 5 * time.Second
-	minClientPing = time.Second // This is shorter than any ping interval that Envoys are configured with.
-	stopTimeout   = 2 * time.Second
-	maxHeaders    = 64 << 10 // Per stream. Envoy sends less than 1 KiB.
+	handshakeTimeout      = 5 * time.Second
+	keepaliveInterval     = 10 * time.Second // Idle time before a keepalive ping, which detects an Envoy that has vanished.
+	keepaliveTimeout      = 5 * time.Second
+	minClientPingInterval = time.Second // This is shorter than any ping interval that Envoys are configured with.
+	stopTimeout           = 2 * time.Second
+	maxHeaderBytes        = 64 << 10 // Per stream. Envoy sends less than 1 KiB.
 )
 
 // Allowances, in bytes, for computing the maximum request size. A client that reconnects over delta xDS sends each name
 // twice in its first request: once to subscribe, and once with the version that it has.
 const (
-	nodeRoom    = 1 << 20 // An Envoy's node, with its 500 extensions, takes 50 KB.
-	versionRoom = 64
-	fieldRoom   = 16 // Protobuf overhead of a name or a version.
+	nodeAllowance    = 1 << 20 // An Envoy's node, with its 500 extensions, takes 50 KB.
+	versionAllowance = 64
+	fieldAllowance   = 16 // Protobuf overhead of a name or a version.
 )
 
 // maxRequestSize returns the maximum size in bytes of a request with the given number and total size of names.
-func requestSize(names, size int) int { return nodeRoom + 2*size + names*(versionRoom+2*fieldRoom) }
+func maxRequestSize(names, size int) int {
+	return nodeAllowance + 2*size + names*(versionAllowance+2*fieldAllowance)
+}
 
 // Serve serves gRPC on lis until ctx is done, and closes lis. It then waits up to five seconds for all streams to end.
 // It returns an error only if lis failed.
@@ -62,15 +64,15 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer s.close()
-	var feeding sync.WaitGroup
-	defer feeding.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer cancel()
-	feeding.Go(func() { s.feed.run(ctx) })
-	feeding.Go(func() { s.readers.run(ctx, s.feed.revised.Set) })
+	background.Go(func() { s.feed.run(ctx) })
+	background.Go(func() { s.authorizer.run(ctx, s.feed.policyChanged.Set) })
 	if s.opts.Others != nil {
-		feeding.Go(func() { s.arrivals.run(ctx, s.opts.Others, s.sendAway) })
+		background.Go(func() { s.startupStreams.run(ctx, s.opts.Others, s.redirectIfWaiting) })
 	}
-	server := s.grpcServer(ctx)
+	server := s.newGRPCServer(ctx)
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(lis) }()
 	select {
@@ -91,30 +93,30 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 }
 
 // newGRPCServer returns a gRPC server with all services registered. Canceling ctx ends its streams.
-func (s *Server) grpcServer(ctx context.Context) *grpc.Server {
+func (s *Server) newGRPCServer(ctx context.Context) *grpc.Server {
 	transport := insecure.NewCredentials()
 	if s.opts.TLS != nil {
 		transport = credentials.NewTLS(s.opts.TLS)
 	}
 	server := grpc.NewServer(
-		grpc.Creds(metered{
-			transport, s.room, func() { s.opts.Refused(refusedBytes) },
+		grpc.Creds(meteredCredentials{
+			transport, s.requestBudget, func() { s.opts.Refused(refusedBytes) },
 			certs.NewFailures("xds", s.logger, func() { s.opts.Refused(refusedHandshake) }),
 		}),
 		grpc.ForceServerCodecV2(newCodec(s.opts.MaxNames)),
 		grpc.MaxConcurrentStreams(uint32(s.opts.MaxStreams)),
-		grpc.MaxRecvMsgSize(requestSize(s.opts.MaxNames, s.opts.MaxNameBytes)),
-		grpc.MaxHeaderListSize(maxHeaders),
-		grpc.ReadBufferSize(readBuffer),
-		grpc.WriteBufferSize(writeBuffer),
+		grpc.MaxRecvMsgSize(maxRequestSize(s.opts.MaxNames, s.opts.MaxNameBytes)),
+		grpc.MaxHeaderListSize(maxHeaderBytes),
+		grpc.ReadBufferSize(readBufferSize),
+		grpc.WriteBufferSize(writeBufferSize),
 		// With a dynamic window, gRPC would ping the client after each request to tune its size.
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		grpc.ConnectionTimeout(handshakeTime),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientPing, PermitWithoutStream: true}),
-		grpc.ChainStreamInterceptor(catchStream(s.opts.Panics), s.boundOthers(), s.boundHeaders(), endWith(ctx)),
-		grpc.UnaryInterceptor(catchCall(s.opts.Panics)),
+		grpc.ConnectionTimeout(handshakeTimeout),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientPingInterval, PermitWithoutStream: true}),
+		grpc.ChainStreamInterceptor(recoverStream(s.opts.Panics), s.limitAuxiliaryStreams(), s.limitHeaders(), cancelStreamsWith(ctx)),
+		grpc.UnaryInterceptor(recoverUnary(s.opts.Panics)),
 	)
 	s.registerDiscovery(server)
 	healthv1.RegisterHealthServer(server, s.health)
@@ -139,7 +141,7 @@ func (s *Server) serveDelta(grpcStream streamv3.DeltaStream, transport, typeURL 
 // serveStream authenticates and registers a discovery stream, runs handle, and cleans up afterwards.
 func (s *Server) serveStream(ctx context.Context, transport, typeURL string, handle func(*stream) error) error {
 	address, state := peerOf(ctx)
-	id, err := s.named(state)
+	id, err := s.certificateID(state)
 	if err != nil {
 		s.logRefusal("stream refused: client certificate is not usable", "peer", address, "err", err)
 		return status.Error(codes.Unauthenticated, err.Error())
@@ -150,51 +152,51 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 		s.logRefusal("stream refused: too many clients, in total or from this address", "peer", address, "max", s.opts.MaxClients)
 		return status.Errorf(codes.ResourceExhausted, "too many clients: at most %d are allowed, at most half of them from one address", s.opts.MaxClients)
 	}
-	if end := certs.Ends(state); !end.IsZero() {
-		defer s.expires(ctx, c, address, end).Stop()
+	if expiry := certs.Ends(state); !expiry.IsZero() {
+		defer s.watchCertExpiry(ctx, c, address, expiry).Stop()
 	}
 	st := s.newStream(c, typeURL)
 	st.id = id
-	st.cut, _ = ctx.Value(cutKey{}).(context.CancelCauseFunc)
-	defer s.end(st)
+	st.cancel, _ = ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc)
+	defer s.removeStream(st)
 	s.logger.Debug("stream opened", "transport", transport, "peer", address)
 	err = handle(st)
 	if st.grpc {
-		s.endReports(address)
+		s.closeLoadStream(address)
 	}
 	s.logger.Debug("stream closed", "transport", transport, "peer", address, "err", err)
-	if cause := context.Cause(ctx); cause == errCutExpired || cause == errAway {
+	if cause := context.Cause(ctx); cause == errCertExpired || cause == errRedirect {
 		return cause
 	}
 	return err
 }
 
 // errCertExpired closes a stream whose client certificate has expired, if Options.CutExpired is set.
-var errCutExpired = status.Error(codes.Unauthenticated, "the client certificate has expired")
+var errCertExpired = status.Error(codes.Unauthenticated, "the client certificate has expired")
 
 // watchCertExpiry starts a timer that marks c when its certificate expires. The stream stays open unless
 // Options.CutExpired is set, because Envoy reads its certificate only at startup, and would receive no more updates if
 // it were disconnected.
-func (s *Server) expires(ctx context.Context, c *ledger.Account, address string, end time.Time) *time.Timer {
-	return time.AfterFunc(time.Until(end), func() {
-		node := s.ledger.MarkCertExpired(c, end)
-		s.logRefusal("client certificate has expired: renew it", "node", node, "peer", address, "expired", end.UTC().Format(time.RFC3339), "cut", s.opts.CutExpired)
-		if cut, ok := ctx.Value(cutKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired {
-			cut(errCutExpired)
+func (s *Server) watchCertExpiry(ctx context.Context, c *ledger.Account, address string, expiry time.Time) *time.Timer {
+	return time.AfterFunc(time.Until(expiry), func() {
+		node := s.ledger.MarkCertExpired(c, expiry)
+		s.logRefusal("client certificate has expired: renew it", "node", node, "peer", address, "expired", expiry.UTC().Format(time.RFC3339), "cut", s.opts.CutExpired)
+		if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired {
+			cancelStream(errCertExpired)
 		}
 	})
 }
 
 // cancelStreamKey is the context key for the function that closes a stream.
-type cutKey struct{}
+type cancelStreamKey struct{}
 
 // removeStream releases a stream's state. A stream that the client did not close counts as broken.
-func (s *Server) end(st *stream) {
-	s.arrivals.remove(st)
-	s.readers.forget(st)
+func (s *Server) removeStream(st *stream) {
+	s.startupStreams.remove(st)
+	s.authorizer.removeStream(st)
 	s.cache.RemoveWatcher(st.watcher)
-	if st.other != nil {
-		s.feed.forget(&st.other.follower)
+	if st.config != nil {
+		s.feed.removeSubscriber(&st.config.configSubscriber)
 	}
 	if who, last := s.ledger.Close(st.client, !st.closed.Load(), time.Now()); last {
 		s.logClient(slog.LevelInfo, "client disconnected", who, "broke", !st.closed.Load())
@@ -203,52 +205,52 @@ func (s *Server) end(st *stream) {
 }
 
 // maxAuxiliaryStreams limits the open health and reflection streams. Such streams only wait for health changes.
-const maxOtherStreams = 1000
+const maxAuxiliaryStreams = 1000
 
 // limitAuxiliaryStreams returns an interceptor that limits all streams other than discovery streams, which the ledger
 // limits. There may be as many load reporting streams as clients. One address may use a quarter of each limit.
-func (s *Server) boundOthers() grpc.StreamServerInterceptor {
-	others, reports := newStreamRoom(maxOtherStreams), newStreamRoom(s.opts.MaxClients)
+func (s *Server) limitAuxiliaryStreams() grpc.StreamServerInterceptor {
+	others, reports := newStreamBudget(maxAuxiliaryStreams), newStreamBudget(s.opts.MaxClients)
 	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		if isDiscovery(info.FullMethod) {
 			return handler(srv, stream)
 		}
-		room := others
+		budget := others
 		if info.FullMethod == loadstatsv3.LoadReportingService_StreamLoadStats_FullMethodName {
-			room = reports
+			budget = reports
 		}
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
-		if room.Take(stream.Context(), from, 1) != nil {
+		if budget.Take(stream.Context(), from, 1) != nil {
 			s.opts.Refused(refusedClient)
-			return status.Errorf(codes.ResourceExhausted, "too many streams of this kind: at most %d are allowed, at most a quarter of them from one address", room.Total)
+			return status.Errorf(codes.ResourceExhausted, "too many streams of this kind: at most %d are allowed, at most a quarter of them from one address", budget.Total)
 		}
-		defer room.Give(from, 1)
+		defer budget.Give(from, 1)
 		return handler(srv, stream)
 	}
 }
 
 // newStreamBudget returns a budget for limit streams. A stream that does not fit is rejected without waiting.
-func newStreamRoom(most int) *fairsem.Budget {
-	return fairsem.New(fairsem.Options{Total: int64(most), Waiting: most})
+func newStreamBudget(limit int) *fairsem.Budget {
+	return fairsem.New(fairsem.Options{Total: int64(limit), Waiting: limit})
 }
 
 // cancelStreamsWith returns an interceptor that also cancels every stream when ctx is done. The health and reflection
 // services watch only their stream's own context.
-func endWith(ctx context.Context) grpc.StreamServerInterceptor {
+func cancelStreamsWith(ctx context.Context) grpc.StreamServerInterceptor {
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		both, cancel := context.WithCancelCause(stream.Context())
+		streamCtx, cancel := context.WithCancelCause(stream.Context())
 		defer cancel(nil)
 		defer context.AfterFunc(ctx, func() { cancel(nil) })()
-		return handler(srv, ending{stream, context.WithValue(both, cutKey{}, cancel)})
+		return handler(srv, cancelableStream{stream, context.WithValue(streamCtx, cancelStreamKey{}, cancel)})
 	}
 }
 
 // cancelableStream is a server stream whose context has been replaced.
-type ending struct {
+type cancelableStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
 // Context returns a context that is canceled when the stream ends or the server stops.
-func (e ending) Context() context.Context { return e.ctx }
+func (e cancelableStream) Context() context.Context { return e.ctx }

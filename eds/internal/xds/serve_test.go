@@ -59,7 +59,7 @@ func TestServeEndsThoughAClientIsSilent(t *testing.T) {
 	time.Sleep(10 * time.Millisecond) // accepted, and in the middle of the handshake
 	began := time.Now()
 	must(t, s.stop())
-	if took := time.Since(began); took > 2*handshakeTime {
+	if took := time.Since(began); took > 2*handshakeTimeout {
 		t.Errorf("took %s", took)
 	}
 }

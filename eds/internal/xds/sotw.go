@@ -16,41 +16,41 @@ import (
 // request, so that go-control-plane does not store them. go-control-plane calls it even for stale nonces, which
 // ledger.Acks recognizes.
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
-	if isRouted(req.GetTypeUrl()) {
-		err := s.asks(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
-			request{names: req.GetResourceNames(), version: req.GetVersionInfo()}.judging(req.GetErrorDetail()))
+	if isConfigType(req.GetTypeUrl()) {
+		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
+			requestInfo{names: req.GetResourceNames(), version: req.GetVersionInfo()}.withErrorDetail(req.GetErrorDetail()))
 		if err == nil {
-			s.crossed(req, s.other.nonces[req.GetTypeUrl()])
+			s.adoptPendingNonce(req, s.config.nonces[req.GetTypeUrl()])
 		}
 		return err
 	}
-	asks := asked{names: req.GetResourceNames()}
+	staged := stagedRequest{names: req.GetResourceNames()}
 	req.ResourceNames = nil
-	if !served(req.GetTypeUrl()) {
-		return s.beside(req.GetTypeUrl(), req.GetNode(), asks.names, false)
+	if !isServed(req.GetTypeUrl()) {
+		return s.onUnservedType(req.GetTypeUrl(), req.GetNode(), staged.names, false)
 	}
-	node, err := s.meet(req.GetNode())
+	node, err := s.identifyNode(req.GetNode())
 	if err != nil {
 		return err
 	}
-	if err := s.ask(asks); err != nil {
+	if err := s.stageSubscription(staged); err != nil {
 		return err
 	}
-	r := request{node: node, names: asks.names, version: req.GetVersionInfo(), verdict: verdictSubscribe}
+	r := requestInfo{node: node, names: staged.names, version: req.GetVersionInfo(), verdict: verdictSubscribe}
 	if e := req.GetErrorDetail(); e != nil {
-		reason := s.why(req.GetResponseNonce(), e.GetMessage())
+		reason := s.nackReason(req.GetResponseNonce(), e.GetMessage())
 		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
 	} else if !s.client.Acks.IsPending(req.GetResponseNonce()) {
-		s.asked.again = !s.crossed(req, s.client.Acks.LatestPendingNonce())
-		if s.asked.again && s.started && s.renews(len(asks.names)) {
+		s.staged.mustRespond = !s.adoptPendingNonce(req, s.client.Acks.LatestPendingNonce())
+		if s.staged.mustRespond && s.started && s.mayFollowClusterUpdate(len(staged.names)) {
 			s.client.Acks.RecordUnknownClusterUpdate(time.Now())
 		}
 	} else if sent, ok := s.client.Acks.AckVersion(req.GetResponseNonce(), req.GetVersionInfo()); ok {
 		r.verdict = verdictACK
-		s.finish(sent)
+		s.afterAck(sent)
 	}
-	s.heard(r)
+	s.recordRequest(r)
 	return nil
 }
 
@@ -58,8 +58,8 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 // update (see CreateWatch). If this server provides the clusters, it knows which of them it has updated, so a different
 // number of names is attributed to added or removed clusters. If clusters come from elsewhere, new and updated clusters
 // may arrive together.
-func (s *stream) renews(names int) bool {
-	return names == len(s.subscribed.names) || s.other == nil || !s.other.follows(routing.ClusterURL)
+func (s *stream) mayFollowClusterUpdate(nameCount int) bool {
+	return nameCount == len(s.subscribed.names) || s.config == nil || !s.config.hasSubscribed(routing.ClusterURL)
 }
 
 // adoptPendingNonce handles a request that crossed the latest response on the wire, and reports whether this request
@@ -67,7 +67,7 @@ func (s *stream) renews(names int) bool {
 //
 // go-control-plane would ignore such a request as stale, so its nonce is replaced. The request may be the client's
 // last, because gRPC clients do not answer a response of a type that they no longer subscribe to.
-func (s *stream) crossed(req *discoveryv3.DiscoveryRequest, latest string) bool {
+func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, latest string) bool {
 	if latest == "" {
 		return false
 	}
@@ -83,26 +83,26 @@ func (s *stream) crossed(req *discoveryv3.DiscoveryRequest, latest string) bool 
 // the endpoints again, for a cluster that CDS updated, that was removed and added again, or that shares its service
 // with another cluster. That cluster waits for the response.
 func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
-	if isRouted(req.GetTypeUrl()) {
-		return s.followSotw(req, sub, out)
+	if isConfigType(req.GetTypeUrl()) {
+		return s.watchConfigSotw(req, sub, out)
 	}
-	if !served(req.GetTypeUrl()) {
-		s.sendMissing(req, out)
+	if !isServed(req.GetTypeUrl()) {
+		s.sendEmptyReply(req, out)
 		return nil, nil
 	}
-	s.subscribed.set(s.asked.names)
+	s.subscribed.set(s.staged.names)
 	names, before := s.subscribed.names, s.watcher.Names
-	ch := resources.WatchRequest{
-		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.of(s.asked.finish), All: s.subscribed.all, Fresh: true, Rest: s.asked.rest,
+	change := resources.WatchRequest{
+		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.filter(s.staged.resend), All: s.subscribed.all, Fresh: true, Rest: s.staged.cooldown,
 	}
-	ch.Due = (s.asked.again || !s.started) && !s.subscribed.empty()
-	s.asked = asked{}
+	change.Due = (s.staged.mustRespond || !s.started) && !s.subscribed.isEmpty()
+	s.staged = stagedRequest{}
 	if !s.started {
-		ch.Prior = req.GetVersionInfo()
+		change.Prior = req.GetVersionInfo()
 	}
-	return s.interest(ch, func() {
+	return s.watchEndpoints(change, func() {
 		select {
-		case out <- sotwResponse{answer{s}, req}:
+		case out <- sotwResponse{lazyResponse{s}, req}:
 		default: // This cannot happen, because each watch sends only one response.
 		}
 	})
@@ -110,18 +110,18 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 
 // OnStreamResponse records the response that go-control-plane is about to send.
 func (s *stream) OnStreamResponse(_ context.Context, _ int64, _ *discoveryv3.DiscoveryRequest, resp *discoveryv3.DiscoveryResponse) {
-	if isRouted(resp.GetTypeUrl()) {
-		s.other.nonces[resp.GetTypeUrl()] = resp.GetNonce()
+	if isConfigType(resp.GetTypeUrl()) {
+		s.config.nonces[resp.GetTypeUrl()] = resp.GetNonce()
 		return
 	}
-	if served(resp.GetTypeUrl()) {
-		s.pushed(resp.GetNonce(), true)
+	if isServed(resp.GetTypeUrl()) {
+		s.recordSent(resp.GetNonce(), true)
 	}
 }
 
 // sotwResponse is a state-of-the-world response with all subscribed assignments.
 type sotwResponse struct {
-	answer
+	lazyResponse
 	req *discoveryv3.DiscoveryRequest
 }
 

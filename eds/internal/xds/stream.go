@@ -29,8 +29,8 @@ import (
 // Limits on one stream. The number of types must be limited because go-control-plane waits with reflect.Select, which
 // panics with more than 65,536 cases.
 const (
-	maxNameLen = 1024 // Maximum length in bytes of a node ID, and of a name in a poll.
-	maxTypes   = 32   // Maximum number of unserved resource types on an ADS stream.
+	maxNameLen       = 1024 // Maximum length in bytes of a node ID, and of a name in a poll.
+	maxUnservedTypes = 32   // Maximum number of unserved resource types on an ADS stream.
 )
 
 // stream holds the state of one gRPC discovery stream. It implements cachev3.ConfigWatcher and the callbacks for its
@@ -41,41 +41,41 @@ type stream struct {
 	client      *ledger.Account
 	defaultType string // Type URL for requests that omit it. Empty on ADS.
 	watcher     *resources.Watcher
-	asked       asked        // The current request, until its watch is opened.
-	subscribed  subscription // The endpoint subscription that results from all requests so far.
-	all         bool         // True if the subscription was a wildcard when the latest watch was opened.
-	id          string       // The ID in the client's certificate, or else the first node ID that it sent.
-	node        string       // The first node ID that the client sent.
-	grpc        bool         // True for a proxyless gRPC client.
-	java        bool         // True for grpc-java.
-	started     bool         // True after the first request for assignments.
-	met         bool         // True after the first request of any type.
+	staged      stagedRequest // The current request, until its watch is opened.
+	subscribed  subscription  // The endpoint subscription that results from all requests so far.
+	wasWildcard bool          // True if the subscription was a wildcard when the latest watch was opened.
+	id          string        // The ID in the client's certificate, or else the first node ID that it sent.
+	node        string        // The first node ID that the client sent.
+	grpc        bool          // True for a proxyless gRPC client.
+	java        bool          // True for grpc-java.
+	started     bool          // True after the first request for assignments.
+	identified  bool          // True after the first request of any type.
 	// State for clusters, routes and listeners. Nil until the client requests any of them.
-	other   *other
-	warming []string             // Clusters that were updated before the first request for assignments.
-	others  map[string]*unserved // The requested types that this server does not serve, by type URL.
+	config        *configStream
+	warming       []string                 // Clusters that were updated before the first request for assignments.
+	unservedTypes map[string]*unservedType // The requested types that this server does not serve, by type URL.
 	// The response to the current request for an unserved type, until its watch is opened.
-	missing *missing
-	pushing resources.Push // The collected assignments, until they are sent.
-	sentAt  time.Time      // When the latest response with assignments was sent.
-	size    int            // Size of those assignments in bytes.
+	unservedReply *emptyReply
+	collected     resources.Push // The collected assignments, until they are sent.
+	sentAt        time.Time      // When the latest response with assignments was sent.
+	sentBytes     int            // Size of those assignments in bytes.
 
 	closed atomic.Bool             // True if the client closed the stream cleanly.
-	cut    context.CancelCauseFunc // Closes the stream.
+	cancel context.CancelCauseFunc // Closes the stream.
 }
 
 func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
 	st := &stream{
-		server: s, client: c, defaultType: defaultType, others: make(map[string]*unserved),
+		server: s, client: c, defaultType: defaultType, unservedTypes: make(map[string]*unservedType),
 		watcher: resources.NewWatcher(&c.Acks),
 	}
-	st.watcher.Uses = s.forms.silent
+	st.watcher.Uses = s.metadataFilters.fallback
 	return st
 }
 
 // recordRecvError records whether the client closed the stream cleanly. It runs on go-control-plane's receiving
 // goroutine.
-func (s *stream) received(err error) {
+func (s *stream) recordRecvError(err error) {
 	if errors.Is(err, io.EOF) {
 		s.closed.Store(true)
 	}
@@ -83,44 +83,44 @@ func (s *stream) received(err error) {
 
 // internNames replaces each name in place with its interned copy. Otherwise every client would retain its own copy for
 // as long as it is subscribed.
-func shared(names []string) {
+func internNames(names []string) {
 	for i, name := range names {
 		names[i] = unique.Make(name).Value()
 	}
 }
 
 // watchEndpoints applies a subscription change to the watcher and the ledger, and opens a watch.
-func (s *stream) interest(ch resources.WatchRequest, notify func()) (cancel func(), err error) {
+func (s *stream) watchEndpoints(change resources.WatchRequest, notify func()) (cancel func(), err error) {
 	size := 0
-	if len(ch.Add) > 0 {
+	if len(change.Add) > 0 {
 		size = s.subscribed.names.Size()
 	}
-	if err := s.within(len(s.subscribed.names), size); err != nil {
+	if err := s.checkNameLimits(len(s.subscribed.names), size); err != nil {
 		return nil, err
 	}
 	if !s.started {
-		s.server.readers.join(s)
+		s.server.authorizer.addStream(s)
 		s.watcher.Who = aperture.ClientOf(s.node, s.client.From())
 	}
 	s.started = true
-	s.explain(ch.Add)
-	if len(ch.Add)+len(ch.Remove) > 0 {
-		s.server.cache.SetNames(s.watcher, s.server.names.shared(s.subscribed.names))
+	s.reportDeniedNames(change.Add)
+	if len(change.Add)+len(change.Remove) > 0 {
+		s.server.cache.SetNames(s.watcher, s.server.names.intern(s.subscribed.names))
 	}
 	s.subscribed.names = s.watcher.Names
-	s.client.Acks.Subscribe(ch.Add)
-	s.client.Acks.Unsubscribe(ch.Remove)
-	if s.all && !ch.All { // The wildcard has ended, so stop tracking the services that only it covered.
+	s.client.Acks.Subscribe(change.Add)
+	s.client.Acks.Unsubscribe(change.Remove)
+	if s.wasWildcard && !change.All { // The wildcard has ended, so stop tracking the services that only it covered.
 		s.client.Acks.Retain(s.subscribed.names.Has)
 	}
-	s.all = ch.All
-	cancel = s.server.cache.Watch(s.watcher, ch, notify)
+	s.wasWildcard = change.All
+	cancel = s.server.cache.Watch(s.watcher, change, notify)
 	s.server.publisher.CheckDeparturesSoon()
 	return cancel, nil
 }
 
 // reportDeniedNames counts and logs the names that the client may not read.
-func (s *stream) explain(names []string) {
+func (s *stream) reportDeniedNames(names []string) {
 	if len(names) == 0 { // This is the common case, because an ACK adds no names.
 		return
 	}
@@ -131,7 +131,7 @@ func (s *stream) explain(names []string) {
 		}
 	}
 	for why, services := range denied {
-		s.server.denied(s.id, services, why)
+		s.server.reportDenied(s.id, services, why)
 	}
 }
 
@@ -145,33 +145,33 @@ func checkNode(id string) error {
 
 // identifyNode validates the node in a request, applies its settings to the stream, and returns its ID. Only the first
 // request on a stream has to contain the node.
-func (s *stream) meet(node *corev3.Node) (id string, err error) {
+func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	if err := checkNode(node.GetId()); err != nil {
 		s.server.opts.Refused(refusedNode)
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
 	agent := node.GetUserAgentName()
-	s.java = s.java || agent == agentJava
-	s.grpc = s.grpc || s.java || agent == agentGRPC
+	s.java = s.java || agent == userAgentJava
+	s.grpc = s.grpc || s.java || agent == userAgentGRPC
 	s.client.Program.Store(s.grpc)
-	if !s.started && neverPanics(node) {
+	if !s.started && hasPanicDisabled(node) {
 		s.watcher.NoPanic = true
 		s.client.NoPanic.Store(true)
 	}
 	switch {
 	case s.grpc: // Assignments for gRPC clients contain no metadata anyway.
 		s.watcher.Uses = assignment.MetadataFilter{}
-	case !s.started && said(node, saidUses) != nil:
-		s.watcher.Uses = s.server.forms.of(node)
+	case !s.started && nodeSetting(node, settingEndpointMetadata) != nil:
+		s.watcher.Uses = s.server.metadataFilters.forNode(node)
 	}
-	forget(node, saidPanic, saidUses)
-	if !s.met {
-		s.met = true
-		s.server.arrivals.add(s)
+	deleteNodeSettings(node, settingPanicThreshold, settingEndpointMetadata)
+	if !s.identified {
+		s.identified = true
+		s.server.startupStreams.add(s)
 	}
 	if l := node.GetLocality(); l != nil {
 		if !s.started {
-			s.watcher.At = s.server.place(l)
+			s.watcher.At = s.server.clientZone(l)
 			s.server.ledger.SetLocality(s.client, s.watcher.At.Locality)
 		}
 		node.Locality = nil // Otherwise go-control-plane would retain it.
@@ -181,7 +181,7 @@ func (s *stream) meet(node *corev3.Node) (id string, err error) {
 
 // clientZone returns a client's locality and the server's default zone preference. The locality is interned, because it
 // is stored for every client.
-func (s *Server) place(l *corev3.Locality) zoneaware.Client {
+func (s *Server) clientZone(l *corev3.Locality) zoneaware.Client {
 	return zoneaware.Client{Scope: s.opts.Near, Locality: unique.Make(fleet.Locality{
 		Region: sanitize.Clip(l.GetRegion(), fleet.MaxServiceName), Zone: sanitize.Clip(l.GetZone(), fleet.MaxServiceName),
 	}).Value()}
@@ -189,21 +189,21 @@ func (s *Server) place(l *corev3.Locality) zoneaware.Client {
 
 // stageSubscription stores the names in a request until its watch is opened. It rejects a request that exceeds the
 // limits before doing any work for it.
-func (s *stream) ask(a asked) error {
+func (s *stream) stageSubscription(a stagedRequest) error {
 	// Envoy would reject an assignment without a name.
 	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == "" })
-	s.asked = a
+	s.staged = a
 	count := max(len(a.names), len(a.dropped), len(a.initial))
-	size := max(bytesOf(slices.Values(a.names)), bytesOf(slices.Values(a.dropped)), bytesOf(maps.Keys(a.initial)))
-	if err := s.within(count, size); err != nil {
+	size := max(totalLength(slices.Values(a.names)), totalLength(slices.Values(a.dropped)), totalLength(maps.Keys(a.initial)))
+	if err := s.checkNameLimits(count, size); err != nil {
 		return err
 	}
-	shared(a.names)
+	internNames(a.names)
 	return nil
 }
 
 // checkNameLimits returns an error if the number or total size of names exceeds the limits.
-func (s *stream) within(count, size int) error {
+func (s *stream) checkNameLimits(count, size int) error {
 	if err := errors.Join(checkCount(count, s.server.opts.MaxNames), checkSize(size, s.server.opts.MaxNameBytes)); err != nil {
 		s.server.opts.Refused(refusedNames)
 		return status.Error(codes.InvalidArgument, err.Error())
@@ -213,19 +213,19 @@ func (s *stream) within(count, size int) error {
 
 // afterAck stages the follow-up to an ACK. It marks for resending the services in which the client has acknowledged a
 // leaving endpoint that must now be removed, and computes the client's cooldown.
-func (s *stream) finish(acked ledger.Response) {
-	s.asked.finish = s.server.publisher.PendingRemovals(s.watcher, acked.Items)
-	s.asked.rest = rest(s.size, time.Since(s.sentAt))
+func (s *stream) afterAck(acked ledger.Response) {
+	s.staged.resend = s.server.publisher.PendingRemovals(s.watcher, acked.Items)
+	s.staged.cooldown = cooldownAfter(s.sentBytes, time.Since(s.sentAt))
 }
 
 // minCooldownSize is the response size, in bytes, from which a client gets a cooldown. Such a response keeps the client
 // busy for several milliseconds.
-const large = 32 << 10
+const minCooldownSize = 32 << 10
 
 // cooldownAfter returns how long to delay non-urgent changes after a client has acknowledged a response. The client
 // then spends at most a quarter of its time on such changes.
-func rest(size int, took time.Duration) time.Duration {
-	if size < large {
+func cooldownAfter(size int, took time.Duration) time.Duration {
+	if size < minCooldownSize {
 		return 0
 	}
 	return min(3*took, time.Second)
@@ -234,43 +234,43 @@ func rest(size int, took time.Duration) time.Duration {
 // collect gathers the assignments for the response that is about to be sent.
 func (s *stream) collect(full bool) resources.Push {
 	s.client.Acks.BeginResponse()
-	s.pushing = s.server.cache.Collect(s.watcher, full)
-	return s.pushing
+	s.collected = s.server.cache.Collect(s.watcher, full)
+	return s.collected
 }
 
 // recordSent records in the ledger that the collected assignments are being sent with this nonce.
-func (s *stream) pushed(nonce string, replaces bool) {
-	s.client.Acks.RecordSent(s.pushing.Response(nonce), replaces)
+func (s *stream) recordSent(nonce string, replaces bool) {
+	s.client.Acks.RecordSent(s.collected.Response(nonce), replaces)
 }
 
 // recordRequest remembers the client's identity, then records and logs the request.
-func (s *stream) heard(r request) {
+func (s *stream) recordRequest(r requestInfo) {
 	s.id, s.node = cmp.Or(s.id, r.node), cmp.Or(s.node, r.node)
-	s.server.heard(s.client, r)
+	s.server.recordRequest(s.client, r)
 }
 
 // lazyResponse holds the methods that all response types share. A response is filled in only when go-control-plane asks
 // for its message, so a stream that was busy sends the content that is current by then.
-type answer struct{ stream *stream }
+type lazyResponse struct{ stream *stream }
 
 // GetReturnedResources returns an empty map, because the watcher already tracks what the client has. The map must not
 // be nil, since go-control-plane writes to it.
-func (answer) GetReturnedResources() map[string]string { return map[string]string{} }
+func (lazyResponse) GetReturnedResources() map[string]string { return map[string]string{} }
 
 // GetNextVersionMap is the older name of GetReturnedResources.
-func (answer) GetNextVersionMap() map[string]string { return map[string]string{} }
+func (lazyResponse) GetNextVersionMap() map[string]string { return map[string]string{} }
 
 // GetResponseVersion returns the version of the collected assignments.
-func (a answer) GetResponseVersion() string { return a.stream.pushing.Version }
+func (a lazyResponse) GetResponseVersion() string { return a.stream.collected.Version }
 
 // GetVersion is the older name of GetResponseVersion.
-func (a answer) GetVersion() (string, error) { return a.stream.pushing.Version, nil }
+func (a lazyResponse) GetVersion() (string, error) { return a.stream.collected.Version, nil }
 
 // GetSystemVersion is the older name of GetResponseVersion.
-func (a answer) GetSystemVersion() (string, error) { return a.stream.pushing.Version, nil }
+func (a lazyResponse) GetSystemVersion() (string, error) { return a.stream.collected.Version, nil }
 
 // GetContext returns an empty context.
-func (answer) GetContext() context.Context { return context.Background() }
+func (lazyResponse) GetContext() context.Context { return context.Background() }
 
 func checkCount(n, limit int) error {
 	if n > limit {
@@ -280,7 +280,7 @@ func checkCount(n, limit int) error {
 }
 
 // totalLength returns the total length of names in bytes.
-func bytesOf(names iter.Seq[string]) (n int) {
+func totalLength(names iter.Seq[string]) (n int) {
 	for name := range names {
 		n += len(name)
 	}

@@ -279,7 +279,7 @@ func TestStreamSizeIsBounded(t *testing.T) {
 	t.Run("types", func(t *testing.T) {
 		s := start(t, Options{})
 		c := openADS(t, s.conn)
-		for i := range maxTypes + 1 {
+		for i := range maxUnservedTypes + 1 {
 			must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{TypeUrl: fmt.Sprint("type-", i)}))
 		}
 		if _, err := c.recv(); status.Code(err) != codes.InvalidArgument {

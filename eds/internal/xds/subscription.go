@@ -11,15 +11,15 @@ import (
 
 // nameListCache remembers the most recent list of names from any stream. Most Envoys in a fleet subscribe to the same
 // names, so they can share one list.
-type lastList struct {
+type nameListCache struct {
 	mu   sync.Mutex
 	list resources.Names
 
-	before, added, sum resources.Names // The arguments and the result of the latest call to union.
+	before, added, result resources.Names // The arguments and the result of the latest call to union.
 }
 
 // intern returns a list equal to l, which is shared with other streams if possible.
-func (s *lastList) shared(l resources.Names) resources.Names {
+func (s *nameListCache) intern(l resources.Names) resources.Names {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(s.list, l) {
@@ -29,16 +29,16 @@ func (s *lastList) shared(l resources.Names) resources.Names {
 }
 
 // union is a memoized l.Union(added). When a service appears, every stream adds the same name to the same list.
-func (s *lastList) with(l, added resources.Names) resources.Names {
+func (s *nameListCache) union(l, added resources.Names) resources.Names {
 	if len(l) == 0 || len(added) == 0 {
 		return l.Union(added)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(s.before, l) || !slices.Equal(s.added, added) {
-		s.before, s.added, s.sum = l, added, l.Union(added)
+		s.before, s.added, s.result = l, added, l.Union(added)
 	}
-	return s.sum
+	return s.result
 }
 
 // subscription holds the services whose endpoints a stream subscribes to. As the xDS protocol specifies, a request
@@ -53,22 +53,22 @@ type subscription struct {
 }
 
 // isEmpty reports whether nothing is subscribed.
-func (s *subscription) empty() bool { return !s.all && len(s.names) == 0 }
+func (s *subscription) isEmpty() bool { return !s.all && len(s.names) == 0 }
 
 // filter removes the names that are not subscribed, in place.
-func (s *subscription) of(names []string) []string {
+func (s *subscription) filter(names []string) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return !s.all && !s.names.Has(name) })
 }
 
 // stagedRequest holds the content of a request between its callback and the opening of its watch.
-type asked struct {
-	names   []string
-	dropped []string          // For delta, the names to unsubscribe from.
-	initial map[string]string // For delta, the client's versions by name. Set only in the first request.
-	finish  []string          // Names to send again. See stream.afterAck.
-	rest    time.Duration     // See cooldownAfter.
+type stagedRequest struct {
+	names    []string
+	dropped  []string          // For delta, the names to unsubscribe from.
+	initial  map[string]string // For delta, the client's versions by name. Set only in the first request.
+	resend   []string          // Names to send again. See stream.afterAck.
+	cooldown time.Duration     // See cooldownAfter.
 	// For state of the world, true if the client needs a response even if nothing has changed.
-	again bool
+	mustRespond bool
 }
 
 // set replaces all names, as a state-of-the-world request does.
@@ -78,9 +78,9 @@ func (s *subscription) set(names []string) {
 }
 
 // change adds names and then removes names, as a delta request does.
-func (s *subscription) change(last *lastList, add, remove []string) {
+func (s *subscription) change(cache *nameListCache, add, remove []string) {
 	s.all = (s.all || slices.Contains(add, resources.Wildcard)) && !slices.Contains(remove, resources.Wildcard)
-	s.names = last.with(s.names, resources.NamesOf(add))
+	s.names = cache.union(s.names, resources.NamesOf(add))
 	if len(remove) > 0 {
 		gone := resources.NamesOf(remove)
 		s.names = slices.DeleteFunc(slices.Clone(s.names), func(h unique.Handle[string]) bool { return gone.Has(h.Value()) })

@@ -19,7 +19,7 @@ func TestSubscriptionEqualsGoControlPlanes(t *testing.T) {
 	some := rapid.SliceOfN(rapid.SampledFrom([]string{"*", "a", "b", "c", "d"}), 0, 4)
 	rapid.Check(t, func(t *rapid.T) {
 		var s subscription
-		var last lastList
+		var last nameListCache
 		var want streamv3.Subscription
 		delta := rapid.Bool().Draw(t, "delta")
 		for i := range rapid.IntRange(1, 8).Draw(t, "requests") {
@@ -66,7 +66,7 @@ func TestStreamsWithTheSameNamesShareOneList(t *testing.T) {
 		c, _ := s.ledger.Open(transport, "peer", time.Now())
 		st := s.newStream(c, assignment.TypeURL)
 		st.subscribed.set([]string{"b", "a"})
-		if _, err := st.interest(resources.WatchRequest{Add: []string{"b", "a"}}, func() {}); err != nil {
+		if _, err := st.watchEndpoints(resources.WatchRequest{Add: []string{"b", "a"}}, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if list := &st.watcher.Names[0]; first == nil {

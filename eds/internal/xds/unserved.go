@@ -30,12 +30,12 @@ const (
 // acceptsEmptyReply reports whether Envoy starts immediately when it is told that there are no resources of a type.
 // With state of the world, it ignores a response that lacks the requested resource. With delta, it starts without a
 // secret that is reported as removed, but waits forever for a filter's configuration (1.40.0).
-func answerable(typeURL string, delta bool) bool {
+func acceptsEmptyReply(typeURL string, delta bool) bool {
 	return typeURL == runtimeURL || typeURL == scopesURL || typeURL == sdsURL && delta
 }
 
 // settingByType maps each unserved type to the Envoy setting that causes requests for it.
-var askedBy = map[string]string{
+var settingByType = map[string]string{
 	sdsURL:     "sds_config of a transport socket",
 	runtimeURL: "rtds_layer of layered_runtime",
 	scopesURL:  "scoped_rds of a connection manager",
@@ -45,51 +45,51 @@ var askedBy = map[string]string{
 }
 
 // unservedType holds a stream's state for one resource type that is not served.
-type unserved struct {
+type unservedType struct {
 	answered bool
 	names    resources.Names // For state of the world, the names that the latest response covered.
 }
 
 // isServed reports whether this server provides resources of a type.
-func served(typeURL string) bool { return typeURL == assignment.TypeURL || isRouted(typeURL) }
+func isServed(typeURL string) bool { return typeURL == assignment.TypeURL || isConfigType(typeURL) }
 
 // onUnservedType records a request for a type that is not served. If the request should be answered, it stores the
 // response in s.unservedReply.
-func (s *stream) beside(typeURL string, node *corev3.Node, names []string, delta bool) error {
-	s.missing = nil
+func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []string, delta bool) error {
+	s.unservedReply = nil
 	if len(typeURL) > maxTypeURL {
 		return status.Errorf(codes.InvalidArgument, "the type URL is too long: at most %d bytes are allowed", maxTypeURL)
 	}
-	asked := s.others[typeURL]
-	if asked == nil {
-		if len(s.others) == maxTypes {
-			return status.Errorf(codes.InvalidArgument, "too many resource types on one stream: at most %d are allowed", maxTypes)
+	state := s.unservedTypes[typeURL]
+	if state == nil {
+		if len(s.unservedTypes) == maxUnservedTypes {
+			return status.Errorf(codes.InvalidArgument, "too many resource types on one stream: at most %d are allowed", maxUnservedTypes)
 		}
-		id, err := s.meet(node)
+		id, err := s.identifyNode(node)
 		if err != nil {
 			return err
 		}
-		asked = new(unserved)
-		s.others[typeURL] = asked
-		s.heard(request{node: id, typeURL: typeURL, verdict: verdictSubscribe})
-		s.explainType(typeURL, answerable(typeURL, delta))
+		state = new(unservedType)
+		s.unservedTypes[typeURL] = state
+		s.recordRequest(requestInfo{node: id, typeURL: typeURL, verdict: verdictSubscribe})
+		s.warnUnservedType(typeURL, acceptsEmptyReply(typeURL, delta))
 	}
-	fresh := func(name string) bool { return !asked.names.Has(name) }
+	isNew := func(name string) bool { return !state.names.Has(name) }
 	switch {
-	case !answerable(typeURL, delta), len(names) > s.server.opts.MaxNames, bytesOf(slices.Values(names)) > s.server.opts.MaxNameBytes:
+	case !acceptsEmptyReply(typeURL, delta), len(names) > s.server.opts.MaxNames, totalLength(slices.Values(names)) > s.server.opts.MaxNameBytes:
 		return nil
-	case delta && len(names) > 0, typeURL == scopesURL && !asked.answered:
+	case delta && len(names) > 0, typeURL == scopesURL && !state.answered:
 		// Scoped routes are requested without names.
-	case !delta && slices.ContainsFunc(names, fresh):
+	case !delta && slices.ContainsFunc(names, isNew):
 	default: // The request is an ACK.
 		return nil
 	}
-	s.missing = &missing{typeURL: typeURL, names: names, asked: asked}
+	s.unservedReply = &emptyReply{typeURL: typeURL, names: names, state: state}
 	return nil
 }
 
 // warnUnservedType logs that a client has requested a type that is not served.
-func (s *stream) explainType(typeURL string, answered bool) {
+func (s *stream) warnUnservedType(typeURL string, answered bool) {
 	message := "client asks for a resource type that is not served, and is answered that there is none: take the setting that does so out of its configuration, or give it another source"
 	if !answered {
 		message = "client asks for a resource type that is not served, and waits for it, 15 s by default: take the setting that does so out of its configuration, or give it another source"
@@ -98,21 +98,21 @@ func (s *stream) explainType(typeURL string, answered bool) {
 		}
 	}
 	s.server.logRefusal(message, "node", sanitize.Shorten(s.id, ledger.MaxNode), "transport", s.client.Transport,
-		"type", sanitize.Shorten(typeURL, ledger.MaxNode), "setting", cmp.Or(askedBy[typeURL], "unknown"))
+		"type", sanitize.Shorten(typeURL, ledger.MaxNode), "setting", cmp.Or(settingByType[typeURL], "unknown"))
 }
 
 // emptyReply is a response that says that the requested resources do not exist.
-type missing struct {
+type emptyReply struct {
 	typeURL string
 	names   []string
-	asked   *unserved
+	state   *unservedType
 }
 
 // unservedVersion is the constant version of all responses for unserved types.
 const unservedVersion = "1"
 
 // runtimes returns an empty Runtime for each name.
-func (m *missing) runtimes() (list []*anypb.Any, err error) {
+func (m *emptyReply) runtimes() (list []*anypb.Any, err error) {
 	for _, name := range m.names {
 		runtime, err := anypb.New(&runtimev3.Runtime{Name: name})
 		if err != nil {
@@ -124,44 +124,44 @@ func (m *missing) runtimes() (list []*anypb.Any, err error) {
 }
 
 // sendEmptyReply answers a state-of-the-world request for an unserved type, if onUnservedType has prepared a response.
-func (s *stream) sendMissing(req *cachev3.Request, out chan<- cachev3.Response) {
-	m := s.missing
+func (s *stream) sendEmptyReply(req *cachev3.Request, out chan<- cachev3.Response) {
+	m := s.unservedReply
 	if m == nil {
 		return
 	}
-	s.missing, m.asked.answered, m.asked.names = nil, true, resources.NamesOf(m.names)
+	s.unservedReply, m.state.answered, m.state.names = nil, true, resources.NamesOf(m.names)
 	select {
-	case out <- missingSotw{answer{s}, req, m}:
+	case out <- emptySotwResponse{lazyResponse{s}, req, m}:
 	default: // This cannot happen, because each watch sends only one response.
 	}
 }
 
 // sendEmptyDeltaReply is like sendEmptyReply, for a delta request.
-func (s *stream) sendMissingDelta(req *cachev3.DeltaRequest, out chan<- cachev3.DeltaResponse) {
-	m := s.missing
+func (s *stream) sendEmptyDeltaReply(req *cachev3.DeltaRequest, out chan<- cachev3.DeltaResponse) {
+	m := s.unservedReply
 	if m == nil {
 		return
 	}
-	s.missing, m.asked.answered = nil, true
+	s.unservedReply, m.state.answered = nil, true
 	select {
-	case out <- missingDelta{answer{s}, req, m}:
+	case out <- emptyDeltaResponse{lazyResponse{s}, req, m}:
 	default: // This cannot happen, because the channel has room for two responses per type.
 	}
 }
 
-type missingSotw struct {
-	answer
+type emptySotwResponse struct {
+	lazyResponse
 	req *discoveryv3.DiscoveryRequest
-	*missing
+	*emptyReply
 }
 
-var _ cachev3.Response = missingSotw{}
+var _ cachev3.Response = emptySotwResponse{}
 
 // GetRequest returns the request that is being answered.
-func (r missingSotw) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
+func (r emptySotwResponse) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
 
 // GetDiscoveryResponse returns the complete response, including its resources.
-func (r missingSotw) GetDiscoveryResponse() (resp *discoveryv3.DiscoveryResponse, err error) {
+func (r emptySotwResponse) GetDiscoveryResponse() (resp *discoveryv3.DiscoveryResponse, err error) {
 	resp = &discoveryv3.DiscoveryResponse{VersionInfo: unservedVersion, TypeUrl: r.typeURL}
 	if r.typeURL == runtimeURL {
 		resp.Resources, err = r.runtimes()
@@ -169,19 +169,19 @@ func (r missingSotw) GetDiscoveryResponse() (resp *discoveryv3.DiscoveryResponse
 	return resp, err
 }
 
-type missingDelta struct {
-	answer
+type emptyDeltaResponse struct {
+	lazyResponse
 	req *discoveryv3.DeltaDiscoveryRequest
-	*missing
+	*emptyReply
 }
 
-var _ cachev3.DeltaResponse = missingDelta{}
+var _ cachev3.DeltaResponse = emptyDeltaResponse{}
 
 // GetDeltaRequest returns the request that is being answered.
-func (r missingDelta) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
+func (r emptyDeltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
 
 // GetDeltaDiscoveryResponse returns the complete response, including its resources.
-func (r missingDelta) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
+func (r emptyDeltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	resp := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: unservedVersion, TypeUrl: r.typeURL}
 	if r.typeURL != runtimeURL {
 		resp.RemovedResources = slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return name == resources.Wildcard })

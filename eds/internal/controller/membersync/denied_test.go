@@ -138,8 +138,8 @@ type inFlight struct {
 }
 
 func (f *inFlight) Idle(loadstats.Leaver, time.Time) bool { return !f.reported.Load() }
-func (f *inFlight) LetGo(loadstats.Leaver)                { f.letGo() }
-func (f *inFlight) Unsure(loadstats.Leaver) []netip.Addr {
+func (f *inFlight) StopLingering(loadstats.Leaver)        { f.letGo() }
+func (f *inFlight) UnconfirmedMachines(loadstats.Leaver) []netip.Addr {
 	if f.cleared.Load() {
 		return nil
 	}

@@ -63,11 +63,11 @@ type Requests interface {
 	// Idle reports whether no client reports a request.
 	Idle(e loadstats.Leaver, now time.Time) bool
 
-	// Unsure returns the machines (fleet.Party) of clients that may have some, for all that is reported.
-	Unsure(e loadstats.Leaver) []netip.Addr
+	// UnconfirmedMachines returns the machines (fleet.Party) of clients that may have some, for all that is reported.
+	UnconfirmedMachines(e loadstats.Leaver) []netip.Addr
 
-	// LetGo makes clients close their connections to the endpoint once no request needs them.
-	LetGo(e loadstats.Leaver)
+	// StopLingering makes clients close their connections to the endpoint once no request needs them.
+	StopLingering(e loadstats.Leaver)
 }
 
 // awaited is a receipt that a member waits for.
@@ -288,7 +288,7 @@ func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, no
 	switch {
 	case !c.letGo.IsZero():
 		if c.asked.After(c.letGo) || c.clients > 0 && st.Of > c.clients { // the clients of a lost EDS server may have come
-			c.unsure = r.requests.Unsure(e)
+			c.unsure = r.requests.UnconfirmedMachines(e)
 		}
 		return st.Out, false
 	case !st.Acked():
@@ -302,11 +302,11 @@ func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, no
 	if !r.requests.Idle(e, now) { // also where that is not enough: earlier members know nothing of connections
 		return false, true
 	}
-	if c.unsure = r.requests.Unsure(e); len(c.unsure) == 0 {
+	if c.unsure = r.requests.UnconfirmedMachines(e); len(c.unsure) == 0 {
 		return true, false
 	}
 	c.letGo, c.served = now, time.Time{}
-	r.requests.LetGo(e)
+	r.requests.StopLingering(e)
 	return st.Out, false
 }
 
@@ -317,7 +317,7 @@ func (r *Receipts) surer(m *fleet.Member, c *awaited, now time.Time) bool {
 		return false
 	}
 	c.told = now
-	left := r.requests.Unsure(leaver(m, c))
+	left := r.requests.UnconfirmedMachines(leaver(m, c))
 	still := slices.DeleteFunc(slices.Clone(c.unsure), func(m netip.Addr) bool { return !slices.Contains(left, m) })
 	surer := len(still) < len(c.unsure)
 	c.unsure = still

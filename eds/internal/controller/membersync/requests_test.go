@@ -21,7 +21,7 @@ type asking struct {
 	served atomic.Pointer[time.Time]
 }
 
-func (a *asking) Unsure(e loadstats.Leaver) []netip.Addr {
+func (a *asking) UnconfirmedMachines(e loadstats.Leaver) []netip.Addr {
 	a.served.Store(&e.Served)
 	return nil
 }

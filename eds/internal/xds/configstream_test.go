@@ -168,7 +168,7 @@ func TestRoutesWaitForTheirClusters(t *testing.T) {
 		began := time.Now()
 		answered := time.AfterFunc(100*time.Millisecond, func() { c.answer(clusters, "") })
 		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
-		if answered.Stop() || time.Since(began) > routesWait {
+		if answered.Stop() || time.Since(began) > maxRouteDelay {
 			t.Errorf("routes were sent after %s, not with the answer to their clusters", time.Since(began))
 		}
 	})
@@ -285,7 +285,7 @@ func TestClientThatReconnectsIsSentWhatItLacks(t *testing.T) {
 	first.ask(routing.ClusterURL)
 	gets(t, first, routing.ClusterURL, "a b")
 	versions := make(map[string]string)
-	for _, r := range s.feed.latest().Clusters.Resources {
+	for _, r := range s.feed.latestTable().Clusters.Resources {
 		versions[r.Name] = r.Version
 	}
 	again := deltaRouter{openDeltaADS(t, s.conn)}

@@ -13,68 +13,68 @@ import (
 
 // Limits on the cache of decoded polls.
 const (
-	maxRepeats    = 10_000
-	maxRepeatSize = 1024 // Maximum total size of a poll's names, version and node details, in bytes.
+	maxCachedPolls    = 10_000
+	maxCachedPollSize = 1024 // Maximum total size of a poll's names, version and node details, in bytes.
 )
 
 // pollCache caches recently decoded polls. An Envoy repeats the same request until it receives something new. Most of
 // that request describes the Envoy itself, and decoding it costs more than all the rest of the response.
-type repeats struct {
+type pollCache struct {
 	mu    sync.Mutex
-	polls map[poll]*discoveryv3.DiscoveryRequest // The cached requests are read-only.
+	polls map[pollKey]*discoveryv3.DiscoveryRequest // The cached requests are read-only.
 	// Node metadata of the latest poll. Most polls have equal metadata and share this value.
-	said *structpb.Struct
+	lastMetadata *structpb.Struct
 }
 
 // pollKey identifies a request by its API version and the digest of its body.
-type poll struct {
+type pollKey struct {
 	typeURL string
 	digest  [sha256.Size]byte
 }
 
 // decode is a caching wrapper around decodePoll. The result is read-only.
-func (r *repeats) decode(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
-	key := poll{typeURL, sha256.Sum256(body)}
+func (r *pollCache) decode(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
+	key := pollKey{typeURL, sha256.Sum256(body)}
 	if req := r.find(key); req != nil {
 		return req, nil
 	}
 	req, err := decodePoll(body, typeURL)
 	if err == nil && req.GetErrorDetail() == nil {
-		r.keep(key, req)
+		r.store(key, req)
 	}
 	return req, err
 }
 
-func (r *repeats) find(key poll) *discoveryv3.DiscoveryRequest {
+func (r *pollCache) find(key pollKey) *discoveryv3.DiscoveryRequest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.polls[key]
 }
 
 // store caches the parts of req that are needed to answer it.
-func (r *repeats) keep(key poll, req *discoveryv3.DiscoveryRequest) {
+func (r *pollCache) store(key pollKey, req *discoveryv3.DiscoveryRequest) {
 	size := len(req.GetVersionInfo()) + len(req.GetNode().GetId())
 	size += len(req.GetNode().GetLocality().GetRegion()) + len(req.GetNode().GetLocality().GetZone()) + proto.Size(req.GetNode().GetMetadata())
 	for _, name := range req.GetResourceNames() {
 		size += len(name)
 	}
-	if size > maxRepeatSize {
+	if size > maxCachedPollSize {
 		return
 	}
 	kept := &discoveryv3.DiscoveryRequest{
 		VersionInfo: strings.Clone(req.GetVersionInfo()), ResourceNames: req.GetResourceNames(),
 		Node: &corev3.Node{Id: strings.Clone(req.GetNode().GetId()), Locality: req.GetNode().GetLocality()},
 	}
-	shared(kept.ResourceNames)
+	internNames(kept.ResourceNames)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m := req.GetNode().GetMetadata(); !proto.Equal(r.said, m) {
-		r.said = m
+	if m := req.GetNode().GetMetadata(); !proto.Equal(r.lastMetadata, m) {
+		r.lastMetadata = m
 	}
-	kept.Node.Metadata = r.said
+	kept.Node.Metadata = r.lastMetadata
 	// Start over when full. Polls that are still in use will be cached again.
-	if r.polls == nil || len(r.polls) == maxRepeats {
-		r.polls = make(map[poll]*discoveryv3.DiscoveryRequest)
+	if r.polls == nil || len(r.polls) == maxCachedPolls {
+		r.polls = make(map[pollKey]*discoveryv3.DiscoveryRequest)
 	}
 	r.polls[key] = kept
 }

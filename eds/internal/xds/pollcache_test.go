@@ -10,7 +10,7 @@ import (
 )
 
 func TestRepeatedPollIsDecodedOnce(t *testing.T) {
-	var r repeats
+	var r pollCache
 	for name, tt := range map[string]struct {
 		body string
 		kept bool
@@ -18,7 +18,7 @@ func TestRepeatedPollIsDecodedOnce(t *testing.T) {
 		"what most say":     {pollBody("x", "web", "api"), true},
 		"a NACK":            {`{"resource_names":["web"],"error_detail":{"message":"no"}}`, false},
 		"nothing that does": {`{"resource_names":[]}`, false},
-		"much":              {pollBody("x", strings.Repeat("a", maxRepeatSize)), false},
+		"much":              {pollBody("x", strings.Repeat("a", maxCachedPollSize)), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want, err := decodePoll([]byte(tt.body), assignment.TypeURL)
@@ -47,7 +47,7 @@ func TestRepeatedPollIsDecodedOnce(t *testing.T) {
 }
 
 func TestPollsOfTheTwoAPIsAreKeptApart(t *testing.T) {
-	var r repeats
+	var r pollCache
 	body := []byte(`{"type_url":"` + assignment.TypeURL + `","resource_names":["web"]}`)
 	if _, err := r.decode(body, assignment.TypeURL); err != nil {
 		t.Fatal(err)
@@ -58,13 +58,13 @@ func TestPollsOfTheTwoAPIsAreKeptApart(t *testing.T) {
 }
 
 func TestKeptPollsAreBounded(t *testing.T) {
-	var r repeats
-	for i := range maxRepeats + 10 {
+	var r pollCache
+	for i := range maxCachedPolls + 10 {
 		if _, err := r.decode([]byte(pollBody(fmt.Sprint(i), "web")), assignment.TypeURL); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(r.polls) > maxRepeats {
+	if len(r.polls) > maxCachedPolls {
 		t.Errorf("%d are kept", len(r.polls))
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // http2Preface is the first thing that an HTTP/2 client sends on a connection (RFC 9113, section 3.4).
-const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+const http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 const tlsHandshake = 0x16 // The first byte of a TLS ClientHello.
 
@@ -20,25 +20,25 @@ var (
 
 // prefaceConn checks that a client speaks HTTP/2, and reports the clients that do not. gRPC would close their
 // connections without logging anything. Package certs matches the text of errTLS and errHTTP1 to log advice.
-type greeted struct {
+type prefaceConn struct {
 	net.Conn
 	failures *certs.Failures
-	read     int // Number of preface bytes matched so far. Only one goroutine reads.
+	matched  int // Number of preface bytes matched so far. Only one goroutine reads.
 }
 
 // Read implements net.Conn.
-func (g *greeted) Read(p []byte) (int, error) {
+func (g *prefaceConn) Read(p []byte) (int, error) {
 	n, err := g.Conn.Read(p)
-	if g.read >= len(preface) || n == 0 {
+	if g.matched >= len(http2Preface) || n == 0 {
 		return n, err
 	}
-	got := string(p[:min(n, len(preface)-g.read)])
-	if strings.HasPrefix(preface[g.read:], got) {
-		g.read += len(got)
+	got := string(p[:min(n, len(http2Preface)-g.matched)])
+	if strings.HasPrefix(http2Preface[g.matched:], got) {
+		g.matched += len(got)
 		return n, err
 	}
 	err = errHTTP1
-	if g.read == 0 && got[0] == tlsHandshake {
+	if g.matched == 0 && got[0] == tlsHandshake {
 		err = errTLS
 	}
 	g.failures.Add(g.RemoteAddr().String(), err.Error())

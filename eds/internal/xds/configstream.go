@@ -26,41 +26,41 @@ const maxListeners = 16
 
 // configStream is the part of a stream that serves clusters, routes and listeners. Apart from the embedded
 // configSubscriber, its fields belong to the stream's goroutine.
-type other struct {
-	follower
-	nonces   map[string]string // Nonces of the responses that await an ACK or NACK, by type URL.
-	judged   bool              // True if the current request is an ACK or NACK.
-	listens  bool              // True once the listeners have been read from the node's metadata.
-	routes   []string          // The subscribed route configuration names, sorted.
-	serves   bool              // True once warnIfGRPCServer has logged its warning.
-	initial  map[string]string // The versions that the client connected with.
-	carrying []mem.Buffer      // The resources of the response that is about to be sent.
+type configStream struct {
+	configSubscriber
+	nonces           map[string]string // Nonces of the responses that await an ACK or NACK, by type URL.
+	hasVerdict       bool              // True if the current request is an ACK or NACK.
+	listenersRead    bool              // True once the listeners have been read from the node's metadata.
+	routeNames       []string          // The subscribed route configuration names, sorted.
+	warnedGRPCServer bool              // True once warnIfGRPCServer has logged its warning.
+	initial          map[string]string // The versions that the client connected with.
+	outgoing         []mem.Buffer      // The resources of the response that is about to be sent.
 }
 
 // isConfigType reports whether typeURL is that of clusters, routes or listeners.
-func isRouted(typeURL string) bool { return slices.Contains(routed[:], typeURL) }
+func isConfigType(typeURL string) bool { return slices.Contains(configTypes[:], typeURL) }
 
 // onConfigRequest records a request for clusters, routes or listeners, including any ACK or NACK in it.
-func (s *stream) asks(typeURL, nonce string, node *corev3.Node, r request) error {
-	id, err := s.meet(node)
+func (s *stream) onConfigRequest(typeURL, nonce string, node *corev3.Node, r requestInfo) error {
+	id, err := s.identifyNode(node)
 	if err != nil {
 		return err
 	}
-	first := s.other == nil
+	first := s.config == nil
 	if first {
-		s.other = &other{nonces: make(map[string]string)}
-		s.other.feed, s.other.client, s.other.grpc = s.server.feed, s.client, s.grpc
+		s.config = &configStream{nonces: make(map[string]string)}
+		s.config.feed, s.config.client, s.config.grpc = s.server.feed, s.client, s.grpc
 	}
-	s.other.judged = nonce != "" && s.other.nonces[typeURL] == nonce
-	r.node, r.typeURL, r.repeated = id, typeURL, !s.other.judged
-	if s.other.judged {
-		delete(s.other.nonces, typeURL)
-		s.judge(&r)
+	s.config.hasVerdict = nonce != "" && s.config.nonces[typeURL] == nonce
+	r.node, r.typeURL, r.repeated = id, typeURL, !s.config.hasVerdict
+	if s.config.hasVerdict {
+		delete(s.config.nonces, typeURL)
+		s.recordVerdict(&r)
 	}
-	s.heard(r)
+	s.recordRequest(r)
 	if first {
-		s.other.id = s.id
-		s.server.feed.join(&s.other.follower)
+		s.config.id = s.id
+		s.server.feed.addSubscriber(&s.config.configSubscriber)
 	}
 	return nil
 }
@@ -68,11 +68,11 @@ func (s *stream) asks(typeURL, nonce string, node *corev3.Node, r request) error
 // recordVerdict records whether a request accepts or rejects the latest response of its type. A request that reports
 // that response's version is an ACK, even if it contains an error. The error then refers to an earlier response: if a
 // response removes one cluster and Envoy 1.40.0 rejects another, Envoy reports the error only with its next ACK.
-func (s *stream) judge(r *request) {
-	if r.version != "" && r.version == s.other.awaited(r.typeURL) {
+func (s *stream) recordVerdict(r *requestInfo) {
+	if r.version != "" && r.version == s.config.lastSentVersion(r.typeURL) {
 		r.verdict, r.reason = verdictSubscribe, ""
 	}
-	version, names := s.other.judge(r.typeURL, r.verdict == verdictNACK, r.reason)
+	version, names := s.config.recordVerdict(r.typeURL, r.verdict == verdictNACK, r.reason)
 	if r.verdict == verdictSubscribe {
 		r.verdict = verdictACK
 		return
@@ -82,43 +82,43 @@ func (s *stream) judge(r *request) {
 }
 
 // withErrorDetail returns r with the verdict and reason that its error detail implies.
-func (r request) judging(refusal *rpcstatus.Status) request {
+func (r requestInfo) withErrorDetail(errorDetail *rpcstatus.Status) requestInfo {
 	r.verdict = verdictSubscribe
-	if refusal != nil {
-		r.verdict, r.reason = verdictNACK, explained(refusal.GetMessage())
+	if errorDetail != nil {
+		r.verdict, r.reason = verdictNACK, withAdvice(errorDetail.GetMessage())
 	}
 	return r
 }
 
 // watchConfig opens a watch for clusters, routes or listeners.
-func (s *stream) follow(typeURL string, node *corev3.Node, sub cachev3.Subscription, change func(*interest), send func(routing.Set)) (func(), error) {
-	a := ask{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
-	if err := s.within(len(a.names), bytesOf(slices.Values(a.names))); err != nil {
+func (s *stream) watchConfig(typeURL string, node *corev3.Node, sub cachev3.Subscription, change func(*configSubscription), send func(routing.Set)) (func(), error) {
+	a := selection{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
+	if err := s.checkNameLimits(len(a.names), totalLength(slices.Values(a.names))); err != nil {
 		return nil, err
 	}
-	if typeURL == routing.ListenerURL && !s.other.listens {
-		s.other.listens = true
-		s.other.listen(s.listeners(node))
+	if typeURL == routing.ListenerURL && !s.config.listenersRead {
+		s.config.listenersRead = true
+		s.config.setListeners(s.requestedListeners(node))
 	}
 	switch typeURL {
 	case routing.ListenerURL:
-		s.warnServer(a.names)
+		s.warnIfGRPCServer(a.names)
 	case routing.ClusterURL:
 		s.client.All.Store(a.all)
 	case routing.RoutesURL:
-		s.explainRoutes(a.names)
+		s.warnUnknownRoutes(a.names)
 	}
-	prepared := s.other.prepare(a, s.server.feed.latest())
-	return s.server.feed.watch(&s.other.follower, typeURL, func(i *interest) {
+	prepared := s.config.prepare(a, s.server.feed.latestTable())
+	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(i *configSubscription) {
 		prepared(i)
 		change(i)
 	}, send), nil
 }
 
 // warnUnknownRoutes logs each newly subscribed route configuration name that does not exist.
-func (s *stream) explainRoutes(names []string) {
-	before := s.other.routes
-	s.other.routes = names
+func (s *stream) warnUnknownRoutes(names []string) {
+	before := s.config.routeNames
+	s.config.routeNames = names
 	unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		_, known := slices.BinarySearch(before, name)
 		return known || name == routing.RoutesName || name == ""
@@ -130,20 +130,20 @@ func (s *stream) explainRoutes(names []string) {
 }
 
 // requestedListeners returns the listeners that a node requests in its metadata, as rollcall: {listen: [IP:PORT]}.
-func (s *stream) listeners(node *corev3.Node) routing.Set {
-	var at []netip.AddrPort
+func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
+	var addrs []netip.AddrPort
 	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().GetValues() {
 		addr, err := netip.ParseAddrPort(v.GetStringValue())
-		if err != nil || addr.Addr().Zone() != "" || len(at) == maxListeners {
+		if err != nil || addr.Addr().Zone() != "" || len(addrs) == maxListeners {
 			s.server.logRefusal("client asks for a listener that it cannot have: its node's metadata needs IP:PORT, 16 at most",
 				"node", sanitize.Shorten(s.id, ledger.MaxNode), "listen", sanitize.Shorten(v.String(), ledger.MaxNode))
 			continue
 		}
-		if !slices.Contains(at, addr) {
-			at = append(at, addr)
+		if !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
 		}
 	}
-	set, err := routing.Listeners(at, s.server.opts.Subsets)
+	set, err := routing.Listeners(addrs, s.server.opts.Subsets)
 	if err != nil {
 		s.server.logger.Error("listener left out: Envoy would reject it", "err", err)
 	}
@@ -152,19 +152,19 @@ func (s *stream) listeners(node *corev3.Node) routing.Set {
 
 // watchConfigSotw opens a state-of-the-world watch. A request that is neither an ACK nor a NACK is answered with all
 // subscribed resources, unless it is the first request and its version is current.
-func (s *stream) followSotw(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
-	judged := s.other.judged
-	return s.follow(req.GetTypeUrl(), req.GetNode(), sub, func(i *interest) {
-		if first := i.opened == 0; first {
-			i.came, i.prior = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
-			i.due = !i.all
-		} else if !judged && s.other.nonces[req.GetTypeUrl()] == "" {
+func (s *stream) watchConfigSotw(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
+	hasVerdict := s.config.hasVerdict
+	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(i *configSubscription) {
+		if first := i.watchCount == 0; first {
+			i.initialVersion, i.priorServices = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
+			i.mustRespond = !i.all
+		} else if !hasVerdict && s.config.nonces[req.GetTypeUrl()] == "" {
 			// If a nonce is pending, a response is already on its way.
-			i.due = true
+			i.mustRespond = true
 		}
 	}, func(next routing.Set) {
 		select {
-		case out <- routedSotw{answer{s}, req, next}:
+		case out <- configSotwResponse{lazyResponse{s}, req, next}:
 		default: // This cannot happen, because each watch sends only one response.
 		}
 	})
@@ -172,81 +172,81 @@ func (s *stream) followSotw(req *cachev3.Request, sub cachev3.Subscription, out 
 
 // watchConfigDelta opens a delta watch. A name is sent regardless of what the client has if it was just subscribed, or
 // if it was just unsubscribed but is still covered by the wildcard.
-func (s *stream) followDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
-	initial := s.other.initial
-	s.other.initial = nil
-	return s.follow(req.GetTypeUrl(), req.GetNode(), sub, func(i *interest) {
-		if i.opened == 0 {
-			i.connect(initial)
+func (s *stream) watchConfigDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
+	initial := s.config.initial
+	s.config.initial = nil
+	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(i *configSubscription) {
+		if i.watchCount == 0 {
+			i.setInitialVersions(initial)
 		}
-		due := req.GetResourceNamesSubscribe()
+		resend := req.GetResourceNamesSubscribe()
 		if i.all {
-			due = slices.Concat(due, req.GetResourceNamesUnsubscribe())
+			resend = slices.Concat(resend, req.GetResourceNamesUnsubscribe())
 		}
-		i.resend(due)
+		i.resend(resend)
 	}, func(next routing.Set) {
 		select {
-		case out <- routedDelta{answer{s}, req, next}:
+		case out <- configDeltaResponse{lazyResponse{s}, req, next}:
 		default: // This cannot happen, because the channel has room for two responses per type.
 		}
 	})
 }
 
 // configSotwResponse is a state-of-the-world response with all subscribed resources of one type.
-type routedSotw struct {
-	answer
+type configSotwResponse struct {
+	lazyResponse
 	req  *discoveryv3.DiscoveryRequest
 	next routing.Set
 }
 
-var _ cachev3.Response = routedSotw{}
+var _ cachev3.Response = configSotwResponse{}
 
 // GetRequest returns the request that opened the watch.
-func (r routedSotw) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
+func (r configSotwResponse) GetRequest() *discoveryv3.DiscoveryRequest { return r.req }
 
 // GetDiscoveryResponse returns the response without its resources, which sotwStream.Send adds.
-func (r routedSotw) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
-	other := r.stream.other
-	push := other.push(r.req.GetTypeUrl(), r.next)
-	other.carrying = make([]mem.Buffer, 0, len(push.all))
+func (r configSotwResponse) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
+	config := r.stream.config
+	push := config.buildResponse(r.req.GetTypeUrl(), r.next)
+	config.outgoing = make([]mem.Buffer, 0, len(push.all))
 	for _, resource := range push.all {
-		other.carrying = append(other.carrying, resource.Sotw())
+		config.outgoing = append(config.outgoing, resource.Sotw())
 	}
 	return &discoveryv3.DiscoveryResponse{VersionInfo: push.version, TypeUrl: r.req.GetTypeUrl()}, nil
 }
 
 // configDeltaResponse is a delta response with the resources of one type that the client does not have.
-type routedDelta struct {
-	answer
+type configDeltaResponse struct {
+	lazyResponse
 	req  *discoveryv3.DeltaDiscoveryRequest
 	next routing.Set
 }
 
-var _ cachev3.DeltaResponse = routedDelta{}
+var _ cachev3.DeltaResponse = configDeltaResponse{}
 
 // GetDeltaRequest returns the request that opened the watch.
-func (r routedDelta) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
+func (r configDeltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { return r.req }
 
 // GetDeltaDiscoveryResponse returns the response without its resources, which deltaStream.Send adds.
-func (r routedDelta) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
-	other := r.stream.other
-	push := other.push(r.req.GetTypeUrl(), r.next)
-	other.carrying = make([]mem.Buffer, 0, len(push.changed)+1)
+func (r configDeltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
+	config := r.stream.config
+	push := config.buildResponse(r.req.GetTypeUrl(), r.next)
+	config.outgoing = make([]mem.Buffer, 0, len(push.changed)+1)
 	for _, resource := range push.changed {
-		other.carrying = append(other.carrying, resource.Delta())
+		config.outgoing = append(config.outgoing, resource.Delta())
 	}
 	var gone []byte
 	for _, name := range push.removed {
-		gone = appendText(gone, fieldRemoved, name)
+		gone = appendStringField(gone, fieldRemoved, name)
 	}
-	other.carrying = append(other.carrying, mem.SliceBuffer(gone))
-	r.stream.warm(push.warming)
+	config.outgoing = append(config.outgoing, mem.SliceBuffer(gone))
+	r.stream.warmClusters(push.warming)
 	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: push.version, TypeUrl: r.req.GetTypeUrl()}, nil
 }
 
 // warmClusters resends the endpoints of updated clusters. Envoy needs them before it can use such a cluster, but over
 // delta xDS it does not request them again.
-func (s *stream) warm(clusters []string) {
+func (s *stream) warmClusters(clusters []string) {
 	if !s.started {
 		s.warming = slices.Compact(slices.Sorted(slices.Values(append(s.warming, clusters...))))
 	} else {

@@ -80,7 +80,7 @@ func (v *visitor) enter() {
 	}
 	c, _ := v.server.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 	v.stream = v.server.newStream(c, assignment.TypeURL)
-	v.stream.watcher.At = v.server.place(v.locality())
+	v.stream.watcher.At = v.server.clientZone(v.locality())
 	v.stream.subscribed.set([]string{"web"})
 	v.ask(resources.WatchRequest{Add: []string{"web"}, Due: true})
 	time.AfterFunc(ms(v.Leaves), v.leave)
@@ -91,7 +91,7 @@ func (v *visitor) locality() *corev3.Locality {
 }
 
 func (v *visitor) ask(ch resources.WatchRequest) {
-	_, err := v.stream.interest(ch, func() { time.AfterFunc(ms(v.Reads), v.read) })
+	_, err := v.stream.watchEndpoints(ch, func() { time.AfterFunc(ms(v.Reads), v.read) })
 	if err != nil {
 		v.fail("%v", err)
 	}
@@ -121,7 +121,7 @@ func (v *visitor) read() {
 	}
 	v.learns(v.stream.collect(!v.Delta), resources.DefaultDepartureTimeout)
 	v.nonce++
-	v.stream.pushed(fmt.Sprint(v.nonce), !v.Delta)
+	v.stream.recordSent(fmt.Sprint(v.nonce), !v.Delta)
 	if v.Answer != stalls {
 		time.AfterFunc(ms(v.Replies), v.reply)
 	}
@@ -135,20 +135,20 @@ func (v *visitor) reply() {
 	}
 	if v.Answer == accepts {
 		sent, _ := v.stream.client.Acks.Ack(fmt.Sprint(v.nonce))
-		v.stream.finish(sent)
+		v.stream.afterAck(sent)
 	} else {
 		v.stream.client.Acks.Nack(fmt.Sprint(v.nonce), "no", time.Now())
 	}
-	v.ask(resources.WatchRequest{Fresh: !v.Delta, Resend: v.stream.asked.finish})
-	v.stream.asked = asked{}
+	v.ask(resources.WatchRequest{Fresh: !v.Delta, Resend: v.stream.staged.resend})
+	v.stream.staged = stagedRequest{}
 }
 
 // poll asks until it leaves. One that rejects keeps what it has.
 func (v *visitor) poll() {
 	for begin := time.Now(); time.Since(begin) < ms(v.Leaves); time.Sleep(ms(v.Polls)) {
 		req := &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "envoy-1", Locality: v.locality()}, ResourceNames: []string{"web"}, VersionInfo: v.version}
-		c, _ := v.server.ledger.Poll(flavorV3.poller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
-		p, _ := v.server.polled(context.Background(), c, req, ms(v.Holds))
+		c, _ := v.server.ledger.Poll(restV3.poller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
+		p, _ := v.server.handlePoll(context.Background(), c, req, ms(v.Holds))
 		if v.Answer == rejects && v.version != "" || p.Version == v.version {
 			continue
 		}
@@ -162,7 +162,7 @@ func (v *visitor) leave() {
 	defer v.mu.Unlock()
 	v.gone = true
 	v.stream.closed.Store(true)
-	v.server.end(v.stream)
+	v.server.removeStream(v.stream)
 }
 
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }

@@ -52,13 +52,13 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	}
 	s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
 	unsure := func(served time.Time) bool {
-		return len(s.Unsure(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB), Served: served, Quiet: after})) > 0
+		return len(s.UnconfirmedMachines(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB), Served: served, Quiet: after})) > 0
 	}
-	if !unsure(before) || unsure(after.Add(applies)) {
-		t.Errorf("a report without requests counts for an endpoint that came before the cluster: %v; after it: %v", !unsure(before), !unsure(after.Add(applies)))
+	if !unsure(before) || unsure(after.Add(clusterWarmupTime)) {
+		t.Errorf("a report without requests counts for an endpoint that came before the cluster: %v; after it: %v", !unsure(before), !unsure(after.Add(clusterWarmupTime)))
 	}
-	s.LetGo(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
-	if !unsure(after.Add(applies)) {
+	s.StopLingering(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
+	if !unsure(after.Add(clusterWarmupTime)) {
 		t.Error("a report counts for an endpoint that the client no longer has")
 	}
 }

@@ -3,10 +3,10 @@ package xds
 import "sync/atomic"
 
 // responseStats counts the responses sent over gRPC and REST, and their bytes.
-type pushed struct{ responses, bytes atomic.Uint64 }
+type responseStats struct{ responses, bytes atomic.Uint64 }
 
 // add counts a response of the given size. A size of 0 means that nothing was sent.
-func (p *pushed) add(bytes int) {
+func (p *responseStats) add(bytes int) {
 	if bytes == 0 {
 		return
 	}
@@ -15,6 +15,6 @@ func (p *pushed) add(bytes int) {
 }
 
 // ResponseStats returns the number of responses that have been sent, and their total size in bytes.
-func (s *Server) Pushed() (responses, bytes uint64) {
-	return s.pushed.responses.Load(), s.pushed.bytes.Load()
+func (s *Server) ResponseStats() (responses, bytes uint64) {
+	return s.stats.responses.Load(), s.stats.bytes.Load()
 }

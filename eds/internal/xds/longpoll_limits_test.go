@@ -63,7 +63,7 @@ func TestHeldPollTakesLittleMemory(t *testing.T) {
 		about := strings.Repeat(`"x",`, each/4)
 		body := fmt.Sprintf(`{"node":{"id":"envoy-%d","metadata":{"all":[%s1]}},"version_info":%q,"resource_names":["web"]}`, i, about, version)
 		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL, strings.NewReader(body))
-		req.Header.Set(expectedHeader, "10000")
+		req.Header.Set(timeoutHeader, "10000")
 		clients.Go(func() {
 			if resp, err := server.Client().Do(req); err == nil {
 				_ = resp.Body.Close()

@@ -103,7 +103,7 @@ func holding(t *testing.T, opts Options, test func(t *testing.T, s *Server, vers
 		s.Update(settled(service("web", hostA), service("other", hostA)))
 		version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 		test(t, s, version)
-		time.Sleep(maxHold) // at most
+		time.Sleep(maxLongPoll) // at most
 		s.nobodyWaits(t)
 	})
 }
@@ -168,11 +168,11 @@ func TestPollIsAnsweredBeforeItsClientGivesUp(t *testing.T) {
 func TestHeldPollsEndTogether(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
 		first := sends(s, "1000", pollBody(version, "web"))
-		time.Sleep(endTogether - time.Nanosecond)
+		time.Sleep(wakeupGranularity - time.Nanosecond)
 		second := sends(s, "1000", pollBody(version, "web"))
 		began := time.Now()
 		<-second.answered
-		if first.held() || time.Since(began) != 500*time.Millisecond-endTogether+time.Nanosecond {
+		if first.held() || time.Since(began) != 500*time.Millisecond-wakeupGranularity+time.Nanosecond {
 			t.Errorf("the second is answered after %s, the first is not: %t", time.Since(began), first.held())
 		}
 	})
@@ -243,7 +243,7 @@ func TestHeldPollEndsWithItsClient(t *testing.T) {
 }
 
 func TestHeldPollsEndWithTheServer(t *testing.T) {
-	for name, end := range map[string]func(*Server){"HTTP": (*Server).EndHolds, "gRPC": (*Server).close} {
+	for name, end := range map[string]func(*Server){"HTTP": (*Server).EndLongPolls, "gRPC": (*Server).close} {
 		t.Run(name, func(t *testing.T) {
 			holding(t, Options{}, func(t *testing.T, s *Server, version string) {
 				a := sends(s, "10000", pollBody(version, "web"))
@@ -270,11 +270,11 @@ func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
 	version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 	server := httptest.NewServer(http.HandlerFunc(s.ServeRESTv3))
 	defer server.Close()
-	server.Config.RegisterOnShutdown(s.EndHolds)
+	server.Config.RegisterOnShutdown(s.EndLongPolls)
 	status := make(chan int, 1)
 	go func() {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, strings.NewReader(pollBody(version, "web")))
-		req.Header.Set(expectedHeader, "10000")
+		req.Header.Set(timeoutHeader, "10000")
 		resp, err := server.Client().Do(req)
 		if err != nil {
 			status <- 0
@@ -286,7 +286,7 @@ func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
 	s.eventuallyHolds(t, 1)
 	began := time.Now()
 	must(t, server.Config.Shutdown(t.Context()))
-	if took := time.Since(began); took > maxHold/2 {
+	if took := time.Since(began); took > maxLongPoll/2 {
 		t.Errorf("it took %s", took)
 	}
 	if got := <-status; got != http.StatusNotModified {

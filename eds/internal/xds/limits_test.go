@@ -15,10 +15,10 @@ import (
 )
 
 func TestHealthStreamsAreBounded(t *testing.T) {
-	s := start(t, Options{MaxStreams: 2 * maxOtherStreams})
+	s := start(t, Options{MaxStreams: 2 * maxAuxiliaryStreams})
 	s.Update(settled())
 	client, in := healthv1.NewHealthClient(s.conn), 0
-	for range maxOtherStreams + 10 {
+	for range maxAuxiliaryStreams + 10 {
 		stream, err := client.Watch(t.Context(), &healthv1.HealthCheckRequest{})
 		must(t, err)
 		switch _, err = stream.Recv(); status.Code(err) {
@@ -29,8 +29,8 @@ func TestHealthStreamsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if in != maxOtherStreams {
-		t.Errorf("%d are open, want %d", in, maxOtherStreams)
+	if in != maxAuxiliaryStreams {
+		t.Errorf("%d are open, want %d", in, maxAuxiliaryStreams)
 	}
 	c := openADS(t, s.conn)
 	c.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{"a"}})
@@ -57,7 +57,7 @@ func TestHeadersAndTypeURLsAreBounded(t *testing.T) {
 	if _, err := long.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "type URL") {
 		t.Errorf("a long type URL: %v", err)
 	}
-	ctx := grpcmetadata.AppendToOutgoingContext(t.Context(), "x-large", strings.Repeat("x", maxHeaders+1))
+	ctx := grpcmetadata.AppendToOutgoingContext(t.Context(), "x-large", strings.Repeat("x", maxHeaderBytes+1))
 	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(s.conn).StreamAggregatedResources(ctx)
 	if err == nil {
 		_, err = stream.Recv()

@@ -136,7 +136,7 @@ func TestPlaceOfAClientIsKeptOnce(t *testing.T) {
 	c, _ := s.ledger.Open(ledger.TransportADS, "peer", time.Time{})
 	st := s.newStream(c, "")
 	node := &corev3.Node{Locality: &corev3.Locality{Region: "eu", Zone: "a"}}
-	if _, err := st.meet(node); err != nil {
+	if _, err := st.identifyNode(node); err != nil {
 		t.Fatal(err)
 	}
 	if node.Locality != nil || st.watcher.At.Locality != zones[hostA] {

@@ -11,48 +11,48 @@ import (
 
 // clientGroup is a set of clients that have the same clusters and routes, and should have the same. Most clients fall
 // into one group, so a query about all clients is as cheap as a query about a few.
-type group struct {
-	clusters, hosts state
+type clientGroup struct {
+	clusters, hosts typeState
 	clients         []*ledger.Account
-	lacks           map[string]struct{} // Services whose cluster or routes these clients have not accepted yet.
+	unrouted        map[string]struct{} // Services whose cluster or routes these clients have not accepted yet.
 }
 
 // typeState holds the resources of one type that a client has, and those that it should have.
-type state struct {
-	asked     bool
-	has, want routing.Set
+type typeState struct {
+	subscribed bool
+	has, want  routing.Set
 }
 
-func (s state) key() [2]string { return [2]string{s.has.Version, s.want.Version} }
+func (s typeState) key() [2]string { return [2]string{s.has.Version, s.want.Version} }
 
 // groupCache caches the grouping of all clients.
-type groups struct {
-	mu    sync.Mutex
-	as    uint64 // The value of configFeed.generation for which the groups were computed.
-	known []*group
+type groupCache struct {
+	mu         sync.Mutex
+	generation uint64 // The value of configFeed.generation for which the groups were computed.
+	list       []*clientGroup
 }
 
 // RouteAckStatus returns how many clients subscribe to the routes of a host, and how many of them have acknowledged the
 // current routes, or their removal. Clients that have never been allowed to read the target services are not counted.
-func (s *Server) RouteStanding(r fleet.Route) ledger.AckStatus {
-	return s.standing(r.Host, s.feed.current(), func(c *group) state { return c.hosts })
+func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
+	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.hosts })
 }
 
 // ClusterAckStatus is like RouteAckStatus, for the cluster of a service.
-func (s *Server) ClusterStanding(service string) ledger.AckStatus {
-	return s.standing(service, s.feed.configured(service), func(c *group) state { return c.clusters })
+func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
+	return s.configAckStatus(service, s.feed.hasNewestCluster(service), func(c *clientGroup) typeState { return c.clusters })
 }
 
 // configAckStatus counts the clients that have the desired version of the named resource. current must be true only if
 // the table already contains the newest version. The groups are read after that check, so they are at least as recent.
-func (s *Server) standing(name string, current bool, of func(*group) state) ledger.AckStatus {
+func (s *Server) configAckStatus(name string, current bool, stateOf func(*clientGroup) typeState) ledger.AckStatus {
 	var st ledger.AckStatus
 	var behind []*ledger.Account
-	for _, c := range s.feed.all() {
-		state := of(c)
+	for _, c := range s.feed.clientGroups() {
+		state := stateOf(c)
 		want, has := state.want.Find(name), state.has.Find(name)
 		switch {
-		case !state.asked || current && want == nil && has == nil:
+		case !state.subscribed || current && want == nil && has == nil:
 			continue
 		case current && want != nil && has != nil && has.Version == want.Version:
 			st.Have += len(c.clients)
@@ -67,40 +67,40 @@ func (s *Server) standing(name string, current bool, of func(*group) state) ledg
 
 // ServiceAcks returns what the clients of a service have acknowledged. A client that subscribes to clusters or routes
 // counts as behind on a new service until it has accepted those too.
-func (s *Server) Standings(service string) ledger.ServiceAcks {
-	var lacking []*ledger.Account
-	for _, c := range s.feed.all() {
-		if _, lacks := c.lacks[service]; lacks {
-			lacking = append(lacking, c.clients...)
+func (s *Server) ServiceAcks(service string) ledger.ServiceAcks {
+	var unrouted []*ledger.Account
+	for _, c := range s.feed.clientGroups() {
+		if _, lacks := c.unrouted[service]; lacks {
+			unrouted = append(unrouted, c.clients...)
 		}
 	}
-	return s.ledger.ServiceAcksWithUnrouted(service, lacking)
+	return s.ledger.ServiceAcksWithUnrouted(service, unrouted)
 }
 
 // clientGroups returns the current groups, and recomputes them if necessary.
-func (f *feed) all() []*group {
+func (f *configFeed) clientGroups() []*clientGroup {
 	f.groups.mu.Lock()
 	defer f.groups.mu.Unlock()
-	if as := f.moves.Load(); f.groups.as != as || f.groups.known == nil {
-		f.groups.as, f.groups.known = as, f.gather()
+	if generation := f.generation.Load(); f.groups.generation != generation || f.groups.list == nil {
+		f.groups.generation, f.groups.list = generation, f.computeGroups()
 	}
-	return f.groups.known
+	return f.groups.list
 }
 
-func (f *feed) gather() []*group {
-	table, list := f.latest(), []*group{}
-	known := make(map[[2][2]string]*group)
-	for _, s := range f.followers() {
-		clusters, hosts := s.states(table)
-		if !clusters.asked && !hosts.asked {
+func (f *configFeed) computeGroups() []*clientGroup {
+	table, list := f.latestTable(), []*clientGroup{}
+	byKey := make(map[[2][2]string]*clientGroup)
+	for _, s := range f.subscribers() {
+		clusters, hosts := s.wildcardStates(table)
+		if !clusters.subscribed && !hosts.subscribed {
 			continue
 		}
 		key := [2][2]string{clusters.key(), hosts.key()}
-		c := known[key]
+		c := byKey[key]
 		if c == nil {
-			c = &group{clusters: clusters, hosts: hosts, lacks: make(map[string]struct{})}
-			c.compare()
-			known[key], list = c, append(list, c)
+			c = &clientGroup{clusters: clusters, hosts: hosts, unrouted: make(map[string]struct{})}
+			c.findUnrouted()
+			byKey[key], list = c, append(list, c)
 		}
 		c.clients = append(c.clients, s.client)
 	}
@@ -110,36 +110,36 @@ func (f *feed) gather() []*group {
 // findUnrouted computes the services that the group's clients cannot route to yet. If a route to several services is
 // waiting for the cluster of one of them, the other services are not counted as unrouted, because they may have routes
 // of their own.
-func (c *group) compare() {
+func (c *clientGroup) findUnrouted() {
 	clusters, _ := c.clusters.want.Diff(c.clusters.has)
 	for _, r := range clusters {
 		if c.clusters.has.Find(r.Name) == nil {
-			c.lacks[r.Name] = struct{}{}
+			c.unrouted[r.Name] = struct{}{}
 		}
 	}
 	var unrouted []string
 	hosts, _ := c.hosts.want.Diff(c.hosts.has)
 	for _, r := range hosts {
-		waits := func(service string) bool { _, lacks := c.lacks[service]; return lacks }
-		if c.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, waits) {
+		lacksCluster := func(service string) bool { _, lacks := c.unrouted[service]; return lacks }
+		if c.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, lacksCluster) {
 			unrouted = append(unrouted, r.Clusters...)
 		}
 	}
 	for _, service := range unrouted {
-		c.lacks[service] = struct{}{}
+		c.unrouted[service] = struct{}{}
 	}
 }
 
 // wildcardStates returns the client's state for clusters and for routes. Clusters that are subscribed by name are not
 // included.
-func (s *follower) states(table *routing.Table) (clusters, hosts state) {
+func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, hosts typeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := s.of(routing.ClusterURL); i.all {
-		clusters = state{true, i.taken(), s.wanted(table, i)}
+	if i := s.subscriptionFor(routing.ClusterURL); i.all {
+		clusters = typeState{true, i.inUse(), s.desiredResources(table, i)}
 	}
-	if i := s.of(routing.RoutesURL); i.routes() {
-		hosts = state{true, i.has, s.wanted(table, i)}
+	if i := s.subscriptionFor(routing.RoutesURL); i.includesRoutes() {
+		hosts = typeState{true, i.accepted, s.desiredResources(table, i)}
 	}
 	return clusters, hosts
 }

@@ -23,7 +23,7 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	s.eventually(t, "subscribed", subscribed("web"))
 	program := openADS(t, s.conn) // comes back to the same server
 	program.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}, TypeUrl: assignment.TypeURL, ResourceNames: []string{"web"}})
-	time.Sleep(3 * awayEvery)
+	time.Sleep(3 * redirectInterval)
 	others.Store(true)
 	if _, err := c.recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("an Envoy receives %v", err)
@@ -41,7 +41,7 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	c = openADS(t, s.conn)
 	c.subscribe("web")
 	c.ack(next(t, c, "1", "web: "+hostA))
-	time.Sleep(3 * awayEvery)
+	time.Sleep(3 * redirectInterval)
 	s.Update(settled(service("web", hostB)))
 	next(t, c, "2", "web: "+hostB)
 }
@@ -50,11 +50,11 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 func TestEnvoyThatComesBackAfterSomeSecondsWaits(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{Others: func() bool { return true }})
-	time.Sleep(awayFor + awayEvery)
+	time.Sleep(redirectPeriod + redirectInterval)
 	c := openADS(t, s.conn)
 	c.subscribe("web")
 	s.eventually(t, "subscribed", subscribed("web"))
-	time.Sleep(3 * awayEvery)
+	time.Sleep(3 * redirectInterval)
 	s.Update(settled(service("web", hostA)))
 	next(t, c, "1", "web: "+hostA)
 }

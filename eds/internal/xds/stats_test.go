@@ -14,7 +14,7 @@ func TestResponsesAreCounted(t *testing.T) {
 	w := post(s.ServeRESTv3, pollBody("", "web"))
 	version, _ := decodeV3(t, w)
 	post(s.ServeRESTv3, pollBody(version, "web")) // 304 is no push
-	if n, bytes := s.Pushed(); n != 1 || bytes == 0 {
+	if n, bytes := s.ResponseStats(); n != 1 || bytes == 0 {
 		t.Errorf("%d responses with %d bytes, want 1", n, bytes)
 	}
 	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
@@ -22,7 +22,7 @@ func TestResponsesAreCounted(t *testing.T) {
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
 		s.eventually(t, "acknowledged", acked("web"))
-		if n, bytes := s.Pushed(); n != 1 || bytes < 50 {
+		if n, bytes := s.ResponseStats(); n != 1 || bytes < 50 {
 			t.Errorf("%d responses with %d bytes, want 1", n, bytes)
 		}
 	})

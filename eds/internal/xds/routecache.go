@@ -8,45 +8,45 @@ import (
 
 // filteredTables caches the parts of one routing table that clients may read. Clients with the same permissions share a
 // filtered table, because each contains a copy of all their routes.
-type views struct {
-	mu    sync.Mutex
-	whole *routing.Table
-	parts map[string]*routing.Table // Keyed by a bitmap of the readable clusters.
+type filteredTables struct {
+	mu       sync.Mutex
+	full     *routing.Table
+	byAccess map[string]*routing.Table // Keyed by a bitmap of the readable clusters.
 }
 
 // get returns the part of full that a client may read.
-func (v *views) of(whole *routing.Table, may func(service string) bool) *routing.Table {
-	if may == nil {
-		return whole
+func (v *filteredTables) get(full *routing.Table, mayRead func(service string) bool) *routing.Table {
+	if mayRead == nil {
+		return full
 	}
-	rights := make([]byte, (len(whole.Clusters.Resources)+7)/8)
-	for i, r := range whole.Clusters.Resources {
-		if may(r.Name) {
-			rights[i/8] |= 1 << (i % 8)
+	bitmap := make([]byte, (len(full.Clusters.Resources)+7)/8)
+	for i, r := range full.Clusters.Resources {
+		if mayRead(r.Name) {
+			bitmap[i/8] |= 1 << (i % 8)
 		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.whole != whole {
-		v.whole, v.parts = whole, make(map[string]*routing.Table)
+	if v.full != full {
+		v.full, v.byAccess = full, make(map[string]*routing.Table)
 	}
-	part := v.parts[string(rights)]
+	part := v.byAccess[string(bitmap)]
 	if part == nil {
-		part = whole.Filter(may)
-		v.parts[string(rights)] = part
+		part = full.Filter(mayRead)
+		v.byAccess[string(bitmap)] = part
 	}
 	return part
 }
 
 // routeConfigCache caches the latest RouteConfiguration built for clients that do not get all virtual hosts, because
 // some hosts refer to clusters that they have not accepted yet. Most such clients need the same hosts.
-type configurations struct {
+type routeConfigCache struct {
 	mu   sync.Mutex
 	last routing.Set
 }
 
 // get returns the RouteConfiguration for hosts, which are usually all the virtual hosts of table.
-func (c *configurations) of(hosts routing.Set, table *routing.Table) routing.Set {
+func (c *routeConfigCache) get(hosts routing.Set, table *routing.Table) routing.Set {
 	if table.Routes.Version == hosts.Version {
 		return table.Routes
 	}

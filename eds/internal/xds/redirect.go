@@ -14,21 +14,21 @@ import (
 // stream, and Envoy reconnects to the next server in its cluster. Proxyless gRPC clients are not redirected, because
 // they would reconnect to the same server.
 const (
-	awayEvery = 100 * time.Millisecond
+	redirectInterval = 100 * time.Millisecond
 	// Redirects stop this long after the start, because a client may know no other server.
-	awayFor = 5 * time.Second
+	redirectPeriod = 5 * time.Second
 )
 
 // errRedirect closes a stream that another server is able to answer.
-var errAway = status.Error(codes.Unavailable, "this EDS server has just started and does not know the whole fleet yet; another one does")
+var errRedirect = status.Error(codes.Unavailable, "this EDS server has just started and does not know the whole fleet yet; another one does")
 
 // startupStreams tracks the streams that send a request during the first redirectPeriod after the server starts.
-type arrivals struct {
+type startupStreams struct {
 	mu      sync.Mutex
 	streams map[*stream]struct{} // Nil once that period is over.
 }
 
-func (a *arrivals) add(s *stream) {
+func (a *startupStreams) add(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.streams != nil {
@@ -36,7 +36,7 @@ func (a *arrivals) add(s *stream) {
 	}
 }
 
-func (a *arrivals) remove(s *stream) {
+func (a *startupStreams) remove(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.streams, s)
@@ -44,35 +44,35 @@ func (a *arrivals) remove(s *stream) {
 
 // run periodically calls visit for each stream, provided that hasReadyPeer returns true. It returns after
 // redirectPeriod.
-func (a *arrivals) run(ctx context.Context, others func() bool, look func(*stream)) {
-	tick, over := time.NewTicker(awayEvery), time.After(awayFor)
+func (a *startupStreams) run(ctx context.Context, hasReadyPeer func() bool, visit func(*stream)) {
+	tick, closed := time.NewTicker(redirectInterval), time.After(redirectPeriod)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-over:
+		case <-closed:
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.streams = nil
 			return
 		case <-tick.C:
 		}
-		if !others() {
+		if !hasReadyPeer() {
 			continue
 		}
 		a.mu.Lock()
 		for s := range a.streams {
-			look(s)
+			visit(s)
 		}
 		a.mu.Unlock()
 	}
 }
 
 // redirectIfWaiting closes the stream of an Envoy that this server cannot answer yet.
-func (s *Server) sendAway(st *stream) {
-	if st.cut != nil && !st.client.Program.Load() && s.cache.IsWithholding(st.watcher) {
+func (s *Server) redirectIfWaiting(st *stream) {
+	if st.cancel != nil && !st.client.Program.Load() && s.cache.IsWithholding(st.watcher) {
 		st.client.SentAway.Store(true)
-		st.cut(errAway)
+		st.cancel(errRedirect)
 	}
 }

@@ -1,0 +1,251 @@
+package xds
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
+)
+
+// configTypes lists the resource types that the configFeed distributes, in the order in which they are sent.
+var configTypes = [...]string{routing.ClusterURL, routing.ListenerURL, routing.RoutesURL}
+
+// configTypeNames holds the display names of configTypes, in the same order.
+var configTypeNames = [...]string{"clusters", "listeners", "routes"}
+
+// configSubscriber holds one stream's subscriptions to clusters, listeners and routes, and its progress with each.
+type configSubscriber struct {
+	feed   *configFeed
+	client *ledger.Account
+
+	// The stream sets these fields before it registers with the feed.
+	id   string // The client's ID for policy checks.
+	grpc bool   // True for a proxyless gRPC client, which subscribes to each of its targets by name.
+
+	mu              sync.Mutex  // Guards the fields below.
+	policy          Policy      // If nil, the client may read every service.
+	listeners       routing.Set // The listeners requested in the node's metadata.
+	subscriptions   [len(configTypes)]configSubscription
+	fullTable       *routing.Table
+	visibleTable    *routing.Table // The part of fullTable that the client may read.
+	routeDelayStart time.Time      // When a route started to wait for its cluster. Zero if no route is waiting.
+}
+
+func (s *configSubscriber) subscriptionFor(typeURL string) *configSubscription {
+	return &s.subscriptions[slices.Index(configTypes[:], typeURL)]
+}
+
+// hasSubscribed reports whether the stream has ever subscribed to the resource type.
+func (s *configSubscriber) hasSubscribed(typeURL string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.subscriptionFor(typeURL).watchCount > 0
+}
+
+// resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in before,
+// the previous result, because building clusters for 10,000 names takes a second.
+func (s *configSubscriber) resourcesByName(a selection, table *routing.Table, mayRead func(service string) bool, before routing.Set) routing.Set {
+	switch {
+	case a.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
+		return routing.APIClusters(a.names, before)
+	case a.typeURL == routing.ClusterURL:
+		return table.NamedClusters(a.names, mayRead, before)
+	case s.grpc:
+		return routing.APIListeners(a.names, before)
+	default:
+		return s.listeners.Only(a.names)
+	}
+}
+
+func (s *configSubscriber) setListeners(listeners routing.Set) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listeners = listeners
+}
+
+// prepare builds the resources that a stream requests by name, which is slow, without holding mu. It returns a function
+// that stores the result, and that must be called with mu held.
+func (s *configSubscriber) prepare(a selection, table *routing.Table) func(*configSubscription) {
+	s.mu.Lock()
+	i := s.subscriptionFor(a.typeURL)
+	before, unchanged, policy, mayRead := i.want, i.wantSource == table && i.selection.equal(a), s.policy, s.accessCheck()
+	s.mu.Unlock()
+	if unchanged || a.all || a.typeURL == routing.RoutesURL {
+		return func(i *configSubscription) { i.setSelection(a) }
+	}
+	want := s.resourcesByName(a, table, mayRead, before)
+	return func(i *configSubscription) {
+		i.setSelection(a)
+		if s.policy == policy {
+			i.want, i.wantSource = want, table
+		}
+	}
+}
+
+// accessCheck returns a function that reports whether the client may read a service, or nil if it may read all
+// services. The caller must hold mu.
+func (s *configSubscriber) accessCheck() func(service string) bool {
+	if s.policy == nil {
+		return nil
+	}
+	policy := s.policy
+	return func(service string) bool { return policy.Allows(s.id, service) }
+}
+
+// setPolicy switches the subscriber to a new policy, and invalidates everything that was derived from the old policy.
+func (s *configSubscriber) setPolicy(policy Policy) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.policy == policy {
+		return
+	}
+	s.policy, s.fullTable = policy, nil
+	for i := range s.subscriptions {
+		s.subscriptions[i].wantSource = nil
+	}
+	s.feed.noteProgress()
+}
+
+// desiredResources returns the resources of one type that the client should have. The caller must hold mu.
+func (s *configSubscriber) desiredResources(table *routing.Table, i *configSubscription) routing.Set {
+	if i.wantSource == table {
+		return i.want
+	}
+	if s.fullTable != table {
+		s.fullTable, s.visibleTable = table, s.feed.filtered.get(table, s.accessCheck())
+	}
+	switch i.wantSource = table; {
+	case i.typeURL == routing.RoutesURL && i.includesRoutes():
+		i.want = s.visibleTable.Hosts
+	case i.typeURL == routing.RoutesURL:
+		i.want = routing.SetOf(nil)
+	case !i.all:
+		i.want = s.resourcesByName(i.selection, table, s.accessCheck(), i.want)
+	case i.typeURL == routing.ClusterURL:
+		i.want = s.visibleTable.Clusters
+	default:
+		i.want = s.listeners
+	}
+	return i.want
+}
+
+// sendIfChanged sends the client what is new for one resource type, unless it has to wait. The caller must hold mu.
+func (s *configSubscriber) sendIfChanged(table *routing.Table, i *configSubscription) {
+	now := time.Now()
+	send := i.sender(now)
+	if send == nil || !i.all && len(i.names) == 0 {
+		return
+	}
+	delayed, rejectedCount := false, len(i.rejected)
+	want, mustWait := s.desiredResources(table, i), func(*routing.Resource) bool { return false }
+	if clusters := s.subscriptionFor(routing.ClusterURL); i.typeURL == routing.RoutesURL && clusters.all {
+		delayOver := !s.routeDelayStart.IsZero() && now.Sub(s.routeDelayStart) >= maxRouteDelay
+		mustWait = func(host *routing.Resource) bool {
+			missing := !delayOver && !i.sent.Has(host) && slices.ContainsFunc(host.Clusters, clusters.lacks)
+			delayed = delayed || missing
+			return missing
+		}
+		if len(clusters.rejected) > 0 {
+			want = want.HoldBack(i.accepted, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.isBlocked) })
+		}
+	}
+	next, ok := i.next(want, mustWait)
+	s.trackRouteDelay(i, delayed, now)
+	switch {
+	case !ok && len(i.rejected) < rejectedCount:
+		s.updateLedger(i)
+	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < i.priorServices:
+	default:
+		i.send, i.previousSend, i.sentAt = nil, send, time.Time{}
+		send(next)
+	}
+}
+
+// trackRouteDelay records whether a route is waiting for its cluster, and schedules another attempt for when
+// maxRouteDelay has passed.
+func (s *configSubscriber) trackRouteDelay(i *configSubscription, delayed bool, now time.Time) {
+	switch {
+	case i.typeURL != routing.RoutesURL || delayed == !s.routeDelayStart.IsZero():
+	case delayed:
+		s.routeDelayStart = now
+		time.AfterFunc(maxRouteDelay, s.feed.routeDelayOver.Set)
+	default:
+		s.routeDelayStart = time.Time{}
+	}
+}
+
+// configResponse holds the content of a response with clusters, listeners or routes.
+type configResponse struct {
+	version string
+	all     []*routing.Resource
+	changed []*routing.Resource // The resources in all that the client does not have.
+	removed []string
+	warming []string // Clusters that the client already has with different settings, and will have to warm again.
+}
+
+// buildResponse returns the response that brings the client to next, and records it as sent.
+func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) configResponse {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.subscriptionFor(typeURL)
+	r := configResponse{version: next.Version, all: next.Resources}
+	i.sentAt = time.Now()
+	r.changed, r.removed = i.recordSent(next)
+	// A resource without content is a version that the client connected with.
+	r.changed = slices.DeleteFunc(r.changed, func(r *routing.Resource) bool { return r.Delta() == nil })
+	switch typeURL {
+	case routing.ClusterURL:
+		for _, c := range r.changed {
+			if had := i.accepted.Find(c.Name); had != nil && had.Version != "" {
+				r.warming = append(r.warming, c.Name)
+			}
+		}
+		s.client.Acks.RecordClusterUpdates(r.warming, i.sentAt)
+	case routing.RoutesURL:
+		var routes []*routing.Resource
+		if i.includesRoutes() {
+			routes = s.feed.routeConfigs.get(next, s.visibleTable).Resources
+		}
+		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(i.names)), slices.Concat(routes, emptyRouteConfigs(i.missingRoutes)), nil
+	}
+	i.missingRoutes, i.priorServices = nil, 0
+	s.updateLedger(i)
+	return r
+}
+
+// lastSentVersion returns the version of the latest response of a type.
+func (s *configSubscriber) lastSentVersion(typeURL string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.subscriptionFor(typeURL).sent.Version
+}
+
+// recordVerdict records the client's ACK or NACK of the latest response of a type. It returns the version of that
+// response and, for a NACK, the names of the resources that may have caused it.
+func (s *configSubscriber) recordVerdict(typeURL string, rejected bool, reason string) (version string, names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.subscriptionFor(typeURL)
+	version, i.sentAt = i.sent.Version, time.Time{}
+	if rejected {
+		names, i.nackReason = i.nack(s.grpc), reason
+	} else {
+		i.ack()
+	}
+	s.updateLedger(i)
+	return version, names
+}
+
+// updateLedger records the client's progress with one type in the ledger. The caller must hold mu.
+func (s *configSubscriber) updateLedger(i *configSubscription) {
+	refused := i.rejectedNames()
+	if len(refused) == 0 {
+		i.nackReason = ""
+	}
+	s.client.Acks.SetTypeProgress(ledger.TypeProgress{
+		Name: configTypeNames[slices.Index(configTypes[:], i.typeURL)], Sent: i.sent.Version, Acked: i.accepted.Version, Refused: refused, Reason: i.nackReason,
+	})
+	s.feed.noteProgress()
+}
