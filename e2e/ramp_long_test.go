@@ -49,7 +49,7 @@ func TestLongSplitReachesWhatIsShownWhereNearEndpointsComeFirst(t *testing.T) {
 		h.share(5_000, want, 1, canary)
 		client.Kill()
 	}
-	if got := h.request(200, "GET", "/status", ""); !strings.Contains(got, "version=2 gets some 16.667 % of the requests, not 20 %") {
+	if got := h.request(200, "GET", "/status", ""); !strings.Contains(got, "version=2 gets about 16.667 % of the requests, not 20 %") {
 		t.Errorf("the status is %s", got)
 	}
 }

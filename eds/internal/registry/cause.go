@@ -72,11 +72,11 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 	case known && m.Quarantine != "":
 		return StateRefused, m.Quarantine
 	case prev.Source == Manual:
-		return "unknown", "no operator lists it any more"
+		return "unknown", "it was removed from the manual list"
 	case len(s.At(prev.Addr)) > 0:
 		return "unknown", "another process has its address"
 	}
-	return "unknown", "gossip does not know it any more"
+	return "unknown", "it is no longer in the gossip pool"
 }
 
 // ownsAddress reports whether h is the first candidate for its address, or no endpoint of s has that address.
@@ -85,7 +85,7 @@ func (s Service) ownsAddress(h *Endpoint) bool {
 	return len(at) == 0 || at[0].ID == h.ID && at[0].Source == h.Source
 }
 
-const registerAgainHint = "its registration has ended: its program has to send PUT /register again"
+const registerAgainHint = "its registration has expired: the application must send PUT /register again"
 
 // describeState describes what was observed about h.
 func (h *Endpoint) describeState() string {
@@ -106,18 +106,18 @@ func (h *Endpoint) describeState() string {
 		case basisReplaced:
 			return "another process answers at its address"
 		case basisAgentReported:
-			return "its program has ended, or its port has refused connections"
+			return "its process has exited, or its port has refused connections"
 		case basisRegistrationEnded:
 			return registerAgainHint
 		}
 		return "its ports refuse connections"
 	case StateRefusing:
-		return "its port refuses connections, its process may still run"
+		return "its port refuses connections, but its process may still be running"
 	case StateHanging:
 		if h.basis == basisSelfReported {
-			return "it reports that its program does not answer in time"
+			return "it reports that its application does not answer in time"
 		}
-		return "its port does not answer, its gossip does"
+		return "its port does not answer, but its gossip port does"
 	case StateSilent:
 		if h.basis == basisLostByGossip {
 			return "gossip has lost it, and no probe has reached it"
@@ -125,16 +125,16 @@ func (h *Endpoint) describeState() string {
 		if h.basis == basisRegistrationEnded {
 			return registerAgainHint
 		}
-		return "nothing of it answers"
+		return "none of its ports answer"
 	case StateContradicted:
 		return "connections to it fail, but its process answers"
 	case StateLying:
 		return "all requests to it fail while its health check passes" + map[stateBasis]string{
-			basisEjected: ": out of service, tried again at " + formatTime(h.Until), basisOnTrial: ": in service again to see whether they still do",
-			basisTooManyOutliers: ": kept in service, since too many endpoints of its service are like it",
+			basisEjected: ": out of service until the next trial at " + formatTime(h.Until), basisOnTrial: ": back in service on trial",
+			basisTooManyOutliers: ": kept in service, because too many endpoints of its service are failing",
 		}[h.basis]
 	case StateDamped:
-		return "it came and went too often: back in service at " + formatTime(h.Until)
+		return "it failed repeatedly: back in service at " + formatTime(h.Until)
 	case StateUnprobed:
 		return "nothing checks it"
 	default:

@@ -92,10 +92,10 @@ func TestCauseNamesWhatDecided(t *testing.T) {
 		{pinned, Endpoint{State: StateHealthy, Source: Gossip}, "not in the list pinned" + ann},
 		{pinned, Endpoint{State: StateDead, Source: Manual, Served: true}, "pinned" + ann + "; its ports refuse connections"},
 		{Service{Mode: override.Merge, List: by("", override.Merge)}, Endpoint{State: StateUnprobed, Source: Manual}, "added" + ann + "; nothing checks it"},
-		{auto, Endpoint{State: StateSilent, Held: true}, "nothing of it answers; kept in service by the guard"},
+		{auto, Endpoint{State: StateSilent, Held: true}, "none of its ports answer; kept in service by the guard"},
 		{auto, Endpoint{State: StateSilent, basis: basisLostByGossip}, "gossip has lost it, and no probe has reached it"},
 		{auto, Endpoint{State: StateContradicted, Held: true}, "connections to it fail, but its process answers"},
-		{auto, Endpoint{State: StateDamped, Until: until}, "it came and went too often: back in service at 2026-01-02 15:04:05 UTC"},
+		{auto, Endpoint{State: StateDamped, Until: until}, "it failed repeatedly: back in service at 2026-01-02 15:04:05 UTC"},
 		{auto, Endpoint{State: StateUnhealthy}, "its health check fails"},
 		{auto, Endpoint{State: StateUnhealthy, basis: basisSelfReported}, "it reports that it is unhealthy"},
 		{auto, Endpoint{State: StateDead, basis: basisReplaced}, "another process answers at its address"},
@@ -118,7 +118,7 @@ func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
 	listed, _ := before.Find("myservice")
 	in.Overrides = nil
 	now, _ := r.Decide(in)
-	if _, cause := now.CurrentState("myservice", listed.At(m.Endpoint.Addr)[0]); cause != "no operator lists it any more" {
+	if _, cause := now.CurrentState("myservice", listed.At(m.Endpoint.Addr)[0]); cause != "it was removed from the manual list" {
 		t.Errorf("it is gone because %s", cause)
 	}
 }
@@ -129,7 +129,7 @@ func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
 	s := decideOnce(Input{Members: []*fleet.Member{m}, Evidence: evidenceOf(m, probe.Good, epoch.Add(time.Second))})
-	if got := s.Cause(s.At(m.Endpoint.Addr)[0]); got != "its registration has ended: its program has to send PUT /register again" {
+	if got := s.Cause(s.At(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must send PUT /register again" {
 		t.Errorf("the cause is %q", got)
 	}
 }

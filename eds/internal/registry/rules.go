@@ -24,13 +24,13 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 		add("evidence", h.describeState())
 	}
 	if h.Held {
-		add("guard", "kept in service: what was seen does not prove that its process has ended")
+		add("guard", "kept in service: there is no proof that its process has exited")
 	}
 	switch owns := s.ownsAddress(h); {
 	case !owns:
 		add("address", "another process has its address")
 	case len(s.At(h.Addr)) > 1:
-		add("address", "it comes before the others at its address")
+		add("address", "it takes precedence over the other processes at its address")
 	}
 	if s.List != nil {
 		add("list", s.describeListEffect(h))
@@ -46,11 +46,11 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 		add("override", state+attribution(o))
 	}
 	if h.Warmth > 0 && h.basis != basisOnTrial {
-		add("warmup", fmt.Sprintf("it is new: %d %% of its weight until it is warm, set%s", 100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
+		add("warmup", fmt.Sprintf("it is new: it gets %d %% of its weight during warm-up, as set%s", 100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
 	}
 	for _, d := range s.Doubts {
 		if d.Addr == h.Addr && d.Zone != (fleet.Locality{}) {
-			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+" to it fail, those from elsewhere do not"+map[bool]string{true: ": clients there use it last"}[d.Out])
+			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+" to it fail, but those from other zones succeed"+map[bool]string{true: ": clients in that zone only use it as a last resort"}[d.Out])
 		}
 	}
 	return rules
@@ -60,10 +60,10 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 func (s Service) describeListEffect(h *Endpoint) string {
 	switch {
 	case h.Source == Manual:
-		return string(s.Mode) + " has it" + attribution(s.List)
+		return string(s.Mode) + " list includes it" + attribution(s.List)
 	case s.Mode == "pin":
 		return "pin leaves it out" + attribution(s.List)
 	default:
-		return string(s.Mode) + " keeps it beside the list" + attribution(s.List)
+		return string(s.Mode) + " keeps it in addition to the list" + attribution(s.List)
 	}
 }

@@ -22,19 +22,19 @@ func TestRulesAreInTheOrderInWhichTheyCount(t *testing.T) {
 			"evidence: it answers", "list: pin leaves it out by bob", "override: exclude by ann: disk errors",
 		}},
 		{"a guard", Service{}, Endpoint{State: StateSilent, Served: true, Held: true}, []string{
-			"evidence: nothing of it answers", "guard: kept in service: what was seen does not prove that its process has ended",
+			"evidence: none of its ports answer", "guard: kept in service: there is no proof that its process has exited",
 		}},
 		{"damping", Service{}, Endpoint{State: StateDamped, Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}, []string{
-			"evidence: it answers again", "damping: it came and went too often: back in service at 2026-01-02 03:04:05 UTC",
+			"evidence: it answers again", "damping: it failed repeatedly: back in service at 2026-01-02 03:04:05 UTC",
 		}},
 		{"a warm-up", Service{Settings: &override.Override{Actor: "ann"}}, Endpoint{State: StateHealthy, Source: Gossip, Warmth: 3}, []string{
-			"evidence: it answers", "warmup: it is new: 30 % of its weight until it is warm, set by ann",
+			"evidence: it answers", "warmup: it is new: it gets 30 % of its weight during warm-up, as set by ann",
 		}},
 		{"requests that fail", Service{}, Endpoint{State: StateLying, Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), basis: basisEjected}, []string{
-			"evidence: it answers", "requests: all requests to it fail while its health check passes: out of service, tried again at 2026-01-02 03:04:05 UTC",
+			"evidence: it answers", "requests: all requests to it fail while its health check passes: out of service until the next trial at 2026-01-02 03:04:05 UTC",
 		}},
 		{"a zone that does not reach it", Service{Doubts: []Outlier{{Zone: fleet.Locality{Region: "eu", Zone: "b"}, Out: true}}}, Endpoint{State: StateHealthy}, []string{
-			"evidence: it answers", "near: all requests from zone eu/b to it fail, those from elsewhere do not: clients there use it last",
+			"evidence: it answers", "near: all requests from zone eu/b to it fail, but those from other zones succeed: clients in that zone only use it as a last resort",
 		}},
 		{"another process", Service{Endpoints: []*Endpoint{{Source: Manual}}}, Endpoint{State: StateHealthy, Source: Gossip}, []string{
 			"evidence: it answers", "address: another process has its address",

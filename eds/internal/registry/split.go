@@ -35,7 +35,8 @@ func (s *Split) Problem() string {
 		case g.Share > 0 && s.Off && off == "":
 			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", spec.Name(i), s.Shares[i], g.Share)
 		case s.Uneven && off == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
-			off = fmt.Sprintf("%s gets some %s of the requests, not %s: clients use near endpoints first, and its own are not in all zones alike", spec.Name(i), s.Shares[i], g.Share)
+			off = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
+				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones", spec.Name(i), s.Shares[i], g.Share)
 		}
 	}
 	switch {
