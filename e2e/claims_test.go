@@ -126,7 +126,7 @@ func TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother(t *testing.T) {
 
 	h.upstream("--service", "cart", "--route", "shop.example.org/api/cart")
 	h.counts("rollcall_route_conflicts", 1)
-	h.logs(server, "route not given to a service that claims it", "route=shop.example.org/api/cart", "service=cart")
+	h.logs(server, "route claim rejected", "route=shop.example.org/api/cart", "service=cart")
 	h.says(0, []string{"shop has shop.example.org/api already"}, "routes")
 	if a := h.Client.To("shop.example.org").At("/api/cart").Get(within(t, patience)); a.ID() != shop.ID {
 		t.Errorf("status %d, body %q, want %s", a.Status, a.Body, shop.ID)
@@ -134,7 +134,7 @@ func TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother(t *testing.T) {
 
 	differs := h.upstream("--service", "shop", "--protocol", "h2")
 	h.counts(`rollcall_members_refused{cause="protocol"}`, 1)
-	const reason = "it speaks h2, and its service http1"
+	const reason = "it uses h2, but its service uses http1"
 	h.says(0, []string{reason}, "hosts", "shop")
 	h.says(0, []string{"is down: " + reason}, "why", "shop", fmt.Sprintf("127.0.0.1:%d", differs.Port))
 	h.logs(differs.Process, reason)

@@ -80,12 +80,12 @@ func (n *changeLogger) logRouteConflicts(at time.Time, t *route.Table) {
 			continue
 		}
 		if n.conflicts[c] = at; logged < maxLoggedConflicts {
-			n.logger.Warn("route not given to a service that claims it", "route", c.Route.String(), "service", c.Service, "reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
+			n.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service, "reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
 		}
 		logged++
 	}
 	if logged > maxLoggedConflicts {
-		n.logger.Warn("more routes not given to services that claim them: see rollcall routes", "routes", logged-maxLoggedConflicts)
+		n.logger.Warn("more route claims rejected: see rollcall routes", "routes", logged-maxLoggedConflicts)
 	}
 }
 
@@ -93,9 +93,10 @@ func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
 	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
 	case alive > 0 && before == 0:
-		n.logger.Error("endpoints refuse or answer nothing, but their processes are alive: check for a firewall, a broken link, or a program that hangs; keeping them in service", "service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
+		n.logger.Error("connections to endpoints fail, but their processes are alive: "+
+			"check for a firewall, a broken link or a hung application; keeping them in service", "service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
 	case alive == 0 && before > 0:
-		n.logger.Info("connections to endpoints and answers of their processes agree again", "service", next.Name)
+		n.logger.Info("no endpoint is unreachable with a live process any more", "service", next.Name)
 	}
 	switch {
 	case !prev.Guard.HoldsSilent() && next.Guard.HoldsSilent():
@@ -121,9 +122,9 @@ func (n *changeLogger) logSplit(prevProblem string, next registry.Service) {
 	switch problem := next.Split.Problem(); {
 	case problem == prevProblem:
 	case problem == "":
-		n.logger.Info("requests are shared as the operator wants again", "service", next.Name)
+		n.logger.Info("traffic split is achieved again", "service", next.Name)
 	default:
-		n.logger.Warn("requests are not shared as the operator wants", "service", next.Name, "reason", problem)
+		n.logger.Warn("traffic split is not achieved", "service", next.Name, "reason", problem)
 	}
 }
 

@@ -102,7 +102,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 		return n.log.String()
 	}
 	c := route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/api"}, Service: "cart", Has: "shop", Reason: "shop has h already"}
-	want := `level=WARN msg="route not given to a service that claims it" route=h/api service=cart reason="shop has h already" settle="rollcall route set h/api SERVICE"` + "\n"
+	want := `level=WARN msg="route claim rejected" route=h/api service=cart reason="shop has h already" settle="rollcall route set h/api SERVICE"` + "\n"
 	if log := decided(c); log != want {
 		t.Errorf("the log has %s, want %s", log, want)
 	}

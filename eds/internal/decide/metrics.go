@@ -14,9 +14,9 @@ var (
 	descEndpoints    = prometheus.NewDesc("rollcall_endpoints", "Endpoints known of a service.", []string{"service", "served"}, nil)
 	descHeld         = prometheus.NewDesc("rollcall_guard_held", "Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
 	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted", "Endpoints of a service that are held since their processes answer although connections to them fail.", []string{"service"}, nil)
-	descIsolated     = prometheus.NewDesc("rollcall_isolated", "1 while no endpoint is heard at all.", nil, nil)
+	descIsolated     = prometheus.NewDesc("rollcall_isolated", "1 while this server reaches no endpoint at all.", nil, nil)
 	descOverrides    = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
-	descConflicts    = prometheus.NewDesc("rollcall_route_conflicts", "Claims of services for routes that they do not get.", nil, nil)
+	descConflicts    = prometheus.NewDesc("rollcall_route_conflicts", "Route claims of services that were rejected.", nil, nil)
 )
 
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.
