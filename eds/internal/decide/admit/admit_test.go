@@ -84,7 +84,7 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 		{"said to be its own, and silent", "10.0.9.9:7946", "10.0.9.9:5432", challenger.Unanswered, nil, "has not answered this server at its gossip address 10.0.9.9:7946", Unproven},
 		{"not asked yet", "10.0.0.7:7946", "10.0.0.7:8080", challenger.Unchallenged, nil, "has not answered", Unproven},
 		{"on loopback", "127.0.0.1:7946", "127.0.0.5:8080", challenger.Proven, nil, "", ""},
-		{"loopback of the server that asks", "127.0.0.1:7946", "10.0.9.9:5432", challenger.Proven, allow, "an address of every machine", Address},
+		{"loopback of the server that asks", "127.0.0.1:7946", "10.0.9.9:5432", challenger.Proven, allow, "a loopback address", Address},
 		{"this machine's from elsewhere", "10.0.0.7:7946", "127.0.0.1:5432", challenger.Proven, nil, "--allow-address 127.0.0.1/32", Address},
 	} {
 		g := gateOf(Options{Allow: c.allow, Proofs: &proofs{state: c.state}})

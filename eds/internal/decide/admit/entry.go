@@ -76,17 +76,19 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	}
 	endpoint := m.Endpoint.Addr.Addr()
 	if gossipAddr := m.Gossip.Addr(); gossipAddr.IsLoopback() && !endpoint.IsLoopback() && !g.opts.Local {
-		return verdict{Address, fmt.Sprintf("it gossips at %s, which is an address of every machine: start it with --gossip at one of its own", gossipAddr)}
+		return verdict{Address, fmt.Sprintf("it gossips at %s, which is a loopback address: "+
+			"set --gossip to an address that other machines can reach", gossipAddr)}
 	}
 	allowed := slices.ContainsFunc(g.opts.Allow, func(p netip.Prefix) bool { return p.Contains(endpoint) })
 	if !allowed && !sameHost(endpoint, m.Gossip.Addr()) {
-		return verdict{Address, fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member speaks for its own address only: if this is meant, pass --allow-address %s to the EDS servers",
+		return verdict{Address, fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member may only register its own address: "+
+			"if this is intended, pass --allow-address %s to the EDS servers",
 			endpoint, m.Gossip.Addr(), netip.PrefixFrom(endpoint, endpoint.BitLen()))}
 	}
 	e.needsProof = true
 	switch state := g.opts.Proofs.State(m); {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
-		return verdict{Unproven, "gossip has lost it, and it has not shown that it has a gossip key since one was removed"}
+		return verdict{Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed"}
 	case allowed, state != challenger.Unchallenged && state != challenger.Unanswered:
 		return verdict{}
 	default:
@@ -101,23 +103,25 @@ func sameHost(a, b netip.Addr) bool { return a == b || a.IsLoopback() && b.IsLoo
 func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 	switch {
 	case len(keys) == 0:
-		return fmt.Sprintf("service %q has no key in --service-keys, which locks all services that are not named there", m.Service)
+		return fmt.Sprintf("service %q has no key in --service-keys, which rejects all services that it does not list", m.Service)
 	case m.Signature == "":
-		return fmt.Sprintf("service %q belongs to the holders of its key and this member shows no signature: pass --service-key to it", m.Service)
+		return fmt.Sprintf("service %q requires its key, and this member has no signature: pass --service-key to it", m.Service)
 	default:
-		return fmt.Sprintf("service %q belongs to the holders of its key and this member's signature is by none of its %d keys", m.Service, len(keys))
+		return fmt.Sprintf("service %q requires its key, and this member's signature matches none of its %d keys", m.Service, len(keys))
 	}
 }
 
 // registeredReason explains what a registration lacks for a service that is protected by a key.
 func registeredReason(m *fleet.Member, sealed bool) string {
 	if m.Registered.Watched {
-		return fmt.Sprintf("service %q belongs to the holders of its key: pass --service-key to the agent of the machine %s", m.Service, m.Registered.By)
+		return fmt.Sprintf("service %q requires its key: pass --service-key to the agent of the machine %s", m.Service, m.Registered.By)
 	}
 	if !sealed {
-		return fmt.Sprintf("service %q has a key, and any member could send registrations in the name of an EDS server: pass --eds-key to the EDS servers", m.Service)
+		return fmt.Sprintf("service %q has a key, but any member could forge registrations from an EDS server: "+
+			"pass --eds-key to the EDS servers", m.Service)
 	}
-	return fmt.Sprintf("service %q has a key, and %s may register any service, but is not named for this one: name the service in the line of its token", m.Service, m.Registered.By)
+	return fmt.Sprintf("service %q has a key, and %s may register any service, but is not listed for this one: "+
+		"add the service to the line of its token", m.Service, m.Registered.By)
 }
 
 // isSigned reports whether m is signed by one of keys. It caches the result in e.
@@ -166,7 +170,7 @@ func (g *gate) assignSlots() {
 		if m.Liveness == fleet.Alive {
 			e.cause, e.reason = g.takeSlot(e)
 		} else if e.cause == Services || e.cause == Endpoints {
-			e.reason = "there was no room for it while it was alive"
+			e.reason = "a limit on services or endpoints was reached while it was alive"
 		} else {
 			e.cause, e.reason = "", ""
 		}

@@ -205,7 +205,8 @@ func resolveProtocols(members []*fleet.Member, mixed map[string]bool, overrides 
 		}
 		if own := protocolIndex(m); p[1-own].beats(&p[own]) {
 			refused := *m
-			refused.Quarantine = fmt.Sprintf("it speaks %s, and its service %s: give it another --protocol, or set what the service speaks with rollcall protocol", protocols[own], protocols[1-own])
+			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
+				"change its --protocol, or set the service's protocol with rollcall protocol", protocols[own], protocols[1-own])
 			resolved[i] = &refused
 		}
 	}
