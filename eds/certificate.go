@@ -34,9 +34,9 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.Until.UTC().Format(time.RFC3339))
 			switch next.kind {
 			case status.Expired:
-				logger.Warn("certificate of this server has ended, and clients cannot connect: put a new one into its file")
+				logger.Warn("certificate of this server has expired, and clients cannot connect: replace the certificate file")
 			case status.Expiring:
-				logger.Warn("certificate of this server ends soon: put a new one into its file")
+				logger.Warn("certificate of this server expires soon: replace the certificate file")
 			}
 		}
 		select {

@@ -39,7 +39,7 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 	issue(-time.Minute)
 	options := Options{Access: Access{XDS: files}}
 	s := begin(t, options)
-	if err := options.CheckFiles(); err == nil || !strings.Contains(err.Error(), "--xds-cert "+files.Cert+" ended on ") {
+	if err := options.CheckFiles(); err == nil || !strings.Contains(err.Error(), "--xds-cert "+files.Cert+" expired on ") {
 		t.Errorf("with a certificate that has ended the check says %v", err)
 	}
 	found := func() (kinds []status.Kind) {
@@ -85,7 +85,7 @@ func TestTheEndOfACertificateIsLoggedDaily(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 9*day)
 		defer cancel()
 		warnAboutCertificates(ctx, shown, slog.New(handler))
-		const soon, ended = " certificate of this server ends soon", " certificate of this server has ended"
+		const soon, ended = " certificate of this server expires soon", " certificate of this server has expired"
 		if want := []string{"0s" + soon, "24h0m0s" + soon, "36h0m0s" + ended, "60h0m0s" + ended}; !slices.Equal(logged, want) {
 			t.Errorf("it logs %q, want %q", logged, want)
 		}

@@ -42,7 +42,8 @@ func (k keyring) Use(ctx context.Context, fingerprint string, without []string) 
 	}
 	for _, h := range current.Holders {
 		if !slices.Contains(h.Keys, found) {
-			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members have key %s, and %s, for one, has not: add it to its --gossip-key-file, or go on without it", findOrAddKey(&current, found).Members, current.Members, found, h.Member))
+			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members have key %s, but %s does not: "+
+				"add the key to its --gossip-key-file, or continue without that member", findOrAddKey(&current, found).Members, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.UseKey, found)
@@ -56,7 +57,7 @@ func (k keyring) Remove(ctx context.Context, fingerprint string, without []strin
 	}
 	for _, h := range current.Holders {
 		if len(h.Keys) > 0 && h.Keys[0] == found {
-			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: let them use another one first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
+			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.RemoveKey, found)
@@ -78,7 +79,8 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 		return "", keys, err
 	}
 	if len(keys.Silent) > 0 {
-		return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members did not say which keys they have, such as %s: if it is to be locked out, go on without it", len(keys.Silent), keys.Members, keys.Silent[0]))
+		return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members did not report their keys, such as %s: "+
+			"to lock that member out, continue without it", len(keys.Silent), keys.Members, keys.Silent[0]))
 	}
 	var found []string
 	for _, key := range keys.Keys {
@@ -96,7 +98,7 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 	case 1:
 		return found[0], keys, nil
 	default:
-		return "", keys, api.KeyAmbiguous(fmt.Sprintf("%d keys have a fingerprint that begins with %q, give more of it", len(found), prefix))
+		return "", keys, api.KeyAmbiguous(fmt.Sprintf("%d keys have a fingerprint that begins with %q: use a longer prefix", len(found), prefix))
 	}
 }
 
@@ -106,14 +108,14 @@ func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
 	for _, id := range without {
 		m := k.findMember(id)
 		if m == nil {
-			return api.KeyUnknown(fmt.Sprintf("%q is the id of no member", id))
+			return api.KeyUnknown(fmt.Sprintf("no member has the id %q", id))
 		}
 		i := slices.IndexFunc(keys.Holders, func(h client.KeyHolder) bool { return h.Member == id })
 		switch {
 		case i < 0:
 			keys.Silent = slices.DeleteFunc(keys.Silent, func(s string) bool { return s == id })
 		case m.Role == fleet.RoleEDS:
-			return api.KeyRefused(fmt.Sprintf("member %s is an EDS server and answers: Envoys may follow it, so stop it first", id))
+			return api.KeyRefused(fmt.Sprintf("member %s is a running EDS server: Envoys may be connected to it, so stop it first", id))
 		default:
 			keys.Holders = slices.Delete(keys.Holders, i, i+1)
 		}

@@ -62,11 +62,11 @@ func TestKeyRotationLocksNoMemberOut(t *testing.T) {
 		{"use what one has not", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}}, false, "22", "1 of 2 members have key 22"},
 		{"use a key that no member has", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old}, b: {old}}}, false, "22", "no key has"},
 		{"use without any", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: nil, b: nil}}, false, "22", "2 of 2 members have no key, such as"},
-		{"use while one is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old, next}}, silent: b}, false, "22", "1 of 2 members did not say"},
+		{"use while one is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old, next}}, silent: b}, false, "22", "1 of 2 members did not report"},
 		{"use what is not clear", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, {0x1f}}, b: {old}}}, false, "1", "2 keys have"},
 		{"remove a key that no member uses", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {next, old}, b: {next, old}}}, true, "11", ""},
 		{"remove what one uses", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {next, old}, b: {old, next}}}, true, "11", "1 of 2 members encrypt with key 11"},
-		{"remove while one is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {next, old}, b: {next, old}}, silent: a}, true, "11", "1 of 2 members did not say"},
+		{"remove while one is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {next, old}, b: {next, old}}, silent: a}, true, "11", "1 of 2 members did not report"},
 	} {
 		k := keyring{&c.of}
 		do, op := k.Use, gossip.UseKey

@@ -61,7 +61,7 @@ func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onU
 	}
 	authority, err := joinserver.OpenAuthority(db, opts.Machines.Authority, certificateHosts(*opts))
 	if errors.Is(err, joinserver.ErrOtherFleet) {
-		err = fmt.Errorf("%s is from another time: %w: name another folder, or move this one away", opterr.Name("DataDir"), err)
+		err = fmt.Errorf("%s belongs to an earlier fleet: %w: use another directory, or move this one away", opterr.Name("DataDir"), err)
 	}
 	if err != nil {
 		return nil, err

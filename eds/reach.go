@@ -212,11 +212,12 @@ func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
 	conn, err := r.fdBudget.Dial(ctx, "tcp", addr)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED) && !m.Endpoint.Addr.Addr().IsLoopback():
-		return fmt.Errorf("%s refuses connections: the program has to listen at this address, or at all of its machine, not at 127.0.0.1 alone", addr)
+		return fmt.Errorf("%s refuses connections: "+
+			"the application must listen on this address or on all interfaces, not only on 127.0.0.1", addr)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%s refuses connections", addr)
 	case err != nil:
-		return fmt.Errorf("%s takes no connection in time", addr)
+		return fmt.Errorf("%s did not accept a connection in time", addr)
 	case m.Probe.Kind == fleet.ProbeTCP:
 		return conn.Close()
 	}
@@ -235,12 +236,12 @@ const maxHealthResponseSize = 128 << 10
 func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
 	if err := request.Write(conn); err != nil {
-		return fmt.Errorf("%s takes no request", addr)
+		return fmt.Errorf("cannot send a request to %s", addr)
 	}
 	safePath, _, _ := strings.Cut(path, "?")
 	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHealthResponseSize)), request)
 	if err != nil {
-		return fmt.Errorf("GET http://%s%s has no answer in time", addr, safePath)
+		return fmt.Errorf("GET http://%s%s did not respond in time", addr, safePath)
 	}
 	defer healthcheck.Finish(resp)
 	if !healthcheck.Healthy(resp) {

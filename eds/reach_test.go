@@ -11,7 +11,7 @@ func TestFailureOfAFirstHealthCheckIsShortAndHasNoSecret(t *testing.T) {
 	for answer, want := range map[string]string{
 		"HTTP/1.1 503 a word of the program\r\n\r\n":                              "answers 503 Service Unavailable",
 		"HTTP/1.1 599 another\r\n\r\n":                                            "answers 599",
-		"HTTP/1.1 200 " + strings.Repeat("x", maxHealthResponseSize) + "\r\n\r\n": "has no answer in time",
+		"HTTP/1.1 200 " + strings.Repeat("x", maxHealthResponseSize) + "\r\n\r\n": "did not respond in time",
 	} {
 		conn := struct {
 			io.Reader
