@@ -97,7 +97,8 @@ func (d *Budget) Acquire() (release func(), err error) {
 	if d.used.Add(1) > int64(d.maxProbes) {
 		d.used.Add(-1)
 		d.refused.Add(1)
-		d.warn("probes use up their share of file descriptors: some endpoints are not probed and stay as they are; raise the limit of open files (ulimit -n, LimitNOFILE)",
+		d.warn("probes have used up their share of file descriptors: some endpoints are not probed and keep their state; "+
+			"raise the limit of open files (ulimit -n, LimitNOFILE)",
 			"probe_connections", d.maxProbes, "limit", d.limit)
 		return nil, fmt.Errorf("%d probe connections: %w", d.maxProbes, syscall.EMFILE)
 	}
