@@ -23,9 +23,9 @@
 //
 // # A client may know more than a new server
 //
-// The version that a client reports when it connects contains the number of endpoints that it has. For the first 10 s
-// after it starts, a server withholds any service for which the client has more endpoints than the server knows
-// (prior.go). The period is measured from the server's start, so a client cannot extend it by reconnecting or by
-// reporting a false version. Over delta xDS and REST, each service is compared separately. A state-of-the-world stream
-// has a single version for all its services, so the totals are compared.
+// The version that a client reports when it connects contains the number of endpoints that it has. For a limited time
+// after it starts (10 s if another EDS server is running), a server withholds any service for which the client has more
+// endpoints than the server knows (prior.go). The period is measured from the server's start, so a client cannot extend
+// it by reconnecting or by reporting a false version. Over delta xDS and REST, each service is compared separately. A
+// state-of-the-world stream has a single version for all its services, so the totals are compared.
 package resources

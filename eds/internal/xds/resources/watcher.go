@@ -16,19 +16,17 @@ import (
 // ClientState tracks what a client has been sent and has acknowledged. ledger.Acks implements it. Its methods may be
 // called while the cache is locked, so they must not call the cache.
 type ClientState interface {
-	// MarkCurrent notes that the client came with the current content of names, and as of
-	// which push sequence number.
+	// MarkCurrent records that the client connected with content for the items that is current as of push seq.
 	MarkCurrent(seq uint64, items []ledger.Item)
 
 	// Advance records that push seq changed only the list of leaving endpoints of name. It reports whether the client
 	// already has the given version.
 	Advance(name, version string, seq uint64) bool
 
-	// SetDesired notes what the client is to have of a service of which it has a part. It reports whether the
-	// client has that already.
+	// SetDesired records which part of a service the client should have, and reports whether it already has that part.
 	SetDesired(item ledger.Item, seq uint64) bool
 
-	// AckedSeq returns what the client has acknowledged of a name.
+	// AckedSeq returns the push up to which the client has acknowledged name.
 	AckedSeq(name string) uint64
 
 	// Denied returns the reason why the client may not read the named service, or "" if it may.
