@@ -81,8 +81,8 @@ func (a *Acks) Unsubscribe(names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range names {
-		if st := a.entries.find(name); st != nil {
-			a.unacked.forget(st.name)
+		if ent := a.entries.find(name); ent != nil {
+			a.unacked.forget(ent.name)
 		}
 		delete(a.parts, name)
 	}
@@ -93,10 +93,10 @@ func (a *Acks) Unsubscribe(names []string) {
 func (a *Acks) Retain(keep func(name string) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.entries = slices.DeleteFunc(a.entries, func(st entry) bool {
-		drop := !keep(st.name.Value())
+	a.entries = slices.DeleteFunc(a.entries, func(ent entry) bool {
+		drop := !keep(ent.name.Value())
 		if drop {
-			a.unacked.forget(st.name)
+			a.unacked.forget(ent.name)
 		}
 		return drop
 	})
@@ -104,7 +104,7 @@ func (a *Acks) Retain(keep func(name string) bool) {
 
 // RecordSent records a response that is about to be sent. If replaces is true, the response supersedes all pending
 // responses, as in state-of-the-world xDS. Otherwise they stay pending, as in delta xDS.
-func (a *Acks) RecordSent(s Response, replaces bool) {
+func (a *Acks) RecordSent(resp Response, replaces bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if replaces {
@@ -114,10 +114,10 @@ func (a *Acks) RecordSent(s Response, replaces bool) {
 	if len(a.pending) == maxPending {
 		a.pending = slices.Delete(a.pending, 0, 1)
 	}
-	a.pending, a.buildingResponse = append(a.pending, s), false
-	a.recordItemsSent(s.Items)
-	for _, i := range s.Items {
-		a.recordPartSent(i, s.Seq)
+	a.pending, a.buildingResponse = append(a.pending, resp), false
+	a.recordItemsSent(resp.Items)
+	for _, i := range resp.Items {
+		a.recordPartSent(i, resp.Seq)
 	}
 }
 
@@ -126,10 +126,10 @@ func (a *Acks) MarkCurrent(seq uint64, items []Item) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, i := range items {
-		if st := a.entries.findOrAdd(i.Name, a.maxNames); st != nil {
+		if ent := a.entries.findOrAdd(i.Name, a.maxNames); ent != nil {
 			v := internVersion(i.Version)
-			*st = entry{name: st.name, acked: v, seq: seq}
-			a.unacked.forget(st.name)
+			*ent = entry{name: ent.name, acked: v, seq: seq}
+			a.unacked.forget(ent.name)
 		}
 	}
 }
@@ -139,11 +139,11 @@ func (a *Acks) MarkCurrent(seq uint64, items []Item) {
 func (a *Acks) Ack(nonce string) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s, ok := a.removePending(nonce)
+	resp, ok := a.removePending(nonce)
 	if ok {
-		a.accept(s)
+		a.accept(resp)
 	}
-	return s, ok
+	return resp, ok
 }
 
 // AckVersion is like Ack, but for state-of-the-world xDS. There, a request that only changes the subscription repeats
@@ -155,9 +155,9 @@ func (a *Acks) AckVersion(nonce, version string) (Response, bool) {
 	if i < 0 || a.pending[i].Version != version {
 		return Response{}, false
 	}
-	s, _ := a.removePending(nonce)
-	a.accept(s)
-	return s, true
+	resp, _ := a.removePending(nonce)
+	a.accept(resp)
+	return resp, true
 }
 
 // IsPending reports whether the response with this nonce awaits an ACK or NACK.
@@ -181,11 +181,11 @@ func (a *Acks) LatestPendingNonce() string {
 func (a *Acks) Nack(nonce, detail string, at time.Time) (Response, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s, ok := a.removePending(nonce)
+	resp, ok := a.removePending(nonce)
 	if ok {
-		a.nack = &NACK{Version: s.Version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
+		a.nack = &NACK{Version: resp.Version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
 	}
-	return s, ok
+	return resp, ok
 }
 
 // NackVersion records a NACK that is not tied to a pending response, such as a NACK over REST. It reports whether the
@@ -211,10 +211,10 @@ func (a *Acks) AckPoll(version string, current Response) bool {
 		return a.accept(a.pending[i])
 	default:
 		for i := range a.entries {
-			st := &a.entries[i]
-			was := a.unacked.get(st)
-			st.acked, st.seq = internedVersion{}, 0
-			a.unacked.set(st, was)
+			ent := &a.entries[i]
+			was := a.unacked.get(ent)
+			ent.acked, ent.seq = internedVersion{}, 0
+			a.unacked.set(ent, was)
 		}
 		return false
 	}
@@ -246,8 +246,8 @@ func (a *Acks) WasSentVersion(version string) bool {
 func (a *Acks) AckedSeq(name string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if st := a.entries.find(name); st != nil {
-		return st.seq
+	if ent := a.entries.find(name); ent != nil {
+		return ent.seq
 	}
 	return 0
 }
@@ -282,12 +282,12 @@ func (a *Acks) Advance(name, version string, seq uint64) bool {
 }
 
 func (a *Acks) advance(name, version string, seq uint64) bool {
-	st := a.entries.find(name)
-	if st == nil || a.unacked.get(st).internedVersion != internVersion(version) {
+	ent := a.entries.find(name)
+	if ent == nil || a.unacked.get(ent).internedVersion != internVersion(version) {
 		return false
 	}
-	if a.unacked.get(st).behindSince == 0 {
-		st.seq = max(st.seq, seq)
+	if a.unacked.get(ent).behindSince == 0 {
+		ent.seq = max(ent.seq, seq)
 		return true
 	}
 	for _, s := range slices.Backward(a.pending) {
@@ -305,16 +305,16 @@ func (a *Acks) lowerToAcked(acked map[string]uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.entries) < len(acked) {
-		for _, st := range a.entries {
-			if seq, ok := acked[st.name.Value()]; ok {
-				acked[st.name.Value()] = min(seq, st.seq)
+		for _, ent := range a.entries {
+			if seq, ok := acked[ent.name.Value()]; ok {
+				acked[ent.name.Value()] = min(seq, ent.seq)
 			}
 		}
 		return
 	}
 	for name, seq := range acked {
-		if st := a.entries.find(name); st != nil {
-			acked[name] = min(seq, st.seq)
+		if ent := a.entries.find(name); ent != nil {
+			acked[name] = min(seq, ent.seq)
 		}
 	}
 }
@@ -346,11 +346,11 @@ func (a *Acks) recordItemsSent(items []Item) {
 		a.unacked = make(unacked, len(items))
 	}
 	for _, i := range items {
-		st := a.entries.findOrAdd(i.Name, a.maxNames)
-		if st == nil {
+		ent := a.entries.findOrAdd(i.Name, a.maxNames)
+		if ent == nil {
 			continue
 		}
-		a.unacked.set(st, lastSent{internVersion(i.Version), cmp.Or(a.unacked.get(st).behindSince, now)})
+		a.unacked.set(ent, lastSent{internVersion(i.Version), cmp.Or(a.unacked.get(ent).behindSince, now)})
 	}
 }
 
@@ -359,17 +359,17 @@ func (a *Acks) recordItemsSent(items []Item) {
 func (a *Acks) accept(s Response) (isNew bool) {
 	for _, i := range s.Items {
 		seq := max(s.Seq, i.seq)
-		if st := a.entries.find(i.Name); st != nil && seq >= st.seq {
-			was := a.unacked.get(st)
-			a.removals.recordAck(a.client, i.Name, st.seq, seq)
-			a.changes.recordAck(a.client, i.Name, st.seq, seq)
-			isNew = isNew || st.acked != internVersion(i.Version)
-			st.acked, st.seq = internVersion(i.Version), seq
+		if ent := a.entries.find(i.Name); ent != nil && seq >= ent.seq {
+			was := a.unacked.get(ent)
+			a.removals.recordAck(a.client, i.Name, ent.seq, seq)
+			a.changes.recordAck(a.client, i.Name, ent.seq, seq)
+			isNew = isNew || ent.acked != internVersion(i.Version)
+			ent.acked, ent.seq = internVersion(i.Version), seq
 			a.recordPartAcked(i)
-			if was.internedVersion == st.acked {
+			if was.internedVersion == ent.acked {
 				was.behindSince = 0
 			}
-			a.unacked.set(st, was)
+			a.unacked.set(ent, was)
 		}
 	}
 	return isNew
@@ -380,9 +380,9 @@ func (a *Acks) removePending(nonce string) (Response, bool) {
 	if i < 0 {
 		return Response{}, false
 	}
-	s := a.pending[i]
+	resp := a.pending[i]
 	a.pending = slices.Delete(a.pending, i, i+1)
-	return s, true
+	return resp, true
 }
 
 func (a *Acks) pendingIndex(nonce string) int {

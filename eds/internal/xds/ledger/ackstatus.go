@@ -92,17 +92,17 @@ func (l *Ledger) RecordPush(seq uint64, list []Publication) {
 	defer l.pushMu.Unlock()
 	l.lastPush = seq
 	for _, p := range list {
-		s := l.services[p.Service]
-		if s == nil {
-			s = newPushHistory()
-			l.services[p.Service] = s
+		history := l.services[p.Service]
+		if history == nil {
+			history = newPushHistory()
+			l.services[p.Service] = history
 		}
 		if l.changes != nil {
-			l.changes.begin(p.Service, seq, s.affectedEndpoints(p.Changes))
+			l.changes.begin(p.Service, seq, history.affectedEndpoints(p.Changes))
 		}
-		l.removals.begin(p.Service, seq, s.apply(seq, p.Changes))
+		l.removals.begin(p.Service, seq, history.apply(seq, p.Changes))
 		if p.Gone {
-			l.removed[p.Service] = s
+			l.removed[p.Service] = history
 		} else {
 			delete(l.removed, p.Service)
 		}
@@ -118,8 +118,8 @@ func (l *Ledger) pruneRemovedServices() {
 		return
 	}
 	acked := l.AckedByAll(slices.Collect(maps.Keys(l.removed)))
-	for name, s := range l.removed {
-		if acked[name] >= s.lastPush {
+	for name, history := range l.removed {
+		if acked[name] >= history.lastPush {
 			delete(l.removed, name)
 			delete(l.services, name)
 		}
@@ -210,8 +210,8 @@ func (l *Ledger) ServiceAcks(service string) ServiceAcks {
 func (l *Ledger) ServiceAcksWithUnrouted(service string, unrouted []*Account) ServiceAcks {
 	l.pushMu.Lock()
 	var byAddr map[netip.AddrPort]pushedChange
-	if s := l.services[service]; s != nil {
-		byAddr, s.shared = s.byAddr, true
+	if history := l.services[service]; history != nil {
+		byAddr, history.shared = history.byAddr, true
 	}
 	l.pushMu.Unlock()
 	acked := l.subscriberProgress(service)
@@ -246,25 +246,25 @@ func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
 	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
 	seq := max(p.seq, 1)
 	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
-	st := AckStatus{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.proxyless}
+	ent := AckStatus{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.proxyless}
 	if !s.hasParts {
 		behind = min(behind, maxBehind)
 	}
 	for _, c := range s.acked[:behind] {
 		if c.parts.isUnaffected(addr, seq) {
-			st.Have++
-		} else if len(st.Behind) < maxBehind {
-			st.Behind = append(st.Behind, c.node)
+			ent.Have++
+		} else if len(ent.Behind) < maxBehind {
+			ent.Behind = append(ent.Behind, c.node)
 		}
 	}
 	if p.In {
-		s.addUnrouted(&st, addr, seq)
+		s.addUnrouted(&ent, addr, seq)
 	} else if s.otherReaders != nil {
 		have, others := s.otherReaders(addr)
-		st.Have, st.Of, st.Behind = st.Have+have, st.Of+have+len(others), append(st.Behind, others[:min(len(others), maxBehind-len(st.Behind))]...)
+		ent.Have, ent.Of, ent.Behind = ent.Have+have, ent.Of+have+len(others), append(ent.Behind, others[:min(len(others), maxBehind-len(ent.Behind))]...)
 	}
-	slices.Sort(st.Behind)
-	return st
+	slices.Sort(ent.Behind)
+	return ent
 }
 
 // Each iterates over the AckStatus of every pushed endpoint that has not been forgotten.
@@ -314,18 +314,18 @@ func (l *Ledger) unroutedProgress(service string, clients []*Account) []unrouted
 }
 
 // addUnrouted counts the clients that cannot route to the service as behind.
-func (s ServiceAcks) addUnrouted(st *AckStatus, addr netip.AddrPort, seq uint64) {
+func (s ServiceAcks) addUnrouted(ent *AckStatus, addr netip.AddrPort, seq uint64) {
 	for _, c := range s.unrouted {
 		switch {
 		case !c.subscribed:
-			st.Of++
+			ent.Of++
 		case c.seq >= seq || c.parts.isUnaffected(addr, seq):
-			st.Have--
+			ent.Have--
 		default: // The client is already counted as behind.
 			continue
 		}
-		if len(st.Behind) < maxBehind {
-			st.Behind = append(st.Behind, c.node)
+		if len(ent.Behind) < maxBehind {
+			ent.Behind = append(ent.Behind, c.node)
 		}
 	}
 }

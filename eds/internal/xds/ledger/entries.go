@@ -26,23 +26,23 @@ type lastSent struct {
 type unacked map[unique.Handle[string]]lastSent
 
 // get returns what was last sent for the entry's name.
-func (u unacked) get(st *entry) lastSent {
-	if s, ok := u[st.name]; ok {
+func (u unacked) get(ent *entry) lastSent {
+	if s, ok := u[ent.name]; ok {
 		return s
 	}
-	return lastSent{internedVersion: st.acked}
+	return lastSent{internedVersion: ent.acked}
 }
 
 // set records what was last sent for the entry's name, or deletes the record if that has been acknowledged.
-func (u *unacked) set(st *entry, s lastSent) {
-	if s != (lastSent{internedVersion: st.acked}) {
+func (u *unacked) set(ent *entry, s lastSent) {
+	if s != (lastSent{internedVersion: ent.acked}) {
 		if *u == nil {
 			*u = make(unacked)
 		}
-		(*u)[st.name] = s
+		(*u)[ent.name] = s
 		return
 	}
-	u.forget(st.name)
+	u.forget(ent.name)
 }
 
 func (u *unacked) forget(name unique.Handle[string]) {
@@ -81,7 +81,7 @@ func (s entry) progress(sent lastSent) Progress {
 type entries []entry
 
 func (s entries) search(name string) (int, bool) {
-	return slices.BinarySearchFunc(s, name, func(st entry, name string) int { return strings.Compare(st.name.Value(), name) })
+	return slices.BinarySearchFunc(s, name, func(ent entry, name string) int { return strings.Compare(ent.name.Value(), name) })
 }
 
 // find returns the entry for name, or nil. The pointer is valid until the list is next modified.
@@ -118,10 +118,10 @@ func (s *entries) add(names []string, limit int) {
 	fresh = fresh[:min(len(fresh), max(limit-len(*s), 0))]
 	end := len(*s)
 	*s = slices.Grow(*s, len(fresh))[:end+len(fresh)]
-	for n, st := range slices.Backward(fresh) { // Inserting from the back moves each existing entry only once.
-		i, _ := (*s)[:end].search(st.name.Value())
+	for n, ent := range slices.Backward(fresh) { // Inserting from the back moves each existing entry only once.
+		i, _ := (*s)[:end].search(ent.name.Value())
 		copy((*s)[i+n+1:], (*s)[i:end])
-		(*s)[i+n], end = st, i
+		(*s)[i+n], end = ent, i
 	}
 }
 
@@ -131,8 +131,8 @@ func (s *entries) remove(names []string) {
 		return
 	}
 	sorted := slices.Sorted(slices.Values(names))
-	*s = slices.DeleteFunc(*s, func(st entry) bool {
-		_, gone := slices.BinarySearch(sorted, st.name.Value())
+	*s = slices.DeleteFunc(*s, func(ent entry) bool {
+		_, gone := slices.BinarySearch(sorted, ent.name.Value())
 		return gone
 	})
 }

@@ -96,11 +96,11 @@ func (a *Acks) reliableParts(name string) *partState {
 func (a *Acks) progress(name string) (seq uint64, p *partState, subscribed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	st := a.entries.find(name)
-	if st == nil {
+	ent := a.entries.find(name)
+	if ent == nil {
 		return 0, nil, false
 	}
-	return st.seq, a.reliableParts(name), true
+	return ent.seq, a.reliableParts(name), true
 }
 
 // Streams is a snapshot of the progress of the streams that subscribe to one service.
