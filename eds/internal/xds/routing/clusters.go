@@ -94,7 +94,7 @@ func (m *builder) buildService(s settings) *service {
 	}
 	var known bool
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
-		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown: its cluster has round_robin", s.policy, s.name))
+		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
 	}
 	if cmp.Or(s.near, m.options.Near).Ranks() {
 		envoyconfig.EnableLocalityWeights(cluster)
