@@ -124,7 +124,8 @@ func (s *stream) warnUnknownRoutes(names []string) {
 		return known || name == routing.RoutesName || name == ""
 	})
 	if len(unknown) > 0 {
-		s.server.logRefusal("client asks for routes that do not exist, and receives none: set route_config_name of its listener to the name that exists",
+		s.server.logRefusal("client requested an unknown route configuration and receives no routes; "+
+			"set route_config_name in its listener to the name that exists",
 			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes", sanitize.Few(unknown), "exists", routing.RoutesName)
 	}
 }
@@ -135,7 +136,7 @@ func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().GetValues() {
 		addr, err := netip.ParseAddrPort(v.GetStringValue())
 		if err != nil || addr.Addr().Zone() != "" || len(addrs) == maxListeners {
-			s.server.logRefusal("client asks for a listener that it cannot have: its node's metadata needs IP:PORT, 16 at most",
+			s.server.logRefusal("client requested an invalid listener; its node metadata may list at most 16, each as IP:PORT",
 				"node", sanitize.Shorten(s.id, ledger.MaxNode), "listen", sanitize.Shorten(v.String(), ledger.MaxNode))
 			continue
 		}

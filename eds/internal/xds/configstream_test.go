@@ -322,7 +322,7 @@ func TestInvalidListenerIsLogged(t *testing.T) {
 	c.answer(gets(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
 	c.ask(routing.ClusterURL)
 	gets(t, c, routing.ClusterURL, "")
-	if found := log.with("client asks for a listener", "no address"); len(found) != 1 {
+	if found := log.with("client requested an invalid listener", "no address"); len(found) != 1 {
 		t.Errorf("logged %q", found)
 	}
 }

@@ -145,7 +145,7 @@ func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
 	before := f.latestTable()
 	next, err := before.Next(snap)
 	if err != nil {
-		f.logger.Error("service has no cluster or no route: Envoy would reject it", "err", err)
+		f.logger.Error("omitted a cluster or route that Envoy would reject", "err", err)
 	}
 	if next != before {
 		f.table.Store(next)

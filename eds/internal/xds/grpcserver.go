@@ -17,7 +17,8 @@ func (s *stream) warnIfGRPCServer(listeners []string) {
 	}
 	if i := slices.IndexFunc(listeners, isServerListener); i >= 0 {
 		s.config.warnedGRPCServer = true
-		s.server.logRefusal("gRPC server never serves: it waits for settings over xDS, which rollcall has for clients only; create it with grpc.NewServer and not xds.NewGRPCServer",
+		s.server.logRefusal("gRPC server will never accept connections: it is waiting for xDS configuration, "+
+			"which rollcall provides only to clients; create it with grpc.NewServer instead of xds.NewGRPCServer",
 			"node", sanitize.Shorten(s.id, ledger.MaxNode), "listener", sanitize.Shorten(listeners[i], ledger.MaxNode))
 	}
 }

@@ -13,7 +13,7 @@ func TestGRPCServerThatWaitsForItsSettingsIsNamed(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled(service("web", hostA)))
-	const never = "gRPC server never serves"
+	const never = "gRPC server will never accept connections"
 	c := openADS(t, s.conn)
 	ask := func(names ...string) {
 		t.Helper()

@@ -31,7 +31,7 @@ func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
 		from := fleet.PartyOf(address)
 		if budget.Take(stream.Context(), from, size) != nil {
 			s.opts.Refused(refusedBytes)
-			return status.Errorf(codes.ResourceExhausted, "the header fields of all streams take too much: send less than %d bytes", freeHeaderBytes)
+			return status.Errorf(codes.ResourceExhausted, "stream headers are using too much memory: send less than %d bytes of headers", freeHeaderBytes)
 		}
 		defer budget.Give(from, size)
 		return handler(srv, stream)

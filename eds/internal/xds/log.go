@@ -43,7 +43,7 @@ func (s *Server) recordRequest(c *ledger.Account, r requestInfo) {
 		s.logClient(slog.LevelInfo, "client connected", who, "services", sanitize.Few(r.names))
 	}
 	if r.verdict == verdictNACK && !r.repeated {
-		s.logClient(slog.LevelWarn, "client rejected a response: it keeps what it had before", who,
+		s.logClient(slog.LevelWarn, "client rejected a response and keeps its previous configuration", who,
 			append(r.typeAttrs(), "services", sanitize.Few(r.names), "version", r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
 		return
 	}

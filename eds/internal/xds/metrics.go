@@ -9,16 +9,16 @@ import (
 
 var (
 	descClients   = prometheus.NewDesc("rollcall_xds_clients", "Connected xDS clients.", []string{"transport"}, nil)
-	descExpired   = prometheus.NewDesc("rollcall_xds_clients_certificate_expired", "xDS clients whose certificate has ended since they connected.", nil, nil)
+	descExpired   = prometheus.NewDesc("rollcall_xds_clients_certificate_expired", "xDS clients whose certificate has expired since they connected.", nil, nil)
 	descNACKs     = prometheus.NewDesc("rollcall_xds_clients_nacking", "xDS clients whose last answer was a NACK.", nil, nil)
 	descPushes    = prometheus.NewDesc("rollcall_xds_pushes_total", "Responses with assignments that were sent to xDS clients.", nil, nil)
-	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total", "Bytes of these responses.", nil, nil)
+	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total", "Total size in bytes of the responses sent to xDS clients.", nil, nil)
 	descBehind    = prometheus.NewDesc("rollcall_xds_clients_behind", "xDS clients that have not acknowledged an update of a service.", []string{"service"}, nil)
-	descAsking    = prometheus.NewDesc("rollcall_xds_clients_asking", "xDS clients that ask for the endpoints of a service.", []string{"service"}, nil)
-	descAskedOnly = prometheus.NewDesc("rollcall_services_asked_only", "Services that xDS clients ask for and that have neither members nor overrides.", nil, nil)
-	descRequests  = prometheus.NewDesc("rollcall_requests_total", "Requests to a service that ended, as the xDS clients of this server report them.", []string{"service"}, nil)
-	descFailed    = prometheus.NewDesc("rollcall_requests_failed_total", "Of these requests, those that were answered with 5xx or found no connection.", []string{"service"}, nil)
-	descInFlight  = prometheus.NewDesc("rollcall_requests_in_flight", "Requests to a service that are in flight, as the xDS clients of this server report them.", []string{"service"}, nil)
+	descAsking    = prometheus.NewDesc("rollcall_xds_clients_asking", "xDS clients that subscribe to the endpoints of a service.", []string{"service"}, nil)
+	descAskedOnly = prometheus.NewDesc("rollcall_services_asked_only", "Services that xDS clients subscribe to and that have neither members nor overrides.", nil, nil)
+	descRequests  = prometheus.NewDesc("rollcall_requests_total", "Completed requests to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
+	descFailed    = prometheus.NewDesc("rollcall_requests_failed_total", "Requests to a service that got a 5xx response or could not connect.", []string{"service"}, nil)
+	descInFlight  = prometheus.NewDesc("rollcall_requests_in_flight", "Requests in flight to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
 	descReporters = prometheus.NewDesc("rollcall_load_reporters", "xDS clients that report their requests to a service.", []string{"service"}, nil)
 )
 

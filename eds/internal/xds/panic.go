@@ -11,7 +11,7 @@ import (
 )
 
 // errPanicked closes a stream whose handler panicked. The client then reconnects.
-var errPanicked = status.Error(codes.Internal, "internal error: the log of this EDS server has the cause")
+var errPanicked = status.Error(codes.Internal, "internal error: see this EDS server's log for the cause")
 
 // recoverStream returns an interceptor that confines a panic to its stream. gRPC would let the panic crash the process.
 func recoverStream(c panics.Catcher) grpc.StreamServerInterceptor {

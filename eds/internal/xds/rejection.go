@@ -13,7 +13,7 @@ import (
 const (
 	reasonPrefix     = "Proto constraint validation failed"
 	truncationMarker = "...(truncated)"
-	reasonLost       = "the client cut off its reason: its own log has it"
+	reasonLost       = "the client truncated its reason; see the client's own log"
 )
 
 // extractReason returns the part of a NACK's message that gives the reason.
@@ -31,7 +31,7 @@ func extractReason(message string) string {
 // source of their endpoints and routes.
 const (
 	adsMissingError  = "ADS must be configured"
-	adsMissingAdvice = "dynamic_resources of its bootstrap needs ads_config, also where clusters come by CDS of its own: "
+	adsMissingAdvice = "the client's bootstrap needs ads_config in dynamic_resources, even if it uses a separate CDS stream: "
 )
 
 // withAdvice prefixes a known NACK reason with advice on how to fix the client's configuration.

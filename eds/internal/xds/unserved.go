@@ -90,9 +90,11 @@ func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []strin
 
 // warnUnservedType logs that a client has requested a type that is not served.
 func (s *stream) warnUnservedType(typeURL string, answered bool) {
-	message := "client asks for a resource type that is not served, and is answered that there is none: take the setting that does so out of its configuration, or give it another source"
+	message := "client requested a resource type that is not served, and receives an empty response; " +
+		"remove the setting from its configuration, or point it to another source"
 	if !answered {
-		message = "client asks for a resource type that is not served, and waits for it, 15 s by default: take the setting that does so out of its configuration, or give it another source"
+		message = "client requested a resource type that is not served, and waits for it (15 s by default); " +
+			"remove the setting from its configuration, or point it to another source"
 		if typeURL == sdsURL {
 			message += "; over delta ADS (api_type: DELTA_GRPC) it does not wait"
 		}
