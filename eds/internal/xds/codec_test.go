@@ -43,7 +43,7 @@ func pushOf(seed uint64, assignments, hosts uint8) resources.Push {
 	return p
 }
 
-// sending is a stream that keeps what is sent.
+// recordingStream is a stream that records what is sent.
 type sending struct {
 	grpc.ServerStream
 	sent any

@@ -121,7 +121,7 @@ func (r deltaRouter) receive() sent {
 	return s
 }
 
-// gets receives a response and compares it with the type and the names that it must have.
+// expectResponse receives a response and checks its type and resource names.
 func gets(t *testing.T, r router, typeURL, names string) sent {
 	t.Helper()
 	got := make(chan sent, 1)

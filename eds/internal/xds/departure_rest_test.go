@@ -26,7 +26,7 @@ func (s *Server) poll(t *testing.T, version, want string) string {
 	return version
 }
 
-// toldBy is what a poll was answered with.
+// pollResult returns the response to a poll.
 func toldBy(t *testing.T, w *httptest.ResponseRecorder) (version, lines string) {
 	t.Helper()
 	r := reply{hosts: map[string][]string{}}

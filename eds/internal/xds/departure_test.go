@@ -234,7 +234,7 @@ func TestDepartureDoesNotWaitForADisconnectedClient(t *testing.T) {
 	}
 }
 
-// forsake asks for another service in place of web, without acknowledging last.
+// switchService subscribes to another service instead of web, without acknowledging last.
 func forsake(c subscriber, last reply) {
 	switch c := c.(type) {
 	case *sotwClient:

@@ -28,7 +28,7 @@ func follows(s *Server) *envoy {
 	return e
 }
 
-// feeding runs a test with a feed, in virtual time.
+// withFeed runs a test with a configFeed, in virtual time.
 func feeding(t *testing.T, test func(t *testing.T, s *Server, open func() *envoy)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})

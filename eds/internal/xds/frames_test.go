@@ -21,7 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// lengthed is the beginning of a gRPC message of n bytes.
+// messagePrefix returns the start of a gRPC message of n bytes.
 func lengthed(n int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(n)) }
 
 // halves writes frames as a client of HTTP/2 does, and says what it has written of
@@ -36,7 +36,7 @@ func halves(t *testing.T, write func(*http2.Framer)) []byte {
 	return b.Bytes()
 }
 
-// fed is a connection that reads from r.
+// readerConn is a connection that reads from r.
 type fed struct {
 	net.Conn
 	r io.Reader

@@ -55,14 +55,14 @@ const (
 	hostC = "10.0.0.3:80"
 )
 
-// running is a Server on a port of its own.
+// runningServer is a Server that listens on its own port.
 type running struct {
 	*Server
 	conn *grpc.ClientConn
 	stop func() error // ends Serve and returns what it returned
 }
 
-// abrupt is New without farewells, for tests that are about something else.
+// newWithoutDepartures is like New, but removes endpoints in one step, for tests that are not about departures.
 func abrupt(opts Options) *Server { return newServer(opts, 0) }
 
 func start(t testing.TB, opts Options) *running {

@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// using is a node whose clusters use these keys of endpoints' metadata, and nil one that does not say it.
+// nodeUsing returns a node that declares the given endpoint metadata keys, or declares nothing if they are nil.
 func using(t *testing.T, keys []any) *corev3.Node {
 	n := &corev3.Node{Id: "envoy-1"}
 	if keys != nil {

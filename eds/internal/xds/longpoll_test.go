@@ -15,14 +15,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// awaited is a poll that is under way.
+// pendingPoll is a poll in progress.
 type awaited struct {
 	leave    context.CancelFunc // the client goes away
 	answered chan struct{}      // closed
 	recorder *httptest.ResponseRecorder
 }
 
-// sends polls as a client with this timeout does.
+// startPoll starts a poll from a client with the given timeout.
 func sends(s *Server, expected, body string) *awaited {
 	return sendsFrom("127.0.0.1:5000", s, expected, body)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// rights is a Policy that never changes.
+// staticPolicy is a Policy that never changes.
 type rights struct {
 	allows func(id, service string) bool
 }

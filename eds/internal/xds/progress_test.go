@@ -29,7 +29,7 @@ func listed(s routing.Set) (list []string) {
 	return list
 }
 
-// picky is a client that rejects every response with some content, as an Envoy does.
+// rejectingClient rejects every response that contains certain content, as an Envoy does.
 type picky struct {
 	progress
 	rejects   []string

@@ -24,7 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// longest are as many names as a stream may ask for, each as long as a service's may be.
+// longestNames returns the maximum number of names for a stream, each of the maximum length for a service.
 func longest() (names []string, versions map[string]string) {
 	versions = make(map[string]string, DefaultMaxNames)
 	for i := range DefaultMaxNames {
@@ -93,7 +93,7 @@ func TestOnlyTheIDAndTheLocalityOfANodeAreKept(t *testing.T) {
 	}
 }
 
-// reread encodes a message and has the codec read it.
+// roundTrip encodes a message and decodes it with the codec.
 func reread(t *testing.T, in, out proto.Message) {
 	t.Helper()
 	b, err := proto.Marshal(in)
@@ -145,7 +145,7 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 	})
 }
 
-// cut is the part of a refusal that is read.
+// keptErrorDetail returns the part of an error detail that the codec keeps.
 func cut(d *rpcstatus.Status) *rpcstatus.Status {
 	if d == nil {
 		return nil
@@ -226,7 +226,7 @@ func TestKeptPartsOfARequestAreBounded(t *testing.T) {
 
 func idOf(m proto.Message) string { return m.(interface{ GetNode() *corev3.Node }).GetNode().GetId() }
 
-// anonymous takes the node away.
+// withoutNode removes the node from a request.
 func anonymous(m proto.Message) proto.Message {
 	r := m.ProtoReflect()
 	r.Clear(r.Descriptor().Fields().ByName("node"))

@@ -131,7 +131,7 @@ func TestRESTv2IsReadByAnOldEnvoy(t *testing.T) {
 	}
 }
 
-// rejected is a poll that rejects the answer before, with these details.
+// nackPoll is a poll that rejects the previous response with the given details.
 func rejected(details string) string {
 	return `{"node":{"id":"envoy-1"},"resource_names":["web"],"error_detail":{"code":3,"message":"no","details":` + details + `}}`
 }
