@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// blank is a client that has nothing.
+// emptyClient is a client that has nothing.
 type blank struct{}
 
 func (blank) MarkCurrent(uint64, []ledger.Item) {}
@@ -19,7 +19,7 @@ func (blank) AckedSeq(string) uint64 { return 0 }
 
 func (blank) Denied(string) string { return "" }
 
-// counted is a watcher with the notifications it got.
+// countingWatcher is a watcher that counts its notifications.
 func counted(all bool, names ...string) (*Watcher, WatchRequest, func(), *int) {
 	w := NewWatcher(blank{})
 	w.Names = NamesOf(names)

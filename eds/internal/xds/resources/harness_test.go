@@ -36,7 +36,7 @@ func start(farewell time.Duration) *server {
 	return remember(farewell, 0, slog.New(slog.DiscardHandler))
 }
 
-// remember is start, with the time for which clients are believed that have more endpoints.
+// startWithPriors is like start, but honours the priors of clients for the given time.
 func remember(farewell, priors time.Duration, logger *slog.Logger) *server {
 	s := &server{cache: NewCache(until(priors), logger), ledger: ledger.New(100, 100)}
 	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, Farewell: farewell})

@@ -21,13 +21,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// sharing is a server whose clients have parts of one service.
+// apertureServer is a server whose clients receive parts of one service.
 type sharing struct {
 	*Publisher
 	clients []*taker
 }
 
-// taker does what a stream and its client do.
+// partClient simulates a stream and its client.
 type taker struct {
 	*Watcher
 	account  *ledger.Account

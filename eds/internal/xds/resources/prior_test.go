@@ -25,12 +25,12 @@ func five(n int) registry.Service {
 	return s
 }
 
-// held is the version of five(n).
+// versionOfFive returns the version of five(n).
 func held(n int) string {
 	return assignment.New("web", assignment.WrapEndpoints(five(n).Endpoints), nil).Version()
 }
 
-// remembering runs a test in virtual time, with a server that has just started.
+// withNewServer runs a test in virtual time, with a server that has just started.
 func remembering(t *testing.T, f func(s *server, log *bytes.Buffer)) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -40,7 +40,7 @@ func remembering(t *testing.T, f func(s *server, log *bytes.Buffer)) {
 	})
 }
 
-// arrive opens a stream with a prior, and counts its answers.
+// connectWithPrior opens a stream with a prior, and counts its responses.
 func arrive(s *server, ch WatchRequest, names ...string) *atomic.Int32 {
 	w, _, _, _ := counted(false, names...)
 	n := new(atomic.Int32)
