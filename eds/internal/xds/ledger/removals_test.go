@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// following returns a client of "web" that has acknowledged one push.
+// subscribedClient returns a client of "web" that has acknowledged one push.
 func following(l *Ledger, node string, seq uint64) *Account {
 	c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 	l.RecordRequest(c, node, false, time.Now())

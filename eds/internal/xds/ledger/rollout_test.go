@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// served publishes that a service has one more endpoint.
+// pushEndpoint records a push that adds an endpoint to a service.
 func served(l *Ledger, service string, seq uint64) {
 	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(seq)}), 80)
 	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, In: true}}}})
