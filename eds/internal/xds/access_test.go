@@ -91,7 +91,7 @@ func TestChangesOfAServiceThatAClientMayNotReadAreNeitherSentNorWaitedFor(t *tes
 
 func TestNameThatIsTooLongCostsAClientNoOtherService(t *testing.T) {
 	long := strings.Repeat("x", 5000)
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("mine", hostA)))
 		c.subscribe("mine", long)
 		c.ack(next(t, c, "1", "mine: "+hostA, long+":"))
@@ -142,7 +142,7 @@ func TestMaxNamesIsConfigurable(t *testing.T) {
 }
 
 func TestRepeatedNACKsAreNotAnswered(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("mine", "10.0.0.1:80")))
 		c.subscribe("mine")
 		first := next(t, c, "1", "mine: 10.0.0.1:80")
@@ -160,7 +160,7 @@ func TestRepeatedNACKsAreNotAnswered(t *testing.T) {
 func TestConnectionWithoutAHandshakeIsCutOff(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx, lis) }()

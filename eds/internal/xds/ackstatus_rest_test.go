@@ -9,7 +9,7 @@ import (
 
 func TestPollAcknowledgesTheAnswerBeforeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := abrupt(Options{})
+		s := newWithoutDepartures(Options{})
 		is := func(what, want string) {
 			t.Helper()
 			if got := goneFrom(s); got != want {

@@ -17,12 +17,12 @@ var someID = uuid.MustParse("00000000-0000-4000-8000-000000000001") // of every 
 
 // stands waits until the standing of addr at web is as wanted: in, leaving or out,
 // and how many clients have acknowledged that.
-func (s *running) stands(t *testing.T, addr, want string) {
+func (s *runningServer) stands(t *testing.T, addr, want string) {
 	t.Helper()
 	s.standsAt(t, "web", addr, want)
 }
 
-func (s *running) standsAt(t *testing.T, service, addr, want string) {
+func (s *runningServer) standsAt(t *testing.T, service, addr, want string) {
 	t.Helper()
 	var have string
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
@@ -46,7 +46,7 @@ func describe(st ledger.AckStatus) string {
 }
 
 // stays fails when the standing of addr at web changes.
-func (s *running) stays(t *testing.T, addr, want string) {
+func (s *runningServer) stays(t *testing.T, addr, want string) {
 	t.Helper()
 	s.stands(t, addr, want)
 	time.Sleep(10 * ackedTogether)
@@ -54,7 +54,7 @@ func (s *running) stays(t *testing.T, addr, want string) {
 }
 
 func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostB)))
 		c := open()
 		c.subscribe("web")
@@ -83,7 +83,7 @@ func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
 }
 
 func TestNewWeightIsAcknowledgedSeparately(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
@@ -100,7 +100,7 @@ func TestNewWeightIsAcknowledgedSeparately(t *testing.T) {
 }
 
 func TestNACKIsNotAnAcknowledgement(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
@@ -119,7 +119,7 @@ func TestNACKIsNotAnAcknowledgement(t *testing.T) {
 }
 
 func TestOnlyAcknowledgedContentCountsWhenItReturns(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -138,7 +138,7 @@ func TestOnlyAcknowledgedContentCountsWhenItReturns(t *testing.T) {
 }
 
 func TestStandingsOfTwoServicesAreIndependent(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA), service("api", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -156,7 +156,7 @@ func TestStandingsOfTwoServicesAreIndependent(t *testing.T) {
 // The assignment stays the same when another process takes the address; what clients have
 // acknowledged applies to it, too.
 func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -225,7 +225,7 @@ func TestStandingsWithClientsThatConnectAndLeave(t *testing.T) {
 	s.stands(t, hostA, "out 3/3")
 }
 
-func openDeltaADSWith(ctx context.Context, t *testing.T, s *running) *deltaClient {
+func openDeltaADSWith(ctx context.Context, t *testing.T, s *runningServer) *deltaClient {
 	t.Helper()
 	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(s.conn).DeltaAggregatedResources(ctx)
 	must(t, err)

@@ -33,7 +33,7 @@ func goneFrom(s *Server) string {
 // hostB, when hostA has left.
 func left(t *testing.T, knows bool) (*Server, *ledger.Account) {
 	t.Helper()
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA, hostB)))
 	c := opened(t, s, "a", s.cache.Seq())
 	s.Update(settled(service("web", hostB)))

@@ -11,7 +11,7 @@ import (
 
 func TestCountsEqualTheList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := abrupt(Options{})
+		s := newWithoutDepartures(Options{})
 		s.Update(settled(service("web", hostA)))
 		same := func(what string, nacking int, transports map[string]int) {
 			t.Helper()

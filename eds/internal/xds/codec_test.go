@@ -44,22 +44,22 @@ func pushOf(seed uint64, assignments, hosts uint8) resources.Push {
 }
 
 // recordingStream is a stream that records what is sent.
-type sending struct {
+type recordingStream struct {
 	grpc.ServerStream
 	sent any
 }
 
-func (s *sending) SendMsg(m any) error { s.sent = m; return nil }
+func (s *recordingStream) SendMsg(m any) error { s.sent = m; return nil }
 
-func (s *sending) Send(any) error { return nil }
+func (s *recordingStream) Send(any) error { return nil }
 
-type sendingSotw struct{ *sending }
+type sendingSotw struct{ *recordingStream }
 
 func (s sendingSotw) Send(*discoveryv3.DiscoveryResponse) error { return nil }
 
 func (s sendingSotw) Recv() (*discoveryv3.DiscoveryRequest, error) { return nil, nil }
 
-type sendingDelta struct{ *sending }
+type sendingDelta struct{ *recordingStream }
 
 func (s sendingDelta) Send(*discoveryv3.DeltaDiscoveryResponse) error { return nil }
 
@@ -77,7 +77,7 @@ func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 		p := pushOf(seed, assignments, hosts)
 		sotw := &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
 		delta := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
-		out := new(sending)
+		out := new(recordingStream)
 		must(t, sotwStream{sendingSotw{out}, &stream{server: new(Server), collected: p}}.Send(sotw))
 		gotSotw := marshal(t, c, out.sent)
 		must(t, deltaStream{sendingDelta{out}, &stream{server: new(Server), collected: p}}.Send(delta))

@@ -46,7 +46,7 @@ type router interface {
 }
 
 // onEachRouter runs a test over both aggregated streams.
-func onEachRouter(t *testing.T, opts Options, test func(t *testing.T, s *running, open func() router)) {
+func onEachRouter(t *testing.T, opts Options, test func(t *testing.T, s *runningServer, open func() router)) {
 	for name, open := range map[string]func(*testing.T, *grpc.ClientConn) router{
 		"ads":       func(t *testing.T, conn *grpc.ClientConn) router { return sotwRouter{openADS(t, conn)} },
 		"delta-ads": func(t *testing.T, conn *grpc.ClientConn) router { return deltaRouter{openDeltaADS(t, conn)} },
@@ -122,7 +122,7 @@ func (r deltaRouter) receive() sent {
 }
 
 // expectResponse receives a response and checks its type and resource names.
-func gets(t *testing.T, r router, typeURL, names string) sent {
+func expectResponse(t *testing.T, r router, typeURL, names string) sent {
 	t.Helper()
 	got := make(chan sent, 1)
 	go func() { got <- r.receive() }()
@@ -139,35 +139,35 @@ func gets(t *testing.T, r router, typeURL, names string) sent {
 }
 
 func TestClustersListenersAndRoutesAreSent(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(unsettled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
 		s.Update(settled()) // an answer to what came before would have a cluster
-		c.answer(gets(t, c, routing.ClusterURL, ""), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, ""), "")
 		c.ask(routing.ListenerURL)
-		c.answer(gets(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
+		c.answer(expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
 		c.ask(routing.RoutesURL, routing.RoutesName)
-		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
+		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 		s.Update(settled(service("shop", hostA)))
-		c.answer(gets(t, c, routing.ClusterURL, "shop"), "")
-		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
+		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 	})
 }
 
 func TestRoutesWaitForTheirClusters(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("cart", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		c.answer(gets(t, c, routing.ClusterURL, "cart"), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "cart"), "")
 		c.ask(routing.RoutesURL, routing.RoutesName)
-		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
+		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 		s.Update(settled(service("cart", hostA), service("shop", hostA)))
 		clusters := c.receive()
 		began := time.Now()
 		answered := time.AfterFunc(100*time.Millisecond, func() { c.answer(clusters, "") })
-		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
+		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 		if answered.Stop() || time.Since(began) > maxRouteDelay {
 			t.Errorf("routes were sent after %s, not with the answer to their clusters", time.Since(began))
 		}
@@ -175,12 +175,12 @@ func TestRoutesWaitForTheirClusters(t *testing.T) {
 }
 
 func TestClientThatAsksForAllClustersIsListedSo(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		open().ask(routing.ClusterURL, "shop")
 		s.eventually(t, "it asks by name", func(c ledger.Client) bool { return len(c.Kinds) == 1 && !c.All })
 	})
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		open().ask(routing.ClusterURL)
 		s.eventually(t, "it asks for all", func(c ledger.Client) bool { return c.All })
@@ -189,14 +189,14 @@ func TestClientThatAsksForAllClustersIsListedSo(t *testing.T) {
 
 // An Envoy takes or rejects all virtual hosts together.
 func TestRejectedRouteKeepsNoOtherBack(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("bad", hostA), service("cart", hostA)))
 		c := open()
 		c.ask(routing.RoutesURL, routing.RoutesName)
 		hosts := func(want ...string) {
 			t.Helper()
 			for {
-				got := gets(t, c, routing.RoutesURL, routing.RoutesName)
+				got := expectResponse(t, c, routing.RoutesURL, routing.RoutesName)
 				if slices.Contains(got.hosts, "bad") {
 					c.answer(got, "what is bad?")
 					continue
@@ -220,16 +220,16 @@ func TestRejectedRouteKeepsNoOtherBack(t *testing.T) {
 
 func TestRoutesDoNotWaitForEver(t *testing.T) {
 	t.Parallel()
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled())
 		c := open()
 		c.ask(routing.ClusterURL)
-		c.answer(gets(t, c, routing.ClusterURL, ""), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, ""), "")
 		c.ask(routing.RoutesURL, routing.RoutesName)
-		c.answer(gets(t, c, routing.RoutesURL, routing.RoutesName), "")
+		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 		s.Update(settled(service("shop", hostA)))
-		gets(t, c, routing.ClusterURL, "shop")
-		gets(t, c, routing.RoutesURL, routing.RoutesName)
+		expectResponse(t, c, routing.ClusterURL, "shop")
+		expectResponse(t, c, routing.RoutesURL, routing.RoutesName)
 		c.ask(routing.RoutesURL, routing.RoutesName) // before it has answered
 		c.ask(routing.ListenerURL)
 		for again := c.receive(); again.typeURL != routing.ListenerURL; again = c.receive() {
@@ -241,22 +241,22 @@ func TestRoutesDoNotWaitForEver(t *testing.T) {
 }
 
 func TestRejectedClustersAreNotRepeated(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("bad", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		c.answer(gets(t, c, routing.ClusterURL, "bad"), "no such thing")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "bad"), "no such thing")
 		c.ask(routing.ListenerURL) // the next response is to this
-		gets(t, c, routing.ListenerURL, "127.0.0.1:10000")
+		expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000")
 	})
 }
 
 func TestClusterOfAnUnknownServiceIsSentToAClientThatNamesIt(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL, "later")
-		c.answer(gets(t, c, routing.ClusterURL, "later"), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "later"), "")
 	})
 }
 
@@ -271,8 +271,8 @@ func TestClientThatKnowsMoreServicesIsNotAnswered(t *testing.T) {
 	must(t, delta.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, InitialResourceVersions: versions}))
 	sotw := sotwRouter{openADS(t, s.conn)}
 	must(t, sotw.stream.Send(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, VersionInfo: "1-2-0000000000000000"}))
-	gets(t, delta, routing.ClusterURL, "a -b")
-	gets(t, sotw, routing.ClusterURL, "a")
+	expectResponse(t, delta, routing.ClusterURL, "a -b")
+	expectResponse(t, sotw, routing.ClusterURL, "a")
 	if took := time.Since(began); took < priors {
 		t.Errorf("answered after %s, want %s at least", took, priors)
 	}
@@ -283,7 +283,7 @@ func TestClientThatReconnectsIsSentWhatItLacks(t *testing.T) {
 	s.Update(settled(service("a", hostA), service("b", hostB)))
 	first := deltaRouter{openDeltaADS(t, s.conn)}
 	first.ask(routing.ClusterURL)
-	gets(t, first, routing.ClusterURL, "a b")
+	expectResponse(t, first, routing.ClusterURL, "a b")
 	versions := make(map[string]string)
 	for _, r := range s.feed.latestTable().Clusters.Resources {
 		versions[r.Name] = r.Version
@@ -291,9 +291,9 @@ func TestClientThatReconnectsIsSentWhatItLacks(t *testing.T) {
 	again := deltaRouter{openDeltaADS(t, s.conn)}
 	must(t, again.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, InitialResourceVersions: versions}))
 	again.ask(routing.RoutesURL, routing.RoutesName)
-	gets(t, again, routing.RoutesURL, routing.RoutesName) // and no clusters before
+	expectResponse(t, again, routing.RoutesURL, routing.RoutesName) // and no clusters before
 	s.Update(settled(service("a", hostA), service("b", hostB), service("c", hostC)))
-	gets(t, again, routing.ClusterURL, "c")
+	expectResponse(t, again, routing.ClusterURL, "c")
 }
 
 // Envoy 1.40.0 says of some responses only with its next ACK that it has rejected them.
@@ -302,12 +302,12 @@ func TestErrorOfAnOlderResponseRejectsNoLaterOne(t *testing.T) {
 	s.Update(settled(service("a", hostA)))
 	c := sotwRouter{openADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
-	got := gets(t, c, routing.ClusterURL, "a")
+	got := expectResponse(t, c, routing.ClusterURL, "a")
 	must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{
 		TypeUrl: got.typeURL, ResponseNonce: got.nonce, VersionInfo: got.version, ErrorDetail: &statusv1.Status{Message: "cluster b was bad"},
 	}))
 	s.Update(settled(service("a", hostA), service("c", hostA)))
-	gets(t, c, routing.ClusterURL, "a c")
+	expectResponse(t, c, routing.ClusterURL, "a c")
 	if k := s.ledger.Clients()[0]; k.NACK != nil {
 		t.Errorf("it counts as a rejection: %+v", k.NACK)
 	}
@@ -319,9 +319,9 @@ func TestInvalidListenerIsLogged(t *testing.T) {
 	s.Update(settled())
 	c := sotwRouter{openADS(t, s.conn)}
 	c.ask(routing.ListenerURL)
-	c.answer(gets(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
+	c.answer(expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
 	c.ask(routing.ClusterURL)
-	gets(t, c, routing.ClusterURL, "")
+	expectResponse(t, c, routing.ClusterURL, "")
 	if found := log.with("client requested an invalid listener", "no address"); len(found) != 1 {
 		t.Errorf("logged %q", found)
 	}
@@ -336,15 +336,15 @@ func TestClientThatAsksForManyClustersDelaysNoOther(t *testing.T) {
 			<-made
 		}
 		return true
-	})}, func(t *testing.T, s *running, open func() router) {
+	})}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		slow, other := open(), open()
 		slow.ask(routing.ClusterURL, "many")
 		<-going // its clusters are being made
 		other.ask(routing.ClusterURL, "shop")
-		gets(t, other, routing.ClusterURL, "shop")
+		expectResponse(t, other, routing.ClusterURL, "shop")
 		made <- struct{}{}
-		gets(t, slow, routing.ClusterURL, "many")
+		expectResponse(t, slow, routing.ClusterURL, "many")
 		begun.Store(false)
 	})
 }
@@ -368,10 +368,10 @@ func TestEachTypeHasAServiceOfItsOwn(t *testing.T) {
 		}
 		sotw := &grpc.GenericClientStream[discoveryv3.DiscoveryRequest, discoveryv3.DiscoveryResponse]{ClientStream: open(tt.service + "/Stream" + tt.method)}
 		must(t, sotw.Send(&discoveryv3.DiscoveryRequest{Node: listening, ResourceNames: asks}))
-		gets(t, sotwRouter{&sotwClient{t: t, stream: sotw}}, tt.typeURL, tt.names)
+		expectResponse(t, sotwRouter{&sotwClient{t: t, stream: sotw}}, tt.typeURL, tt.names)
 		delta := &grpc.GenericClientStream[discoveryv3.DeltaDiscoveryRequest, discoveryv3.DeltaDiscoveryResponse]{ClientStream: open(tt.service + "/Delta" + tt.method)}
 		must(t, delta.Send(&discoveryv3.DeltaDiscoveryRequest{Node: listening, ResourceNamesSubscribe: asks}))
-		gets(t, deltaRouter{&deltaClient{t: t, stream: delta}}, tt.typeURL, tt.names)
+		expectResponse(t, deltaRouter{&deltaClient{t: t, stream: delta}}, tt.typeURL, tt.names)
 	}
 }
 

@@ -18,7 +18,7 @@ type walk struct {
 	t      *testing.T
 	s      *Server
 	r      *rand.Rand
-	policy atomic.Pointer[rights]
+	policy atomic.Pointer[staticPolicy]
 
 	exist, allowed, rejected []string // services
 }
@@ -38,7 +38,7 @@ func (w *walk) update() {
 func (w *walk) allow() {
 	list := w.some()
 	w.allowed = list
-	w.policy.Store(&rights{func(_, service string) bool { return slices.Contains(list, service) }})
+	w.policy.Store(&staticPolicy{func(_, service string) bool { return slices.Contains(list, service) }})
 	w.s.feed.policyChanged.Set() // as readers do
 }
 
@@ -132,7 +132,7 @@ func (w *walk) ends() {
 func TestClientEndsWithAllThatItMayReadAndAccepts(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
-		feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+		withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 			w := &walk{t: t, s: s, r: rand.New(rand.NewPCG(seed, 0))}
 			if seed%2 == 0 {
 				w.rejected = []string{"b", "d"}

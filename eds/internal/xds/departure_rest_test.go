@@ -18,7 +18,7 @@ func (s *Server) poll(t *testing.T, version, want string) string {
 	w := post(s.ServeRESTv3, pollBody(version, "web"))
 	got := ""
 	if w.Code == http.StatusOK {
-		version, got = toldBy(t, w)
+		version, got = pollResult(t, w)
 	}
 	if got != want {
 		t.Fatalf("the answer is %q, want %q", got, want)
@@ -27,7 +27,7 @@ func (s *Server) poll(t *testing.T, version, want string) string {
 }
 
 // pollResult returns the response to a poll.
-func toldBy(t *testing.T, w *httptest.ResponseRecorder) (version, lines string) {
+func pollResult(t *testing.T, w *httptest.ResponseRecorder) (version, lines string) {
 	t.Helper()
 	r := reply{hosts: map[string][]string{}}
 	version, clas := decodeV3(t, w)
@@ -126,7 +126,7 @@ func TestOnePollDuringADepartureIsEnough(t *testing.T) {
 }
 
 func TestStreamsDoNotWaitForAPoller(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		s.poll(t, "", "web: "+hostA+", "+hostB)
 		c := open()

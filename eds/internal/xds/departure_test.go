@@ -17,7 +17,7 @@ import (
 
 // onEachFarewell runs a test over each stream of a server that says farewell for
 // longer than the test may take, so that only an acknowledgement ends it.
-func onEachFarewell(t *testing.T, test func(t *testing.T, s *running, open func() subscriber)) {
+func onEachFarewell(t *testing.T, test func(t *testing.T, s *runningServer, open func() subscriber)) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, patient())
@@ -29,7 +29,7 @@ func onEachFarewell(t *testing.T, test func(t *testing.T, s *running, open func(
 func patient() *Server { return newServer(Options{}, 10*patience) }
 
 func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -42,7 +42,7 @@ func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
 }
 
 func TestEndpointThatReturnsIsNotRemoved(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -58,7 +58,7 @@ func TestEndpointThatReturnsIsNotRemoved(t *testing.T) {
 }
 
 func TestSecondDepartureIsSentAgain(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -76,7 +76,7 @@ func TestSecondDepartureIsSentAgain(t *testing.T) {
 }
 
 func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		quick, slow := open(), open()
 		for _, c := range []subscriber{quick, slow} {
@@ -105,7 +105,7 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 }
 
 func TestDeparturesOfServicesAreIndependent(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("api", hostC), service("web", hostA)))
 		api, web := open(), open()
 		api.subscribe("api")
@@ -123,7 +123,7 @@ func TestDeparturesOfServicesAreIndependent(t *testing.T) {
 }
 
 func TestRejectedDepartureIsNotAcknowledged(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -137,7 +137,7 @@ func TestRejectedDepartureIsNotAcknowledged(t *testing.T) {
 }
 
 func TestDepartureWaitsForAClientThatConnectsMeanwhile(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		early, late := open(), open()
 		early.subscribe("web")
@@ -212,7 +212,7 @@ func TestDepartureDoesNotWaitForADisconnectedClient(t *testing.T) {
 	for name, open := range transports {
 		for how, end := range map[string]func(t *testing.T, c subscriber, last reply, hangUp func()){
 			"disconnects":  func(_ *testing.T, _ subscriber, _ reply, hangUp func()) { hangUp() },
-			"unsubscribes": func(_ *testing.T, c subscriber, last reply, _ func()) { forsake(c, last) },
+			"unsubscribes": func(_ *testing.T, c subscriber, last reply, _ func()) { switchService(c, last) },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				s := serve(t, patient())
@@ -235,7 +235,7 @@ func TestDepartureDoesNotWaitForADisconnectedClient(t *testing.T) {
 }
 
 // switchService subscribes to another service instead of web, without acknowledging last.
-func forsake(c subscriber, last reply) {
+func switchService(c subscriber, last reply) {
 	switch c := c.(type) {
 	case *sotwClient:
 		c.send(&discoveryv3.DiscoveryRequest{ResourceNames: []string{"api"}, VersionInfo: c.last.version, ResponseNonce: last.nonce})
@@ -245,7 +245,7 @@ func forsake(c subscriber, last reply) {
 }
 
 // stranger opens a stream on a connection of its own.
-func (s *running) stranger(t *testing.T, open func(*testing.T, *grpc.ClientConn) subscriber) (subscriber, func()) {
+func (s *runningServer) stranger(t *testing.T, open func(*testing.T, *grpc.ClientConn) subscriber) (subscriber, func()) {
 	conn, err := grpc.NewClient(s.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })

@@ -29,7 +29,7 @@ func follows(s *Server) *envoy {
 }
 
 // withFeed runs a test with a configFeed, in virtual time.
-func feeding(t *testing.T, test func(t *testing.T, s *Server, open func() *envoy)) {
+func withFeed(t *testing.T, test func(t *testing.T, s *Server, open func() *envoy)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})
 		defer s.publisher.Close()
@@ -96,7 +96,7 @@ func updates(s *Server, names ...string) {
 }
 
 func TestOnlyRoutesToNewClustersWait(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a", "b")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
@@ -111,7 +111,7 @@ func TestOnlyRoutesToNewClustersWait(t *testing.T) {
 }
 
 func TestRoutesWaitForAClusterTwoSecondsAtMost(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
@@ -128,7 +128,7 @@ func TestRoutesWaitForAClusterTwoSecondsAtMost(t *testing.T) {
 }
 
 func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		clusters := func(e *envoy, want ...string) {
 			t.Helper()
 			if got := e.sent(routing.ClusterURL); !slices.Equal(got, want) {
@@ -157,7 +157,7 @@ func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T
 
 // What such a client had from another server is unknown, and so which of its clusters it rejects.
 func TestRoutesFollowClustersThatWereRejectedTogether(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		e := open()
 		e.subscriptionFor(routing.ClusterURL).initialVersion = "1-1-another"
 		for _, names := range [][]string{{"a", "bad"}, {"a", "b", "bad"}} {
@@ -181,7 +181,7 @@ func reaches(t *testing.T, s *Server, name string, want bool) {
 }
 
 func TestRouteThatWaitsForOneServiceKeepsNoOtherBack(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
@@ -197,7 +197,7 @@ func TestRouteThatWaitsForOneServiceKeepsNoOtherBack(t *testing.T) {
 }
 
 func TestRejectedClusterKeepsItsOwnRoutesBack(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
@@ -214,7 +214,7 @@ func TestRejectedClusterKeepsItsOwnRoutesBack(t *testing.T) {
 }
 
 func TestHoldersOfARouteAreCounted(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		holders := func(host string, have, of int) {
 			t.Helper()
@@ -246,7 +246,7 @@ func TestHoldersOfARouteAreCounted(t *testing.T) {
 }
 
 func TestHoldersOfAClusterAreCounted(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		e := open()
 		holders := func(have, of int) {
@@ -280,7 +280,7 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 }
 
 func TestClientWithoutTheRouteIsBehind(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")
 		e := open()
 		standing := func(have, of int) {

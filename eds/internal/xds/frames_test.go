@@ -22,7 +22,7 @@ import (
 )
 
 // messagePrefix returns the start of a gRPC message of n bytes.
-func lengthed(n int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(n)) }
+func messagePrefix(n int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(n)) }
 
 // halves writes frames as a client of HTTP/2 does, and says what it has written of
 // messages that are large and not complete.
@@ -37,16 +37,16 @@ func halves(t *testing.T, write func(*http2.Framer)) []byte {
 }
 
 // readerConn is a connection that reads from r.
-type fed struct {
+type readerConn struct {
 	net.Conn
 	r io.Reader
 }
 
-func (f fed) Read(p []byte) (int, error) { return f.r.Read(p) }
+func (f readerConn) Read(p []byte) (int, error) { return f.r.Read(p) }
 
-func (fed) Close() error { return nil }
+func (readerConn) Close() error { return nil }
 
-func (fed) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 1} }
+func (readerConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 1} }
 
 // FuzzFrames checks that the meter passes on what is sent, and keeps nothing.
 func FuzzFrames(f *testing.F) {
@@ -54,7 +54,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(append([]byte(http2.ClientPreface), 0, 0, 9, 0, 8, 0, 0, 0, 1, 3, 0, 0, 255, 255, 0, 0, 0, 0), uint64(2))
 	f.Fuzz(func(t *testing.T, sent []byte, seed uint64) {
 		room, random := fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), rand.New(rand.NewPCG(seed, 0))
-		m := newMeteredConn(fed{r: bytes.NewReader(sent)}, room, func() {})
+		m := newMeteredConn(readerConn{r: bytes.NewReader(sent)}, room, func() {})
 		var got []byte
 		for {
 			p := make([]byte, 1+random.IntN(50))
@@ -93,7 +93,7 @@ func TestIncompleteMessagesAreBounded(t *testing.T) {
 		for i := range 60 {
 			stream := uint32(2*i + 1)
 			must(t, f.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: head.Bytes(), EndHeaders: true}))
-			must(t, f.WriteData(stream, false, append(lengthed(room), make([]byte, 16_000)...)))
+			must(t, f.WriteData(stream, false, append(messagePrefix(room), make([]byte, 16_000)...)))
 			must(t, f.WriteData(stream, false, make([]byte, 16_000)))
 		}
 	})

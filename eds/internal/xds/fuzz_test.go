@@ -13,7 +13,7 @@ func FuzzRegistration(f *testing.F) {
 	for _, seed := range []string{"mine", "", "a/b", "*", "\x00", strings.Repeat("a", 2000)} {
 		f.Add(seed)
 	}
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("mine", "10.0.0.1:80")))
 	f.Fuzz(func(t *testing.T, name string) {
 		w := httptest.NewRecorder()

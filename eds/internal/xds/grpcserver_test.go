@@ -20,7 +20,7 @@ func TestGRPCServerThatWaitsForItsSettingsIsNamed(t *testing.T) {
 		must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}, TypeUrl: routing.ListenerURL, ResourceNames: names}))
 	}
 	ask("web", "web:80")
-	gets(t, sotwRouter{c}, routing.ListenerURL, "web web:80")
+	expectResponse(t, sotwRouter{c}, routing.ListenerURL, "web web:80")
 	if got := log.with(never); len(got) > 0 {
 		t.Errorf("a client is taken for a server: %q", got)
 	}

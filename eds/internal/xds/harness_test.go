@@ -56,21 +56,21 @@ const (
 )
 
 // runningServer is a Server that listens on its own port.
-type running struct {
+type runningServer struct {
 	*Server
 	conn *grpc.ClientConn
 	stop func() error // ends Serve and returns what it returned
 }
 
 // newWithoutDepartures is like New, but removes endpoints in one step, for tests that are not about departures.
-func abrupt(opts Options) *Server { return newServer(opts, 0) }
+func newWithoutDepartures(opts Options) *Server { return newServer(opts, 0) }
 
-func start(t testing.TB, opts Options) *running {
+func start(t testing.TB, opts Options) *runningServer {
 	t.Helper()
-	return serve(t, abrupt(opts))
+	return serve(t, newWithoutDepartures(opts))
 }
 
-func serve(t testing.TB, s *Server) *running {
+func serve(t testing.TB, s *Server) *runningServer {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -91,7 +91,7 @@ func serve(t testing.TB, s *Server) *running {
 			t.Errorf("Serve: %v", err)
 		}
 	})
-	return &running{Server: s, conn: conn, stop: stop}
+	return &runningServer{Server: s, conn: conn, stop: stop}
 }
 
 // reply is a response of either protocol.
@@ -119,7 +119,7 @@ var transports = map[string]func(t *testing.T, conn *grpc.ClientConn) subscriber
 }
 
 // onEachStream runs a test over each of the four streams.
-func onEachStream(t *testing.T, test func(t *testing.T, s *running, c subscriber)) {
+func onEachStream(t *testing.T, test func(t *testing.T, s *runningServer, c subscriber)) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Options{})
@@ -294,7 +294,7 @@ func (r reply) lines() []string {
 }
 
 // eventually waits until the one client there is fits.
-func (s *running) eventually(t *testing.T, what string, fits func(ledger.Client) bool) ledger.Client {
+func (s *runningServer) eventually(t *testing.T, what string, fits func(ledger.Client) bool) ledger.Client {
 	t.Helper()
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if list := s.ledger.Clients(); len(list) == 1 && fits(list[0]) {

@@ -30,7 +30,7 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	s.Update(settled(both))
 	c := deltaRouter{openDeltaADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
-	c.answer(gets(t, c, routing.ClusterURL, "shop"), "")
+	c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
 	c.subscribe("shop")
 	c.ack(next(t, c, "2", "shop: "+hostA+", "+hostB))
 	s.eventually(t, "acknowledged", acked("shop"))
@@ -38,7 +38,7 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	before := time.Now()
 	both.Policy = "random"
 	s.Update(settled(both))
-	c.answer(gets(t, c, routing.ClusterURL, "shop"), "")
+	c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
 	after := time.Now()
 
 	one := service("shop", hostA)

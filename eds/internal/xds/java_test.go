@@ -15,7 +15,7 @@ func TestJavaClientReceivesNoAssignmentWithoutEndpoints(t *testing.T) {
 	s.Update(settled(service("web")))
 	c := sotwRouter{openADS(t, s.conn)}
 	must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Java"}, TypeUrl: routing.ListenerURL, ResourceNames: []string{"web"}}))
-	gets(t, c, routing.ListenerURL, "web")
+	expectResponse(t, c, routing.ListenerURL, "web")
 	c.subscribe("web")
 	next(t, c, "2", "web: 127.0.0.1:0")
 }

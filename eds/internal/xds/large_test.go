@@ -45,7 +45,7 @@ func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
 }
 
 func TestManyEndpointsOfManyServicesLeaveAtOnce(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *running, open func() subscriber) {
+	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(crowd(500, 1), service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("crowd", "web")
@@ -72,12 +72,12 @@ func TestManyEndpointsOfManyServicesLeaveAtOnce(t *testing.T) {
 
 func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 	const large = 100_000
-	part := append(lengthed(large), make([]byte, 10_000)...)
+	part := append(messagePrefix(large), make([]byte, 10_000)...)
 	for name, tt := range map[string]struct {
 		write func(*http2.Framer)
 		want  int64
 	}{
-		"a small message counts, too": {func(f *http2.Framer) { _ = f.WriteData(1, false, append(lengthed(100), make([]byte, 50)...)) }, 50},
+		"a small message counts, too": {func(f *http2.Framer) { _ = f.WriteData(1, false, append(messagePrefix(100), make([]byte, 50)...)) }, 50},
 		"a part counts":               {func(f *http2.Framer) { _ = f.WriteData(1, false, part) }, 10_000},
 		"parts of streams add up": {func(f *http2.Framer) {
 			_, _ = f.WriteData(1, false, part), f.WriteData(3, false, part)
@@ -96,19 +96,19 @@ func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 			}
 		}, 0},
 		"another message may follow in the frame": {func(f *http2.Framer) {
-			_ = f.WriteData(1, false, append(append(lengthed(7), make([]byte, 7)...), part...))
+			_ = f.WriteData(1, false, append(append(messagePrefix(7), make([]byte, 7)...), part...))
 		}, 10_000},
 		"a stream that ends has none":       {func(f *http2.Framer) { _ = f.WriteData(1, true, part) }, 0},
 		"a stream that is reset has none":   {func(f *http2.Framer) { _, _ = f.WriteData(1, false, part), f.WriteRSTStream(1, http2.ErrCodeCancel) }, 0},
 		"other frames are passed over":      {func(f *http2.Framer) { _, _ = f.WritePing(false, [8]byte{}), f.WriteData(5, false, part) }, 10_000},
 		"a frame may be empty":              {func(f *http2.Framer) { _, _ = f.WriteData(1, false, part), f.WriteData(1, false, nil) }, 10_000},
 		"a frame may be padding alone":      {func(f *http2.Framer) { _ = f.WriteDataPadded(1, false, nil, make([]byte, 9)) }, 0},
-		"nothing of the payload is to come": {func(f *http2.Framer) { _ = f.WriteData(1, false, lengthed(0)) }, 0},
+		"nothing of the payload is to come": {func(f *http2.Framer) { _ = f.WriteData(1, false, messagePrefix(0)) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := halves(t, tt.write)
 			for _, most := range []int{1, 7, 100, len(all)} {
-				m := newMeteredConn(fed{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
+				m := newMeteredConn(readerConn{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
 				var got bytes.Buffer
 				if _, err := io.CopyBuffer(&got, struct{ io.Reader }{m}, make([]byte, most)); err != nil {
 					t.Fatal(err)

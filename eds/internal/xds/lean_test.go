@@ -19,7 +19,7 @@ import (
 )
 
 // nodeUsing returns a node that declares the given endpoint metadata keys, or declares nothing if they are nil.
-func using(t *testing.T, keys []any) *corev3.Node {
+func nodeUsing(t *testing.T, keys []any) *corev3.Node {
 	n := &corev3.Node{Id: "envoy-1"}
 	if keys != nil {
 		metadata, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": 0, "endpoint_metadata": keys}})
@@ -68,7 +68,7 @@ func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
 				}
 			}
 			c := openADS(t, s.conn)
-			c.send(&discoveryv3.DiscoveryRequest{Node: using(t, tt.keys), ResourceNames: []string{"web"}})
+			c.send(&discoveryv3.DiscoveryRequest{Node: nodeUsing(t, tt.keys), ResourceNames: []string{"web"}})
 			r, err := c.stream.Recv()
 			must(t, err)
 			var cla endpointv3.ClusterLoadAssignment
@@ -98,10 +98,10 @@ func TestClientThatGoesToAnotherServerReceivesNothingThatItHas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, now := start(t, tt.old), start(t, tt.new)
-			connect := func(s *running, has string) *deltaClient {
+			connect := func(s *runningServer, has string) *deltaClient {
 				c := openDeltaADS(t, s.conn)
 				c.send(&discoveryv3.DeltaDiscoveryRequest{
-					Node: using(t, tt.keys), ResourceNamesSubscribe: []string{"web"}, InitialResourceVersions: map[string]string{"web": has},
+					Node: nodeUsing(t, tt.keys), ResourceNamesSubscribe: []string{"web"}, InitialResourceVersions: map[string]string{"web": has},
 				})
 				return c
 			}
@@ -130,12 +130,12 @@ func TestClientThatGoesToAnotherServerReceivesNothingThatItHas(t *testing.T) {
 func TestFormsOfAssignmentsAreBounded(t *testing.T) {
 	f := newMetadataFilters(Options{})
 	for i := range 2 * maxMetadataFilters {
-		u := f.forNode(using(t, []any{fmt.Sprint("tag-", i)}))
+		u := f.forNode(nodeUsing(t, []any{fmt.Sprint("tag-", i)}))
 		if all := u == (assignment.MetadataFilter{}); all != (i >= maxMetadataFilters) {
 			t.Errorf("client %d receives all metadata: %t", i, all)
 		}
 	}
-	if f.forNode(using(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
+	if f.forNode(nodeUsing(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
 		t.Error("a form that is known is refused")
 	}
 }

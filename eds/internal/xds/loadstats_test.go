@@ -18,7 +18,7 @@ import (
 )
 
 // reporter opens a stream of load reports, and returns what the server asks for.
-func reporter(t *testing.T, s *running, node *corev3.Node) (loadstatsv3.LoadReportingService_StreamLoadStatsClient, *loadstatsv3.LoadStatsResponse) {
+func reporter(t *testing.T, s *runningServer, node *corev3.Node) (loadstatsv3.LoadReportingService_StreamLoadStatsClient, *loadstatsv3.LoadStatsResponse) {
 	t.Helper()
 	stream, err := loadstatsv3.NewLoadReportingServiceClient(s.conn).StreamLoadStats(t.Context())
 	must(t, err)
@@ -29,7 +29,7 @@ func reporter(t *testing.T, s *running, node *corev3.Node) (loadstatsv3.LoadRepo
 }
 
 // reports waits until the load of a service fits.
-func (s *running) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
+func (s *runningServer) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); !fits(s.loads.Of(service)); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {

@@ -58,7 +58,7 @@ func TestNodeIDWithControlCharactersIsRefused(t *testing.T) {
 // Each new stream may be another client.
 func TestLogLinesOfOneAddressAreBounded(t *testing.T) {
 	var log lines
-	s := abrupt(Options{Logger: log.logger()})
+	s := newWithoutDepartures(Options{Logger: log.logger()})
 	who := func(peer string) ledger.Identity {
 		return ledger.Identity{Node: "envoy", Transport: ledger.TransportADS, Peer: peer}
 	}

@@ -15,15 +15,15 @@ import (
 // More polls of one address would use up its connections.
 func TestHeldPollsOfAnAddressAreBounded(t *testing.T) {
 	holding(t, Options{MaxHeld: 2}, func(t *testing.T, s *Server, version string) {
-		first, second := sends(s, "1000", pollBody(version, "web")), sends(s, "1000", pollBody(version, "web"))
+		first, second := startPoll(s, "1000", pollBody(version, "web")), startPoll(s, "1000", pollBody(version, "web"))
 		if !first.held() || !second.held() {
 			t.Error("two are not held")
 		}
-		if got := sends(s, "1000", pollBody(version, "web")).says(); got != "304 at once" {
+		if got := startPoll(s, "1000", pollBody(version, "web")).says(); got != "304 at once" {
 			t.Errorf("a third: %s", got)
 		}
 		first.says()
-		if !sends(s, "1000", pollBody(version, "web")).held() {
+		if !startPoll(s, "1000", pollBody(version, "web")).held() {
 			t.Error("once they are answered, none is held")
 		}
 	})
@@ -49,7 +49,7 @@ func TestHeldPollsOfAnIPv6NetworkAreBounded(t *testing.T) {
 // An Envoy's poll describes the whole Envoy, which is not kept while the poll is held.
 func TestHeldPollTakesLittleMemory(t *testing.T) {
 	const polls, each = 10, 77_000 // bytes
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 	server := httptest.NewServer(http.HandlerFunc(s.ServeRESTv3))
@@ -89,14 +89,14 @@ func TestHeldPollerIsNotGoneAndKeepsItsInterval(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
 		here := func() bool { return len(s.ledger.Clients()) == 1 }
 		for range 15 { // a minute and more
-			if got := sends(s, "10000", pollBody(version, "web")).says(); got != "304 after 5s" {
+			if got := startPoll(s, "10000", pollBody(version, "web")).says(); got != "304 after 5s" {
 				t.Fatal(got)
 			}
 			if time.Sleep(100 * time.Millisecond); !here() {
 				t.Fatal("it polls, and is gone")
 			}
 		}
-		a := sends(s, "10000", pollBody(version, "web"))
+		a := startPoll(s, "10000", pollBody(version, "web"))
 		a.says()
 		if time.Sleep(300*time.Millisecond + comeBack); !here() {
 			t.Error("it is gone before it has missed three polls and 5 s more")

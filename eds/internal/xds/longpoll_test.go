@@ -16,25 +16,25 @@ import (
 )
 
 // pendingPoll is a poll in progress.
-type awaited struct {
+type pendingPoll struct {
 	leave    context.CancelFunc // the client goes away
 	answered chan struct{}      // closed
 	recorder *httptest.ResponseRecorder
 }
 
 // startPoll starts a poll from a client with the given timeout.
-func sends(s *Server, expected, body string) *awaited {
+func startPoll(s *Server, expected, body string) *pendingPoll {
 	return sendsFrom("127.0.0.1:5000", s, expected, body)
 }
 
-func sendsFrom(address string, s *Server, expected, body string) *awaited {
+func sendsFrom(address string, s *Server, expected, body string) *pendingPoll {
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 	r.RemoteAddr = address
 	if expected != "" {
 		r.Header.Set("x-envoy-expected-rq-timeout-ms", expected)
 	}
 	ctx, leave := context.WithCancel(r.Context())
-	a := &awaited{leave: leave, answered: make(chan struct{}), recorder: httptest.NewRecorder()}
+	a := &pendingPoll{leave: leave, answered: make(chan struct{}), recorder: httptest.NewRecorder()}
 	go func() {
 		defer close(a.answered)
 		defer leave()
@@ -44,7 +44,7 @@ func sendsFrom(address string, s *Server, expected, body string) *awaited {
 }
 
 // held reports whether the poll is unanswered once all goroutines wait.
-func (a *awaited) held() bool {
+func (a *pendingPoll) held() bool {
 	synctest.Wait()
 	select {
 	case <-a.answered:
@@ -55,7 +55,7 @@ func (a *awaited) held() bool {
 }
 
 // says returns the answer, and when it came: at once, or after how long.
-func (a *awaited) says() string {
+func (a *pendingPoll) says() string {
 	began := time.Now()
 	<-a.answered
 	at := "at once"
@@ -99,7 +99,7 @@ func holding(t *testing.T, opts Options, test func(t *testing.T, s *Server, vers
 			opts.Logger = slog.New(slog.DiscardHandler)
 		}
 		opts.Logger = slog.New(&gate{Handler: opts.Logger.Handler()})
-		s := abrupt(opts)
+		s := newWithoutDepartures(opts)
 		s.Update(settled(service("web", hostA), service("other", hostA)))
 		version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 		test(t, s, version)
@@ -120,7 +120,7 @@ func (s *Server) updates(web ...registry.Service) {
 
 func TestHeldPollIsAnsweredWithAChange(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-		a := sends(s, "1000", pollBody(version, "web"))
+		a := startPoll(s, "1000", pollBody(version, "web"))
 		if !a.held() {
 			t.Fatal("it is answered at once")
 		}
@@ -133,14 +133,14 @@ func TestHeldPollIsAnsweredWithAChange(t *testing.T) {
 		if got := a.says(); got != "200 at once" {
 			t.Error(got)
 		}
-		held, got := toldBy(t, a.recorder)
+		held, got := pollResult(t, a.recorder)
 		if got != "web: "+hostB+", "+hostC {
 			t.Errorf("it is answered with %q", got)
 		}
 		if got := goneFrom(s); got != "out 0/1" {
 			t.Errorf("before it polls again: %q", got)
 		}
-		if !sends(s, "1000", pollBody(held, "web")).held() {
+		if !startPoll(s, "1000", pollBody(held, "web")).held() {
 			t.Error("it holds what is current, and is answered at once")
 		}
 		if got := goneFrom(s); got != "out 1/1" {
@@ -157,7 +157,7 @@ func TestPollIsAnsweredBeforeItsClientGivesUp(t *testing.T) {
 	} {
 		t.Run(expected, func(t *testing.T) {
 			holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-				if got := sends(s, expected, pollBody(version, "web")).says(); got != want {
+				if got := startPoll(s, expected, pollBody(version, "web")).says(); got != want {
 					t.Errorf("%s, want %s", got, want)
 				}
 			})
@@ -167,9 +167,9 @@ func TestPollIsAnsweredBeforeItsClientGivesUp(t *testing.T) {
 
 func TestHeldPollsEndTogether(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-		first := sends(s, "1000", pollBody(version, "web"))
+		first := startPoll(s, "1000", pollBody(version, "web"))
 		time.Sleep(wakeupGranularity - time.Nanosecond)
-		second := sends(s, "1000", pollBody(version, "web"))
+		second := startPoll(s, "1000", pollBody(version, "web"))
 		began := time.Now()
 		<-second.answered
 		if first.held() || time.Since(began) != 500*time.Millisecond-wakeupGranularity+time.Nanosecond {
@@ -187,13 +187,13 @@ func TestPollsThatAreNotHeld(t *testing.T) {
 			pollBody(both, "other", "web"): "304 at once",
 			pollBody(version, "*"):         "400 at once",
 		} {
-			if got := sends(s, "1000", body).says(); got != want {
+			if got := startPoll(s, "1000", body).says(); got != want {
 				t.Errorf("%s: %s, want %s", body, got, want)
 			}
 		}
 		s.Update(unsettled(service("web", hostA)))
 		for _, version := range []string{"", version} {
-			if got := sends(s, "1000", pollBody(version, "web")).says(); got != "503 at once" {
+			if got := startPoll(s, "1000", pollBody(version, "web")).says(); got != "503 at once" {
 				t.Errorf("unsettled: %s", got)
 			}
 		}
@@ -203,7 +203,7 @@ func TestPollsThatAreNotHeld(t *testing.T) {
 func TestHeldPollIsLoggedOnce(t *testing.T) {
 	var log lines
 	holding(t, Options{Logger: log.logger()}, func(t *testing.T, s *Server, version string) {
-		a := sends(s, "1000", pollBody(version, "web"))
+		a := startPoll(s, "1000", pollBody(version, "web"))
 		synctest.Wait()
 		s.Update(settled(service("web", hostB)))
 		a.says()
@@ -217,7 +217,7 @@ func TestHeldPollIsLoggedOnce(t *testing.T) {
 func TestPollForAnEmptyServiceIsHeldUntilItHasAnEndpoint(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, _ string) {
 		version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "new")))
-		a := sends(s, "1000", pollBody(version, "new"))
+		a := startPoll(s, "1000", pollBody(version, "new"))
 		if !a.held() {
 			t.Error("it is answered at once")
 		}
@@ -230,7 +230,7 @@ func TestPollForAnEmptyServiceIsHeldUntilItHasAnEndpoint(t *testing.T) {
 
 func TestHeldPollEndsWithItsClient(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-		a := sends(s, "10000", pollBody(version, "web"))
+		a := startPoll(s, "10000", pollBody(version, "web"))
 		if !a.held() {
 			t.Fatal("it is answered at once")
 		}
@@ -246,7 +246,7 @@ func TestHeldPollsEndWithTheServer(t *testing.T) {
 	for name, end := range map[string]func(*Server){"HTTP": (*Server).EndLongPolls, "gRPC": (*Server).close} {
 		t.Run(name, func(t *testing.T) {
 			holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-				a := sends(s, "10000", pollBody(version, "web"))
+				a := startPoll(s, "10000", pollBody(version, "web"))
 				if !a.held() {
 					t.Fatal("it is answered at once")
 				}
@@ -256,7 +256,7 @@ func TestHeldPollsEndWithTheServer(t *testing.T) {
 					if got := a.says(); got != "304 at once" {
 						t.Error(got)
 					}
-					a = sends(s, "10000", pollBody(version, "web")) // not held any more
+					a = startPoll(s, "10000", pollBody(version, "web")) // not held any more
 				}
 			})
 		})
@@ -265,7 +265,7 @@ func TestHeldPollsEndWithTheServer(t *testing.T) {
 
 // A held poll is one of the requests that http.Server.Shutdown waits for.
 func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 	server := httptest.NewServer(http.HandlerFunc(s.ServeRESTv3))
@@ -306,7 +306,7 @@ func (s *Server) eventuallyHolds(t *testing.T, n int) {
 
 func TestContentThatChangedBackIsNotModified(t *testing.T) {
 	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
-		a := sends(s, "1000", pollBody(version, "web"))
+		a := startPoll(s, "1000", pollBody(version, "web"))
 		synctest.Wait()
 		s.updates(service("web", hostB), service("web", hostA))
 		if got := a.says(); got != "304 at once" {
@@ -320,13 +320,13 @@ func TestHeldPollIsAnsweredWithADeparture(t *testing.T) {
 		s := New(Options{})
 		s.Update(settled(service("web", hostA, hostB)))
 		version := s.poll(t, "", "web: "+hostA+", "+hostB)
-		a := sends(s, "1000", pollBody(version, "web"))
+		a := startPoll(s, "1000", pollBody(version, "web"))
 		synctest.Wait()
 		s.Update(settled(service("web", hostB)))
 		if got := a.says(); got != "200 at once" {
 			t.Fatal(got)
 		}
-		version, got := toldBy(t, a.recorder)
+		version, got := pollResult(t, a.recorder)
 		if got != "web: "+hostA+" leaves, "+hostB {
 			t.Errorf("it is answered with %q", got)
 		}

@@ -43,7 +43,7 @@ func (gatewayConn) RemoteAddr() net.Addr {
 // serveBehind serves a settled fleet, and returns how to connect.
 func serveBehind(t *testing.T, opts Options) (connect func() *grpc.ClientConn) {
 	t.Helper()
-	s := abrupt(opts)
+	s := newWithoutDepartures(opts)
 	s.Update(settled(service("a", hostA)))
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

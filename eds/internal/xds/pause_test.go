@@ -19,7 +19,7 @@ func paused(services ...registry.Service) *registry.Snapshot {
 
 // Between the end of a pause and the next snapshot, what is current is of before.
 func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		var slept atomic.Bool
 		s.cache.Slept = slept.Load
 		s.Update(settled(service("web", hostA)))
@@ -42,7 +42,7 @@ func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing
 }
 
 func TestClustersAndRoutesOfBeforeAPauseAreNotSent(t *testing.T) {
-	feeding(t, func(t *testing.T, s *Server, open func() *envoy) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		open()
 		updates(s, "web")
 		synctest.Wait()

@@ -13,33 +13,33 @@ import (
 )
 
 // staticPolicy is a Policy that never changes.
-type rights struct {
+type staticPolicy struct {
 	allows func(id, service string) bool
 }
 
-func (r *rights) Allows(id, service string) bool { return r.allows(id, service) }
+func (r *staticPolicy) Allows(id, service string) bool { return r.allows(id, service) }
 
 func always(allows func(id, service string) bool) func() Policy {
-	policy := &rights{allows}
+	policy := &staticPolicy{allows}
 	return func() Policy { return policy }
 }
 
 // only is one service that every client may read, and changes.
-type only struct{ atomic.Pointer[rights] }
+type only struct{ atomic.Pointer[staticPolicy] }
 
 func (o *only) set(service string) {
-	o.Store(&rights{func(_, name string) bool { return name == service }})
+	o.Store(&staticPolicy{func(_, name string) bool { return name == service }})
 }
 
 func (o *only) policy() Policy { return o.Load() }
 
 func TestClientReceivesOnlyClustersThatItMayRead(t *testing.T) {
 	may := func(id, service string) bool { return id == "envoy-1" && service != "theirs" }
-	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		gets(t, c, routing.ClusterURL, "mine")
+		expectResponse(t, c, routing.ClusterURL, "mine")
 	})
 }
 
@@ -47,18 +47,18 @@ func TestClientReceivesTheClustersOfAChangedPolicy(t *testing.T) {
 	t.Parallel()
 	var may only
 	may.set("mine")
-	onEachRouter(t, Options{Policy: may.policy}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{Policy: may.policy}, func(t *testing.T, s *runningServer, open func() router) {
 		may.set("mine")
 		s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		c.answer(gets(t, c, routing.ClusterURL, "mine"), "")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "mine"), "")
 		may.set("theirs")
 		want := "theirs"
 		if _, delta := c.(deltaRouter); delta {
 			want = "theirs -mine"
 		}
-		gets(t, c, routing.ClusterURL, want)
+		expectResponse(t, c, routing.ClusterURL, want)
 	})
 }
 
@@ -67,15 +67,15 @@ func TestClusterThatAClientMayNotReadLooksLikeThatOfAnUnknownService(t *testing.
 	may := func(_, service string) bool { return service != "theirs" }
 	theirs := service("theirs", hostB)
 	theirs.Protocol = "h2"
-	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(theirs))
 		c := open()
 		c.ask(routing.ClusterURL, "theirs")
-		got := gets(t, c, routing.ClusterURL, "theirs")
+		got := expectResponse(t, c, routing.ClusterURL, "theirs")
 		s.Update(settled())
 		unknown := open()
 		unknown.ask(routing.ClusterURL, "theirs")
-		if want := gets(t, unknown, routing.ClusterURL, "theirs"); got.version != want.version {
+		if want := expectResponse(t, unknown, routing.ClusterURL, "theirs"); got.version != want.version {
 			t.Errorf("the version is %s, that of an unknown service %s", got.version, want.version)
 		}
 	})
@@ -95,7 +95,7 @@ func TestClientReceivesTheEndpointsOfAChangedPolicy(t *testing.T) {
 			s.Update(settled(service("mine", hostA)))
 			c := sotwRouter{openADS(t, s.conn)}
 			must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "client", UserAgentName: tt.agent}, TypeUrl: tt.typeURL, ResourceNames: []string{tt.names}}))
-			gets(t, c, tt.typeURL, tt.names)
+			expectResponse(t, c, tt.typeURL, tt.names)
 			c.subscribe("mine")
 			c.ack(next(t, c, "2", "mine:"))
 			may.set("mine")
@@ -114,7 +114,7 @@ func TestEnvoyWithAServiceThatItMayNoLongerReadKeepsItsStream(t *testing.T) {
 	s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 	c := sotwRouter{openADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
-	c.answer(gets(t, c, routing.ClusterURL, "mine"), "")
+	c.answer(expectResponse(t, c, routing.ClusterURL, "mine"), "")
 	c.subscribe("mine", "theirs")
 	next(t, c, "2", "mine: "+hostA, "theirs:")
 }
@@ -128,13 +128,13 @@ func TestGRPCClientReceivesAnEmptyAssignmentOfWhatItMayNotRead(t *testing.T) {
 	program := &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}
 	for _, typeURL := range []string{routing.ListenerURL, routing.ClusterURL} {
 		must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: program, TypeUrl: typeURL, ResourceNames: []string{"mine", "theirs", "unknown"}}))
-		gets(t, c, typeURL, "mine theirs unknown")
+		expectResponse(t, c, typeURL, "mine theirs unknown")
 	}
 	c.subscribe("mine", "theirs", "unknown")
 	next(t, c, "3", "mine: "+hostA, "theirs:", "unknown:")
 	all := sotwRouter{openADS(t, s.conn)}
 	must(t, all.stream.Send(&discoveryv3.DiscoveryRequest{Node: program, TypeUrl: routing.ClusterURL}))
-	gets(t, all, routing.ClusterURL, "mine")
+	expectResponse(t, all, routing.ClusterURL, "mine")
 }
 
 func TestStreamFollowsAChangedPolicy(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestPreviewHasTheVersionThatClientsThenReceive(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		now, then := crowd(100, 1), crowd(100, 7)
 		wants := func(of registry.Service, wantVersion string, wantClients int) {
 			t.Helper()

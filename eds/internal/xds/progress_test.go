@@ -30,7 +30,7 @@ func listed(s routing.Set) (list []string) {
 }
 
 // rejectingClient rejects every response that contains certain content, as an Envoy does.
-type picky struct {
+type rejectingClient struct {
 	progress
 	rejects   []string
 	responses int
@@ -39,7 +39,7 @@ type picky struct {
 func none(*routing.Resource) bool { return false }
 
 // follow sends the client what it is to have until there is nothing more to send.
-func (c *picky) follow(t *testing.T, want routing.Set) {
+func (c *rejectingClient) follow(t *testing.T, want routing.Set) {
 	t.Helper()
 	for range 1000 {
 		next, ok := c.next(want, none)
@@ -57,7 +57,7 @@ func (c *picky) follow(t *testing.T, want routing.Set) {
 	t.Fatalf("responses without an end on the way to %q; it has %q", listed(want), listed(c.accepted))
 }
 
-func (c *picky) holds(t *testing.T, want ...string) {
+func (c *rejectingClient) holds(t *testing.T, want ...string) {
 	t.Helper()
 	if got := listed(c.accepted); !slices.Equal(got, want) {
 		t.Errorf("the client has %q, want %q", got, want)
@@ -65,7 +65,7 @@ func (c *picky) holds(t *testing.T, want ...string) {
 }
 
 func TestRejectedContentKeepsNothingElseBack(t *testing.T) {
-	c := picky{rejects: []string{"b 2", "d 1"}}
+	c := rejectingClient{rejects: []string{"b 2", "d 1"}}
 	c.follow(t, set("a 1", "b 1"))
 	c.follow(t, set("a 1", "b 2", "c 1", "d 1"))
 	c.holds(t, "a 1", "b 1", "c 1")
@@ -82,7 +82,7 @@ func TestRejectedContentKeepsNothingElseBack(t *testing.T) {
 }
 
 func TestRejectedContentIsNotRepeated(t *testing.T) {
-	c := picky{rejects: []string{"a 1"}}
+	c := rejectingClient{rejects: []string{"a 1"}}
 	for range 3 {
 		c.follow(t, set("a 1"))
 	}
@@ -96,7 +96,7 @@ func TestOneRejectedOfManyIsFoundInFewResponses(t *testing.T) {
 	for i := range 1000 {
 		all = append(all, fmt.Sprintf("s%03d 1", i))
 	}
-	c := picky{rejects: []string{"s700 1"}}
+	c := rejectingClient{rejects: []string{"s700 1"}}
 	c.follow(t, set(all...))
 	c.holds(t, slices.Delete(slices.Clone(all), 700, 701)...)
 	if c.responses > 30 {
@@ -111,7 +111,7 @@ func TestOneRejectedOfManyIsFoundInFewResponses(t *testing.T) {
 
 // What a client has from another server is unknown: less than all could take some of it away.
 func TestClientThatKeepsUnknownContentIsSentAllOrNothing(t *testing.T) {
-	c := picky{rejects: []string{"b 1"}}
+	c := rejectingClient{rejects: []string{"b 1"}}
 	c.initialVersion = "1-2-another"
 	for _, want := range []routing.Set{set("a 1", "b 1"), set("a 1", "b 1", "c 1")} {
 		c.responses = 0
@@ -123,7 +123,7 @@ func TestClientThatKeepsUnknownContentIsSentAllOrNothing(t *testing.T) {
 	c.follow(t, set("a 1", "b 2"))
 	c.holds(t, "a 1", "b 2")
 	known := set("a 1")
-	c = picky{}
+	c = rejectingClient{}
 	if c.initialVersion = known.Version; true {
 		c.follow(t, known)
 	}
@@ -155,7 +155,7 @@ func TestDeltaTakesBackWhatAClientMayHaveApplied(t *testing.T) {
 func TestProgressReachesAllThatIsNotRejected(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		var c picky
+		var c rejectingClient
 		for i := range 12 * 3 {
 			if r.IntN(5) == 0 {
 				c.rejects = append(c.rejects, fmt.Sprintf("n%02d v%d", i/3, i%3))

@@ -56,11 +56,11 @@ func TestLostReasonIsSaidToBeLost(t *testing.T) {
 }
 
 func TestEnvoyWithoutADSIsToldThatItNeedsIt(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		c.answer(gets(t, c, routing.ClusterURL, "shop"), "shop: ADS must be configured to support an ADS config source")
+		c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "shop: ADS must be configured to support an ADS config source")
 		client := s.eventually(t, "rejected", func(c ledger.Client) bool { return c.NACK != nil })
 		if !strings.Contains(client.NACK.Detail, "needs ads_config") || !strings.Contains(client.Kinds[0].Reason, "needs ads_config") {
 			t.Errorf("the reasons are %q and %q", client.NACK.Detail, client.Kinds[0].Reason)

@@ -12,9 +12,9 @@ import (
 // Envoy repeats a request, with the nonce that it acknowledged, when a cluster needs its
 // endpoints again.
 func TestRepeatedRequestIsAnsweredAndAVerdictIsNot(t *testing.T) {
-	for name, open := range map[string]func(*testing.T, *running) *sotwClient{
-		ledger.TransportEDS: func(t *testing.T, s *running) *sotwClient { return openEDS(t, s.conn) },
-		ledger.TransportADS: func(t *testing.T, s *running) *sotwClient { return openADS(t, s.conn) },
+	for name, open := range map[string]func(*testing.T, *runningServer) *sotwClient{
+		ledger.TransportEDS: func(t *testing.T, s *runningServer) *sotwClient { return openEDS(t, s.conn) },
+		ledger.TransportADS: func(t *testing.T, s *runningServer) *sotwClient { return openADS(t, s.conn) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Options{})
@@ -66,7 +66,7 @@ func TestVerdictWithoutAVersionIsNotAnswered(t *testing.T) {
 }
 
 func TestRequestWithoutNamesAsksForNothing(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe()
 		s.eventually(t, "heard", func(c ledger.Client) bool { return c.Node == node.GetId() })
@@ -121,7 +121,7 @@ func TestUnknownNamesMayBeUnsubscribed(t *testing.T) {
 
 // The first request of a stream may be about a response of an older stream.
 func TestFirstRequestWithANACKIsAnswered(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		if sotw, ok := c.(*sotwClient); ok {
 			sotw.names = []string{"web"}

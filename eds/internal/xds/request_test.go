@@ -25,7 +25,7 @@ import (
 )
 
 // longestNames returns the maximum number of names for a stream, each of the maximum length for a service.
-func longest() (names []string, versions map[string]string) {
+func longestNames() (names []string, versions map[string]string) {
 	versions = make(map[string]string, DefaultMaxNames)
 	for i := range DefaultMaxNames {
 		name := fmt.Sprintf("%0*d", fleet.MaxServiceName, i)
@@ -39,7 +39,7 @@ func TestClientMayReconnectWithTheMaximumOfNames(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{MaxNameBytes: DefaultMaxNames * fleet.MaxServiceName})
 	s.Update(settled())
-	names, versions := longest()
+	names, versions := longestNames()
 	fat := &corev3.Node{Id: "envoy-1"}
 	for i := range 500 { // as Envoy has
 		fat.Extensions = append(fat.Extensions, &corev3.Extension{Name: fmt.Sprintf("envoy.filters.http.number_%d", i), Category: "envoy.filters.http"})
@@ -72,29 +72,29 @@ func TestTooLargeRequestIsRefused(t *testing.T) {
 func TestOnlyTheIDAndTheLocalityOfANodeAreKept(t *testing.T) {
 	node := &corev3.Node{Id: "envoy-1", Cluster: "c", Extensions: []*corev3.Extension{{Name: "x"}}, Locality: &corev3.Locality{Region: "eu", Zone: "a"}}
 	sotw, delta := new(discoveryv3.DiscoveryRequest), new(discoveryv3.DeltaDiscoveryRequest)
-	reread(t, &discoveryv3.DiscoveryRequest{Node: node, VersionInfo: "1", ResourceNames: []string{"a"}}, sotw)
-	reread(t, &discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: assignment.TypeURL}, delta)
+	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: node, VersionInfo: "1", ResourceNames: []string{"a"}}, sotw)
+	roundTrip(t, &discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: assignment.TypeURL}, delta)
 	for _, got := range []*corev3.Node{sotw.GetNode(), delta.GetNode()} {
 		if got.GetId() != "envoy-1" || got.GetLocality().GetRegion() != "eu" || got.GetLocality().GetZone() != "a" || got.GetCluster() != "" || len(got.GetExtensions()) > 0 {
 			t.Errorf("kept %v", got)
 		}
 	}
-	reread(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: strings.Repeat("x", 1<<20)}}, sotw)
+	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: strings.Repeat("x", 1<<20)}}, sotw)
 	if n := len(sotw.GetNode().GetId()); n > maxNameLen {
 		t.Errorf("an id of %d bytes is kept", n)
 	}
-	reread(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Locality: &corev3.Locality{Zone: strings.Repeat("x", 1<<20)}}}, sotw)
+	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Locality: &corev3.Locality{Zone: strings.Repeat("x", 1<<20)}}}, sotw)
 	if sotw.GetNode().GetLocality() != nil {
 		t.Error("a locality of 1 MB is kept")
 	}
-	reread(t, &discoveryv3.DiscoveryRequest{VersionInfo: "1"}, sotw)
+	roundTrip(t, &discoveryv3.DiscoveryRequest{VersionInfo: "1"}, sotw)
 	if sotw.GetNode() != nil {
 		t.Error("no node became one: go-control-plane would forget the first one")
 	}
 }
 
 // roundTrip encodes a message and decodes it with the codec.
-func reread(t *testing.T, in, out proto.Message) {
+func roundTrip(t *testing.T, in, out proto.Message) {
 	t.Helper()
 	b, err := proto.Marshal(in)
 	must(t, err)
@@ -130,15 +130,15 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 			switch want := want.(type) { // what is cut is cut here, too
 			case *discoveryv3.DiscoveryRequest:
 				truncateRequest(want)
-				want.ErrorDetail, want.ResourceLocators = cut(want.GetErrorDetail()), nil
+				want.ErrorDetail, want.ResourceLocators = keptErrorDetail(want.GetErrorDetail()), nil
 			case *discoveryv3.DeltaDiscoveryRequest:
 				truncateDeltaRequest(want)
-				want.ErrorDetail, want.ResourceLocatorsSubscribe, want.ResourceLocatorsUnsubscribe = cut(want.GetErrorDetail()), nil, nil
+				want.ErrorDetail, want.ResourceLocatorsSubscribe, want.ResourceLocatorsUnsubscribe = keptErrorDetail(want.GetErrorDetail()), nil, nil
 			}
 			if gotID, wantID := idOf(got), sanitize.Shorten(idOf(want), maxNameLen); gotID != wantID {
 				t.Errorf("the id is %q, want %q", gotID, wantID)
 			}
-			if !proto.Equal(anonymous(got), anonymous(want)) {
+			if !proto.Equal(withoutNode(got), withoutNode(want)) {
 				t.Errorf("read %v, want %v", got, want)
 			}
 		}
@@ -146,7 +146,7 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 }
 
 // keptErrorDetail returns the part of an error detail that the codec keeps.
-func cut(d *rpcstatus.Status) *rpcstatus.Status {
+func keptErrorDetail(d *rpcstatus.Status) *rpcstatus.Status {
 	if d == nil {
 		return nil
 	}
@@ -206,8 +206,8 @@ func TestKeptPartsOfARequestAreBounded(t *testing.T) {
 	long := strings.Repeat("ü", 10_000)
 	sotw, delta := new(discoveryv3.DiscoveryRequest), new(discoveryv3.DeltaDiscoveryRequest)
 	detail := &rpcstatus.Status{Code: 3, Message: long, Details: []*anypb.Any{{TypeUrl: long}}}
-	reread(t, &discoveryv3.DiscoveryRequest{VersionInfo: long, ResponseNonce: long, TypeUrl: long, ErrorDetail: detail}, sotw)
-	reread(t, &discoveryv3.DeltaDiscoveryRequest{ResponseNonce: long, TypeUrl: long, ErrorDetail: detail, InitialResourceVersions: map[string]string{"x": long}}, delta)
+	roundTrip(t, &discoveryv3.DiscoveryRequest{VersionInfo: long, ResponseNonce: long, TypeUrl: long, ErrorDetail: detail}, sotw)
+	roundTrip(t, &discoveryv3.DeltaDiscoveryRequest{ResponseNonce: long, TypeUrl: long, ErrorDetail: detail, InitialResourceVersions: map[string]string{"x": long}}, delta)
 	for _, m := range []proto.Message{sotw, delta} {
 		if n := proto.Size(m); n > 4000 {
 			t.Errorf("%d bytes are kept", n)
@@ -227,7 +227,7 @@ func TestKeptPartsOfARequestAreBounded(t *testing.T) {
 func idOf(m proto.Message) string { return m.(interface{ GetNode() *corev3.Node }).GetNode().GetId() }
 
 // withoutNode removes the node from a request.
-func anonymous(m proto.Message) proto.Message {
+func withoutNode(m proto.Message) proto.Message {
 	r := m.ProtoReflect()
 	r.Clear(r.Descriptor().Fields().ByName("node"))
 	return m

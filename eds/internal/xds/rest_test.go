@@ -60,7 +60,7 @@ func decodeV3(t *testing.T, w *httptest.ResponseRecorder) (version string, clas 
 }
 
 func TestRESTAnswersTheNamesAskedWithCurrentContent(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("api", hostC), varied()))
 	version, clas := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 	if len(clas) != 1 || !proto.Equal(clas[0], decoded(t, assignment.New("web", assignment.WrapEndpoints(varied().Endpoints), nil))) {
@@ -78,7 +78,7 @@ func TestRESTAnswersTheNamesAskedWithCurrentContent(t *testing.T) {
 }
 
 func TestRESTAnswersSeveralNamesAndUnknownOnes(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("api", hostC), service("web", hostA)))
 	version, clas := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web", "nobody", "api", "web")))
 	var names []string
@@ -108,7 +108,7 @@ func TestRESTAndGRPCSendTheSameVersion(t *testing.T) {
 }
 
 func TestRESTv2IsReadByAnOldEnvoy(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(varied()))
 	w := post(s.ServeRESTv2, `{"node":{"id":"envoy-1","cluster":"test","build_version":"abc/1.6.0/Clean/RELEASE"},"resource_names":["web"]}`)
 	var resp apiv2.DiscoveryResponse
@@ -132,12 +132,12 @@ func TestRESTv2IsReadByAnOldEnvoy(t *testing.T) {
 }
 
 // nackPoll is a poll that rejects the previous response with the given details.
-func rejected(details string) string {
+func nackPoll(details string) string {
 	return `{"node":{"id":"envoy-1"},"resource_names":["web"],"error_detail":{"code":3,"message":"no","details":` + details + `}}`
 }
 
 func TestRESTRefusals(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	many := make([]string, maxPollNames+1)
 	for i := range many {
@@ -165,10 +165,10 @@ func TestRESTRefusals(t *testing.T) {
 		{"large", `{"resource_names":["` + strings.Repeat("x", maxBodyBytes) + `"]}`, "", 413, "larger than"},
 		{"JSON with a character set", pollBody("", "web"), "application/json; charset=utf-8", 200, ""},
 		{"fields of a later Envoy", `{"resource_names":["web"],"of_tomorrow":{"x":[1]},"node":{"id":"a","also":1}}`, "", 200, ""},
-		{"an error_detail of unknown type", rejected(`[{"@type":"type.googleapis.com/of.tomorrow.Error","why":{"x":[1]}}]`), "", 200, ""},
-		{"an error_detail of known type with other fields", rejected(`[{"@type":"` + assignment.TypeURL + `","cluster_name":[1]}]`), "", 200, ""},
-		{"an error_detail of a wrapped type", rejected(`[{"@type":"type.googleapis.com/google.protobuf.Duration","value":"1s"}]`), "", 200, ""},
-		{"an error_detail without a type", rejected(`[{"why":"x"},{}]`), "", 200, ""},
+		{"an error_detail of unknown type", nackPoll(`[{"@type":"type.googleapis.com/of.tomorrow.Error","why":{"x":[1]}}]`), "", 200, ""},
+		{"an error_detail of known type with other fields", nackPoll(`[{"@type":"` + assignment.TypeURL + `","cluster_name":[1]}]`), "", 200, ""},
+		{"an error_detail of a wrapped type", nackPoll(`[{"@type":"type.googleapis.com/google.protobuf.Duration","value":"1s"}]`), "", 200, ""},
+		{"an error_detail without a type", nackPoll(`[{"why":"x"},{}]`), "", 200, ""},
 		{"a node with all that Envoy says", `{"resource_names":["web"],"node":{"id":"a","metadata":{"x":[1,null,{}]},"locality":{"zone":"a"},` +
 			`"dynamic_parameters":{"t":{"params":{"a":"b"}}},"user_agent_build_version":{"version":{"major_number":1},"metadata":{"ssl":"x"}},` +
 			`"extensions":[{"name":"x","category":"y","type_urls":["z"],"version":{},"type_descriptor":"q"}],"client_features":["a"],` +
@@ -205,7 +205,7 @@ func problemSays(t *testing.T, w *httptest.ResponseRecorder, what string) {
 }
 
 func TestRESTIsUnavailableUntilSettled(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(unsettled(service("web", hostA)))
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"v3": post(s.ServeRESTv3, pollBody("", "web")),
@@ -226,7 +226,7 @@ func register1(s *Server, service string) *httptest.ResponseRecorder {
 }
 
 func TestRegistration(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	v := varied()
 	v.Endpoints = v.Endpoints[:2]
 	s.Update(settled(v))
@@ -245,7 +245,7 @@ func TestRegistration(t *testing.T) {
 }
 
 func TestRESTClientIsListedByItsPolls(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 	post(s.ServeRESTv3, pollBody(version, "web"))
@@ -270,7 +270,7 @@ func TestRESTClientIsListedByItsPolls(t *testing.T) {
 
 func TestRESTClientsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := abrupt(Options{MaxClients: 4}) // half of them may poll
+		s := newWithoutDepartures(Options{MaxClients: 4}) // half of them may poll
 		s.Update(settled())
 		for _, c := range []struct {
 			name string
@@ -289,7 +289,7 @@ func TestRESTClientsAreBounded(t *testing.T) {
 
 func TestPollersAreLoggedOnceAndPollsAtDebug(t *testing.T) {
 	var log lines
-	s := abrupt(Options{Logger: log.logger()})
+	s := newWithoutDepartures(Options{Logger: log.logger()})
 	s.Update(settled())
 	for range 3 {
 		post(s.ServeRESTv3, pollBody("x", "web"))
@@ -319,7 +319,7 @@ func fuzzPoll(f *testing.F, typeURL string) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		s := abrupt(Options{})
+		s := newWithoutDepartures(Options{})
 		s.Update(settled(service("web", hostA)))
 		serve, req, err := s.ServeRESTv3, (*discoveryv3.DiscoveryRequest)(nil), error(nil)
 		if typeURL == typeV2 {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestResponsesAreCounted(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	w := post(s.ServeRESTv3, pollBody("", "web"))
 	version, _ := decodeV3(t, w)
@@ -17,7 +17,7 @@ func TestResponsesAreCounted(t *testing.T) {
 	if n, bytes := s.ResponseStats(); n != 1 || bytes == 0 {
 		t.Errorf("%d responses with %d bytes, want 1", n, bytes)
 	}
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -29,7 +29,7 @@ func TestResponsesAreCounted(t *testing.T) {
 }
 
 func TestMetricsSayWhatClientsAskFor(t *testing.T) {
-	s, snap := abrupt(Options{}), settled(service("api", hostA), service("web", hostA))
+	s, snap := newWithoutDepartures(Options{}), settled(service("api", hostA), service("web", hostA))
 	s.Update(snap)
 	post(s.ServeRESTv3, pollBody("", "web"))
 	post(s.ServeRESTv3, pollBody("", "unknown")) // has no series

@@ -17,7 +17,7 @@ import (
 )
 
 func TestStreamIsSilentUntilSettled(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(unsettled(service("web", hostA)))
 		c.subscribe("web", "nobody")
 		s.eventually(t, "subscribed", subscribed("nobody", "web"))
@@ -28,7 +28,7 @@ func TestStreamIsSilentUntilSettled(t *testing.T) {
 }
 
 func TestChangeIsPushedAndEqualContentIsNot(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -46,7 +46,7 @@ func TestChangeIsPushedAndEqualContentIsNot(t *testing.T) {
 }
 
 func TestShareThatIsDroppedIsPushedThoughEndpointsStay(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
@@ -61,7 +61,7 @@ func TestShareThatIsDroppedIsPushedThoughEndpointsStay(t *testing.T) {
 }
 
 func TestUnknownServiceIsEmptyUntilItExists(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled())
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web:"))
@@ -77,7 +77,7 @@ func TestServiceIsEmptiedOnlyByAnEmptyAssignment(t *testing.T) {
 		"without hosts": settled(service("web"), service("api", hostC)), "vanished": settled(service("api", hostC)),
 	} {
 		t.Run(how, func(t *testing.T) {
-			onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+			onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 				s.Update(settled(service("web", hostA, hostB), service("api", hostC)))
 				c.subscribe("web")
 				c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
@@ -91,7 +91,7 @@ func TestServiceIsEmptiedOnlyByAnEmptyAssignment(t *testing.T) {
 }
 
 func TestNACKIsNotAnsweredWithTheSameContent(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		first := next(t, c, "1", "web: "+hostA)
@@ -113,7 +113,7 @@ func TestNACKIsNotAnsweredWithTheSameContent(t *testing.T) {
 
 func TestSlowStreamReceivesTheLatestAndDelaysNoOther(t *testing.T) {
 	t.Parallel()
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		quick := openEDS(t, s.conn) // over the same connection
 		s.Update(settled(crowd(1_500, 1), service("web", hostA)))
 		c.subscribe("crowd") // and does not read: one assignment is larger than the window of a stream
@@ -209,7 +209,7 @@ func TestDeltaReconnectWithCurrentVersionsSendsNothing(t *testing.T) {
 }
 
 func TestWildcardGetsAllServices(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled())
 		c.subscribe("*")
 		c.ack(next(t, c, "1"))
@@ -268,7 +268,7 @@ func TestStreamSizeIsBounded(t *testing.T) {
 	}
 	for name, send := range cases {
 		t.Run(name, func(t *testing.T) {
-			onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+			onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 				send(c)
 				if _, err := c.recv(); status.Code(err) != codes.InvalidArgument {
 					t.Errorf("the stream ended with %v, want InvalidArgument", err)
@@ -319,7 +319,7 @@ func TestStreamThatEndsIsForgotten(t *testing.T) {
 }
 
 func TestClientIsListed(t *testing.T) {
-	onEachStream(t, func(t *testing.T, s *running, c subscriber) {
+	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		r := next(t, c, "1", "web: "+hostA)

@@ -59,7 +59,7 @@ func TestSubscriptionEqualsGoControlPlanes(t *testing.T) {
 }
 
 func TestStreamsWithTheSameNamesShareOneList(t *testing.T) {
-	s := abrupt(Options{})
+	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("a", hostA), service("b", hostA)))
 	var first *unique.Handle[string]
 	for transport := range transports {

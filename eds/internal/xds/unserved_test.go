@@ -8,16 +8,16 @@ import (
 
 func TestRoutesOfAnotherNameAreEmptyAndTheLogNamesTheRightOne(t *testing.T) {
 	var log lines
-	onEachRouter(t, Options{Logger: log.logger()}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{Logger: log.logger()}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.RoutesURL, "local_route")
-		if got := gets(t, c, routing.RoutesURL, "local_route"); len(got.hosts) > 0 {
+		if got := expectResponse(t, c, routing.RoutesURL, "local_route"); len(got.hosts) > 0 {
 			t.Errorf("it has routes for %q", got.hosts)
 		}
 		both := open()
 		both.ask(routing.RoutesURL, "local_route", routing.RoutesName)
-		if got := gets(t, both, routing.RoutesURL, "rollcall local_route"); len(got.hosts) == 0 {
+		if got := expectResponse(t, both, routing.RoutesURL, "rollcall local_route"); len(got.hosts) == 0 {
 			t.Error("the other one has no routes")
 		}
 	})
@@ -28,27 +28,27 @@ func TestRoutesOfAnotherNameAreEmptyAndTheLogNamesTheRightOne(t *testing.T) {
 
 // Envoy waits 15 s for what it is not answered about.
 func TestTypesThatAreNotServedAreAnsweredWhereEnvoyTakesAnAnswer(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *running, open func() router) {
+	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
 		c.ask(runtimeURL, "layer")
-		c.answer(gets(t, c, runtimeURL, "layer"), "") // which is not answered
+		c.answer(expectResponse(t, c, runtimeURL, "layer"), "") // which is not answered
 		c.ask(scopesURL)
-		c.answer(gets(t, c, scopesURL, ""), "")
+		c.answer(expectResponse(t, c, scopesURL, ""), "")
 		c.ask(sdsURL, "cert")
 		if _, delta := c.(deltaRouter); delta {
-			c.answer(gets(t, c, sdsURL, "-cert"), "")
+			c.answer(expectResponse(t, c, sdsURL, "-cert"), "")
 		}
 		c.ask("type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig", "filter") // Envoy would never start
 		c.ask(routing.ClusterURL)
-		gets(t, c, routing.ClusterURL, "shop")
+		expectResponse(t, c, routing.ClusterURL, "shop")
 	})
 }
 
 func TestRuntimeLayerThatIsAddedLaterIsAnswered(t *testing.T) {
 	r := sotwRouter{openADS(t, start(t, Options{}).conn)}
 	r.ask(runtimeURL, "layer")
-	r.answer(gets(t, r, runtimeURL, "layer"), "")
+	r.answer(expectResponse(t, r, runtimeURL, "layer"), "")
 	r.ask(runtimeURL, "layer", "another")
-	gets(t, r, runtimeURL, "layer another")
+	expectResponse(t, r, runtimeURL, "layer another")
 }

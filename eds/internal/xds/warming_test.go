@@ -17,7 +17,7 @@ func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
 	s.Update(settled(cart, shop))
 	c := deltaRouter{openDeltaADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
-	clusters := gets(t, c, routing.ClusterURL, "cart shop")
+	clusters := expectResponse(t, c, routing.ClusterURL, "cart shop")
 	c.answer(clusters, "")
 	c.subscribe("cart", "shop")
 	endpoints := next(t, c, "2", "cart: "+hostB, "shop: "+hostA)
@@ -25,7 +25,7 @@ func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
 	s.eventually(t, "acknowledged", acked("shop"))
 	shop.Policy = "random"
 	s.Update(settled(cart, shop))
-	c.answer(gets(t, c, routing.ClusterURL, "shop"), "")
+	c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
 	c.ack(next(t, c, "4", "shop: "+hostA))
 
 	again := deltaRouter{openDeltaADS(t, s.conn)} // with what it received of the cluster first
@@ -35,10 +35,10 @@ func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
 	}
 	versions["cart"], versions["shop"] = "1-1-0000000000000000", "1-1-0000000000000000"
 	must(t, again.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, InitialResourceVersions: versions}))
-	again.answer(gets(t, again, routing.ClusterURL, "cart shop"), "")
+	again.answer(expectResponse(t, again, routing.ClusterURL, "cart shop"), "")
 	shop.Policy = "maglev"
 	s.Update(settled(cart, shop))
-	gets(t, again, routing.ClusterURL, "shop")
+	expectResponse(t, again, routing.ClusterURL, "shop")
 	held := make(map[string]string)
 	for _, item := range endpoints.items {
 		name, version, _ := strings.Cut(item, "@")

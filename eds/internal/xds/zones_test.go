@@ -112,7 +112,7 @@ func TestClientFollowsTheScopeOfTheService(t *testing.T) {
 }
 
 func TestPollerReceivesTheEndpointsOfItsZoneFirst(t *testing.T) {
-	s := abrupt(Options{Near: zoneaware.Zone})
+	s := newWithoutDepartures(Options{Near: zoneaware.Zone})
 	body := func(version string) string {
 		return strings.Replace(pollBody(version, "web"), `"node":{`, `"node":{"locality":{"region":"us","zone":"a"},`, 1)
 	}
