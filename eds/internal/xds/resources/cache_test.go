@@ -7,21 +7,21 @@ import (
 )
 
 // emptyClient is a client that has nothing.
-type blank struct{}
+type emptyClient struct{}
 
-func (blank) MarkCurrent(uint64, []ledger.Item) {}
+func (emptyClient) MarkCurrent(uint64, []ledger.Item) {}
 
-func (blank) Advance(string, string, uint64) bool { return false }
+func (emptyClient) Advance(string, string, uint64) bool { return false }
 
-func (blank) SetDesired(ledger.Item, uint64) bool { return false }
+func (emptyClient) SetDesired(ledger.Item, uint64) bool { return false }
 
-func (blank) AckedSeq(string) uint64 { return 0 }
+func (emptyClient) AckedSeq(string) uint64 { return 0 }
 
-func (blank) Denied(string) string { return "" }
+func (emptyClient) Denied(string) string { return "" }
 
 // countingWatcher is a watcher that counts its notifications.
-func counted(all bool, names ...string) (*Watcher, WatchRequest, func(), *int) {
-	w := NewWatcher(blank{})
+func countingWatcher(all bool, names ...string) (*Watcher, WatchRequest, func(), *int) {
+	w := NewWatcher(emptyClient{})
 	w.Names = NamesOf(names)
 	n := new(int)
 	return w, WatchRequest{Add: names, All: all}, func() { *n++ }, n
@@ -35,7 +35,7 @@ func announce(c *Cache, settled bool, changed []*resource, gone []string) {
 
 func TestWatchIsNotifiedOnceForManyChanges(t *testing.T) {
 	c := NewCache(until(0), nil)
-	w, ask, notify, n := counted(false, "web")
+	w, ask, notify, n := countingWatcher(false, "web")
 	c.Watch(w, ask, notify)
 	announce(c, true, []*resource{mustEncode("web", hostA)}, nil)
 	announce(c, true, []*resource{mustEncode("web", hostB)}, nil)
@@ -57,7 +57,7 @@ func TestWatchIsNotifiedOnceForManyChanges(t *testing.T) {
 
 func TestDeltaChannelHasAtMostOneResponse(t *testing.T) {
 	c := NewCache(until(0), nil)
-	w, ask, notify, n := counted(false, "web")
+	w, ask, notify, n := countingWatcher(false, "web")
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify) // queues a response
 	for range 5 {
@@ -70,7 +70,7 @@ func TestDeltaChannelHasAtMostOneResponse(t *testing.T) {
 
 func TestStateOfTheWorldChannelIsNewWithEachWatch(t *testing.T) {
 	c := NewCache(until(0), nil)
-	w, ask, notify, n := counted(false, "web")
+	w, ask, notify, n := countingWatcher(false, "web")
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify)
 	c.Watch(w, WatchRequest{Fresh: true}, notify)
@@ -81,7 +81,7 @@ func TestStateOfTheWorldChannelIsNewWithEachWatch(t *testing.T) {
 
 func TestCancelClosesItsOwnWatchOnly(t *testing.T) {
 	c := NewCache(until(0), nil)
-	w, ask, notify, n := counted(false, "web")
+	w, ask, notify, n := countingWatcher(false, "web")
 	first := c.Watch(w, ask, notify)
 	first()
 	first()
@@ -101,9 +101,9 @@ func TestCancelClosesItsOwnWatchOnly(t *testing.T) {
 
 func TestChangeMarksOnlyStreamsThatAsked(t *testing.T) {
 	c := NewCache(until(0), nil)
-	web, askWeb, notifyWeb, nWeb := counted(false, "web")
-	api, askAPI, notifyAPI, nAPI := counted(false, "api")
-	all, askAll, notifyAll, nAll := counted(true)
+	web, askWeb, notifyWeb, nWeb := countingWatcher(false, "web")
+	api, askAPI, notifyAPI, nAPI := countingWatcher(false, "api")
+	all, askAll, notifyAll, nAll := countingWatcher(true)
 	c.Watch(web, askWeb, notifyWeb)
 	c.Watch(api, askAPI, notifyAPI)
 	c.Watch(all, askAll, notifyAll)

@@ -10,7 +10,7 @@ import (
 func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(DefaultDepartureTimeout)
-		w, ask, _, _ := counted(false, "web")
+		w, ask, _, _ := countingWatcher(false, "web")
 		var n atomic.Int32
 		notify := func() { n.Add(1) }
 		acked := func(rest time.Duration) {

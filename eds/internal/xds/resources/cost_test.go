@@ -53,7 +53,7 @@ func TestUpdateEncodesNothing(t *testing.T) {
 
 func TestManyChangesNotifyAStreamOnce(t *testing.T) {
 	c := NewCache(until(0), nil)
-	w, ask, notify, _ := counted(false, "web", "api")
+	w, ask, notify, _ := countingWatcher(false, "web", "api")
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify)
 	c.Collect(w, false)

@@ -33,11 +33,11 @@ type server struct {
 
 // start returns a server of which no client was ever sent anything.
 func start(farewell time.Duration) *server {
-	return remember(farewell, 0, slog.New(slog.DiscardHandler))
+	return startWithPriors(farewell, 0, slog.New(slog.DiscardHandler))
 }
 
 // startWithPriors is like start, but honours the priors of clients for the given time.
-func remember(farewell, priors time.Duration, logger *slog.Logger) *server {
+func startWithPriors(farewell, priors time.Duration, logger *slog.Logger) *server {
 	s := &server{cache: NewCache(until(priors), logger), ledger: ledger.New(100, 100)}
 	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, Farewell: farewell})
 	return s

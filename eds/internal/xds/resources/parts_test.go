@@ -22,13 +22,13 @@ import (
 )
 
 // apertureServer is a server whose clients receive parts of one service.
-type sharing struct {
+type apertureServer struct {
 	*Publisher
-	clients []*taker
+	clients []*partClient
 }
 
 // partClient simulates a stream and its client.
-type taker struct {
+type partClient struct {
 	*Watcher
 	account  *ledger.Account
 	notified atomic.Bool
@@ -37,23 +37,23 @@ type taker struct {
 	received int
 }
 
-func share(t *testing.T, opts PublisherOptions, service registry.Service) *sharing {
+func share(t *testing.T, opts PublisherOptions, service registry.Service) *apertureServer {
 	opts.Logger, opts.Farewell = slog.New(slog.DiscardHandler), DefaultDepartureTimeout
 	opts.Cache, opts.Ledger = NewCache(until(0), opts.Logger), ledger.New(1000, 10)
-	s := &sharing{Publisher: NewPublisher(opts)}
+	s := &apertureServer{Publisher: NewPublisher(opts)}
 	t.Cleanup(s.Close)
 	s.Update(settled(service))
 	return s
 }
 
 // join connects so many clients in a zone.
-func (s *sharing) join(n int, zone string, alter ...func(*taker)) {
+func (s *apertureServer) join(n int, zone string, alter ...func(*partClient)) {
 	for range n {
 		node := fmt.Sprint("envoy-", len(s.clients))
 		account, _ := s.Ledger.Open(ledger.TransportEDS, "10.9.0.1:1", time.Now())
 		s.Ledger.RecordRequest(account, node, false, time.Now())
 		account.Acks.Subscribe([]string{"crowd"})
-		c := &taker{Watcher: NewWatcher(&account.Acks), account: account}
+		c := &partClient{Watcher: NewWatcher(&account.Acks), account: account}
 		c.Names, c.Who, c.At = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
 		for _, f := range alter {
 			f(c)
@@ -64,10 +64,10 @@ func (s *sharing) join(n int, zone string, alter ...func(*taker)) {
 	s.settle()
 }
 
-func (c *taker) wake() { c.notified.Store(true) }
+func (c *partClient) wake() { c.notified.Store(true) }
 
 // leave disconnects the last n.
-func (s *sharing) leave(n int) {
+func (s *apertureServer) leave(n int) {
 	for _, c := range s.clients[len(s.clients)-n:] {
 		s.Cache.RemoveWatcher(c.Watcher)
 		s.Ledger.Close(c.account, false, time.Now())
@@ -77,7 +77,7 @@ func (s *sharing) leave(n int) {
 }
 
 // step has a client receive and acknowledge what there is for it, and reports whether there was something.
-func (s *sharing) step(c *taker) bool {
+func (s *apertureServer) step(c *partClient) bool {
 	if c.hangs || !c.notified.Swap(false) {
 		return false
 	}
@@ -92,7 +92,7 @@ func (s *sharing) step(c *taker) bool {
 }
 
 // settle has the clients do so until there is nothing left, which takes less time than a farewell.
-func (s *sharing) settle() {
+func (s *apertureServer) settle() {
 	for busy := true; busy; {
 		time.Sleep(2 * ackDebounce)
 		synctest.Wait()
@@ -104,22 +104,24 @@ func (s *sharing) settle() {
 }
 
 // change serves a service, and returns the clients that receive something for it.
-func (s *sharing) change(service registry.Service) (concerned []*taker) {
+func (s *apertureServer) change(service registry.Service) (concerned []*partClient) {
 	for _, c := range s.clients {
 		c.received = 0
 	}
 	s.Update(settled(service))
 	s.settle()
-	return slices.DeleteFunc(slices.Clone(s.clients), func(c *taker) bool { return c.received == 0 })
+	return slices.DeleteFunc(slices.Clone(s.clients), func(c *partClient) bool { return c.received == 0 })
 }
 
-func (c *taker) holds(addr netip.AddrPort) bool { return (&partEndpoints{c.has.Endpoints}).Has(addr) }
-
-func (s *sharing) holders(addr netip.AddrPort) []*taker {
-	return slices.DeleteFunc(slices.Clone(s.clients), func(c *taker) bool { return !c.holds(addr) })
+func (c *partClient) holds(addr netip.AddrPort) bool {
+	return (&partEndpoints{c.has.Endpoints}).Has(addr)
 }
 
-func (s *sharing) sizes() (least, most int) {
+func (s *apertureServer) holders(addr netip.AddrPort) []*partClient {
+	return slices.DeleteFunc(slices.Clone(s.clients), func(c *partClient) bool { return !c.holds(addr) })
+}
+
+func (s *apertureServer) sizes() (least, most int) {
 	least = len(s.clients[0].has.Endpoints)
 	for _, c := range s.clients {
 		least, most = min(least, len(c.has.Endpoints)), max(most, len(c.has.Endpoints))
@@ -224,7 +226,7 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25}, crowd(100, 1))
 		s.join(1, "")
-		s.join(199, "", func(c *taker) { c.account.Acks.SetAccessCheck(func(string) string { return "denied" }) })
+		s.join(199, "", func(c *partClient) { c.account.Acks.SetAccessCheck(func(string) string { return "denied" }) })
 		if n := len(s.clients[0].has.Endpoints); n != 100 {
 			t.Errorf("the only client that may read it has %d endpoints", n)
 		}
@@ -242,8 +244,8 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 func TestClientThatChoosesByFurtherTagsHasAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, crowd(100, 1))
-		s.join(1, "", func(c *taker) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "version"}) })
-		s.join(200, "", func(c *taker) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
+		s.join(1, "", func(c *partClient) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "version"}) })
+		s.join(200, "", func(c *partClient) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
 		if further, known := len(s.clients[0].has.Endpoints), len(s.clients[1].has.Endpoints); further != 100 || known != 25 {
 			t.Errorf("it has %d endpoints and the others %d, want 100 and 25", further, known)
 		}

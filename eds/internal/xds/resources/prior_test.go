@@ -26,23 +26,23 @@ func five(n int) registry.Service {
 }
 
 // versionOfFive returns the version of five(n).
-func held(n int) string {
+func versionOfFive(n int) string {
 	return assignment.New("web", assignment.WrapEndpoints(five(n).Endpoints), nil).Version()
 }
 
 // withNewServer runs a test in virtual time, with a server that has just started.
-func remembering(t *testing.T, f func(s *server, log *bytes.Buffer)) {
+func withNewServer(t *testing.T, f func(s *server, log *bytes.Buffer)) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		s := remember(0, priorsTest, slog.New(slog.NewTextHandler(&log, nil)))
+		s := startWithPriors(0, priorsTest, slog.New(slog.NewTextHandler(&log, nil)))
 		defer s.Close()
 		f(s, &log)
 	})
 }
 
 // connectWithPrior opens a stream with a prior, and counts its responses.
-func arrive(s *server, ch WatchRequest, names ...string) *atomic.Int32 {
-	w, _, _, _ := counted(false, names...)
+func connectWithPrior(s *server, ch WatchRequest, names ...string) *atomic.Int32 {
+	w, _, _, _ := countingWatcher(false, names...)
 	n := new(atomic.Int32)
 	ch.Add = names
 	s.cache.Watch(w, ch, func() { n.Add(1) })
@@ -58,9 +58,9 @@ var priorsIn = map[string]func(version string) WatchRequest{
 func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
 	for name, prior := range priorsIn {
 		t.Run(name, func(t *testing.T) {
-			remembering(t, func(s *server, _ *bytes.Buffer) {
+			withNewServer(t, func(s *server, _ *bytes.Buffer) {
 				s.Update(settled())
-				answers := arrive(s, prior(held(5)), "web")
+				answers := connectWithPrior(s, prior(versionOfFive(5)), "web")
 				for n := range 5 {
 					s.Update(settled(five(n)))
 					time.Sleep(time.Second)
@@ -82,20 +82,20 @@ func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
 
 func TestPriorEndsTenSecondsAfterTheStart(t *testing.T) {
 	for name, prior := range priorsIn {
-		for _, version := range []string{held(5), "1-999999999-0123456789abcdef", "0123456789abcdef", "of another server"} {
+		for _, version := range []string{versionOfFive(5), "1-999999999-0123456789abcdef", "0123456789abcdef", "of another server"} {
 			t.Run(name+" "+version, func(t *testing.T) {
-				remembering(t, func(s *server, log *bytes.Buffer) {
+				withNewServer(t, func(s *server, log *bytes.Buffer) {
 					s.Update(settled(five(2)))
 					time.Sleep(4 * time.Second)
-					first := arrive(s, prior(version), "web")
+					first := connectWithPrior(s, prior(version), "web")
 					time.Sleep(5900 * time.Millisecond)
-					again := arrive(s, prior(version), "web") // its stream broke
+					again := connectWithPrior(s, prior(version), "web") // its stream broke
 					synctest.Wait()
 					if first.Load()+again.Load() != 0 {
 						t.Error("answered too early")
 					}
 					time.Sleep(200 * time.Millisecond)
-					late := arrive(s, prior(version), "web")
+					late := connectWithPrior(s, prior(version), "web")
 					synctest.Wait()
 					if first.Load() != 1 || again.Load() != 1 || late.Load() != 1 {
 						t.Errorf("answered %d, %d and %d times, want each once", first.Load(), again.Load(), late.Load())
@@ -120,21 +120,21 @@ func TestClientIsAnsweredAtOnce(t *testing.T) {
 		known   registry.Service
 	}{
 		{"that holds nothing", "", five(2)},
-		{"that holds as much", held(2), five(2)},
-		{"that holds less", held(1), five(2)},
+		{"that holds as much", versionOfFive(2), five(2)},
+		{"that holds less", versionOfFive(1), five(2)},
 		{"that holds the same by an older version", "0123456789abcdef", registry.Service{}},
-		{"that holds one that is proven dead", held(5), fewer},
-		{"that holds one that has left", held(5), left},
-		{"that an operator's pin decides about", held(5), registry.Service{Name: "web", Mode: "pin", Endpoints: five(1).Endpoints}},
+		{"that holds one that is proven dead", versionOfFive(5), fewer},
+		{"that holds one that has left", versionOfFive(5), left},
+		{"that an operator's pin decides about", versionOfFive(5), registry.Service{Name: "web", Mode: "pin", Endpoints: five(1).Endpoints}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			remembering(t, func(s *server, _ *bytes.Buffer) {
+			withNewServer(t, func(s *server, _ *bytes.Buffer) {
 				if tt.known.Name == "" {
 					tt.known = five(2)
-					_, tt.version, _ = assignment.ParseVersion(held(2))
+					_, tt.version, _ = assignment.ParseVersion(versionOfFive(2))
 				}
 				s.Update(settled(tt.known))
-				answers := arrive(s, priorsIn["state of the world"](tt.version), "web")
+				answers := connectWithPrior(s, priorsIn["state of the world"](tt.version), "web")
 				synctest.Wait()
 				if answers.Load() != 1 {
 					t.Errorf("answered %d times, want once", answers.Load())
@@ -146,9 +146,9 @@ func TestClientIsAnsweredAtOnce(t *testing.T) {
 
 // The version that a stream came with does not cover the names that it adds later.
 func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
-	remembering(t, func(s *server, _ *bytes.Buffer) {
-		w, _, notify, answers := counted(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Due: true, Prior: held(5)}, notify)
+	withNewServer(t, func(s *server, _ *bytes.Buffer) {
+		w, _, notify, answers := countingWatcher(false, "web")
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Due: true, Prior: versionOfFive(5)}, notify)
 		other := five(5)
 		other.Name = "other"
 		w.Names = NamesOf([]string{"other", "web"})
@@ -170,9 +170,9 @@ func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 
 // A client that unsubscribed from a service and subscribes again has nothing of it.
 func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
-	remembering(t, func(s *server, _ *bytes.Buffer) {
-		w, _, notify, answers := counted(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
+	withNewServer(t, func(s *server, _ *bytes.Buffer) {
+		w, _, notify, answers := countingWatcher(false, "web")
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Priors: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
 		s.cache.Watch(w, WatchRequest{Remove: []string{"web"}}, notify)
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}}, notify)
 		s.Update(settled(five(5)))
@@ -184,12 +184,12 @@ func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 }
 
 func TestDeltaClientIsAnsweredAboutItsOtherServices(t *testing.T) {
-	remembering(t, func(s *server, _ *bytes.Buffer) {
+	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		other := five(1)
 		other.Name = "other"
 		s.Update(settled(other))
-		w, _, notify, answers := counted(false, "other", "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, Priors: true, Initial: map[string]string{"web": held(5)}}, notify)
+		w, _, notify, answers := countingWatcher(false, "other", "web")
+		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, Priors: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
 		if *answers != 1 {
 			t.Fatal("not answered about a service that it holds nothing of")
 		}
