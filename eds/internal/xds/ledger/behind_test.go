@@ -9,7 +9,7 @@ import (
 func TestBehindCountsWhatClientsShowAsBehind(t *testing.T) {
 	l := New(100, 10)
 	for i, node := range []string{"a", "b", "c"} {
-		c := following(l, node, 1)
+		c := subscribedClient(l, node, 1)
 		c.Acks.RecordSent(Response{Nonce: "2", Seq: 2, Items: []Item{{Name: "web", Version: "2"}, {Name: node, Version: "2"}}}, false)
 		if i == 0 {
 			c.Acks.Ack("2")

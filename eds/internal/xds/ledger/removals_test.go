@@ -11,7 +11,7 @@ import (
 )
 
 // subscribedClient returns a client of "web" that has acknowledged one push.
-func following(l *Ledger, node string, seq uint64) *Account {
+func subscribedClient(l *Ledger, node string, seq uint64) *Account {
 	c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 	l.RecordRequest(c, node, false, time.Now())
 	c.Acks.Subscribe([]string{"web"})
@@ -33,14 +33,14 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 			l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id, In: true}}}})
 			var clients []*Account
 			for i := range 41 {
-				clients = append(clients, following(l, fmt.Sprintf("edge-%d", i), 1))
+				clients = append(clients, subscribedClient(l, fmt.Sprintf("edge-%d", i), 1))
 			}
 			l.RecordPush(2, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id}}}})
 			time.Sleep(3 * time.Millisecond)
 			for _, c := range clients[1:] {
 				acknowledge(c, 2)
 			}
-			following(l, "a client that came later", 2)
+			subscribedClient(l, "a client that came later", 2)
 			l.RecordPush(3, []Publication{{Service: "web", Changes: []Change{{Addr: addr, Out: true}}}})
 			time.Sleep(slowest - 3*time.Millisecond)
 			if slowest < measurementTimeout {
@@ -78,7 +78,7 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 			for _, c := range clients {
 				acknowledge(c, uint64(seq+1))
 			}
-			clients = append(clients, following(l, "a client that came later", uint64(seq+1)))
+			clients = append(clients, subscribedClient(l, "a client that came later", uint64(seq+1)))
 			time.Sleep(minReportDelay)
 			got := l.Changes(time.Now())
 			if change.Out { // it was out of service before

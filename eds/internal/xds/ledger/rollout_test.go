@@ -8,20 +8,20 @@ import (
 )
 
 // pushEndpoint records a push that adds an endpoint to a service.
-func served(l *Ledger, service string, seq uint64) {
+func pushEndpoint(l *Ledger, service string, seq uint64) {
 	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(seq)}), 80)
 	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, In: true}}}})
 }
 
 func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
 	l := New(100, 10)
-	served(l, "web", 1)
+	pushEndpoint(l, "web", 1)
 	var clients []*Account
 	for i := range 8 {
-		clients = append(clients, following(l, fmt.Sprintf("edge-%d", i), 1))
+		clients = append(clients, subscribedClient(l, fmt.Sprintf("edge-%d", i), 1))
 	}
-	served(l, "web", 2)
-	served(l, "other", 3)
+	pushEndpoint(l, "web", 2)
+	pushEndpoint(l, "other", 3)
 	acknowledge(clients[3], 2)
 	got := l.Rollout("web")
 	if want := []string{"edge-0", "edge-1", "edge-2", "edge-4", "edge-5"}; got.Push != 2 || got.Have != 1 || got.Of != 8 || !slices.Equal(got.Behind, want) {
@@ -40,8 +40,8 @@ func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
 
 func TestServicesThatChangedAfterAPushAreListed(t *testing.T) {
 	l := New(100, 10)
-	served(l, "web", 1)
-	served(l, "other", 2)
+	pushEndpoint(l, "web", 1)
+	pushEndpoint(l, "other", 2)
 	l.RecordPush(3, nil)
 	for after, want := range [][]string{{"other", "web"}, {"other"}, nil, nil} {
 		got, last := l.ChangedSince(uint64(after))
@@ -58,10 +58,10 @@ func BenchmarkRollout(b *testing.B) {
 	names := make([]string, 1000)
 	for i := range names {
 		names[i] = fmt.Sprintf("service-%04d", i)
-		served(l, names[i], uint64(i+1))
+		pushEndpoint(l, names[i], uint64(i+1))
 	}
 	for i := range 1000 {
-		following(l, fmt.Sprint("edge-", i), 1).Acks.Subscribe(names)
+		subscribedClient(l, fmt.Sprint("edge-", i), 1).Acks.Subscribe(names)
 	}
 	b.Run("one service", func(b *testing.B) {
 		for i := 0; b.Loop(); i++ {
