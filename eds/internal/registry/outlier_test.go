@@ -129,7 +129,7 @@ func TestClientsCannotTakeOutMostOfAService(t *testing.T) {
 		7s d dead
 		want served ab`, believing)
 	s := play(t, "a join and a good\n1s a fail\nwant served a\nwant a lying", believing)
-	if got := s.snap.Services[0].Endpoints[0].describeState(); !strings.HasSuffix(got, "kept in service, since too many endpoints of its service are failing") {
+	if got := s.snap.Services[0].Endpoints[0].describeState(); !strings.HasSuffix(got, "kept in service, because too many endpoints of its service are failing") {
 		t.Errorf("it is said that %s", got)
 	}
 }
