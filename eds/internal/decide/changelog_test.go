@@ -15,15 +15,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// told are the lines that a narrator writes, without time.
-type told struct {
+// logRecorder are the lines that a narrator writes, without time.
+type logRecorder struct {
 	changeLogger
 	log    bytes.Buffer
 	before *registry.Snapshot
 }
 
-func newTold() *told {
-	n := &told{before: &registry.Snapshot{Settled: true}}
+func newLogRecorder() *logRecorder {
+	n := &logRecorder{before: &registry.Snapshot{Settled: true}}
 	n.changeLogger = changeLogger{probeRound: 3 * time.Second, pendingGuards: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
@@ -36,7 +36,7 @@ func newTold() *told {
 }
 
 // of returns what is logged when the service has become s, and when it is to be asked again.
-func (n *told) of(at time.Time, s registry.Service) (log string, due time.Time) {
+func (n *logRecorder) of(at time.Time, s registry.Service) (log string, due time.Time) {
 	n.log.Reset()
 	s.Name = "web"
 	now := &registry.Snapshot{Settled: true, Services: []registry.Service{s}}
@@ -51,7 +51,7 @@ func TestGuardIsLoggedWithItsNumberAtTheEndOfTheRound(t *testing.T) {
 		{}:                          `level=ERROR msg="guard active: most endpoints of the service stopped answering at once; keeping them in service" service=web kept=3 of=4 release="rollcall guards release web"` + "\n",
 		began.Add(10 * time.Minute): "until=2001-09-09T01:56:40.000Z service=web kept=3 of=4",
 	} {
-		n := newTold()
+		n := newLogRecorder()
 		endpoints := make([]*registry.Endpoint, 4)
 		for i := range endpoints {
 			endpoints[i] = &registry.Endpoint{}
@@ -73,7 +73,7 @@ func TestRemovedEndpointIsLoggedWithTheCauseAndTheLastOneAsAWarning(t *testing.T
 	endpoint := func(port uint16, state string, served bool) *registry.Endpoint {
 		return &registry.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)}, Source: registry.Gossip, State: state, Served: served}
 	}
-	n := newTold()
+	n := newLogRecorder()
 	one, two := endpoint(1, registry.StateHealthy, true), endpoint(2, registry.StateHealthy, true)
 	n.of(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{one, two}})
 	drained := endpoint(1, registry.StateHealthy, false)
@@ -92,7 +92,7 @@ func TestRemovedEndpointIsLoggedWithTheCauseAndTheLastOneAsAWarning(t *testing.T
 }
 
 func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
-	n := newTold()
+	n := newLogRecorder()
 	at := time.Unix(1e9, 0)
 	decided := func(conflicts ...route.Conflict) string {
 		n.log.Reset()
@@ -124,7 +124,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 }
 
 func TestEndpointsThatFailRequestsAreLogged(t *testing.T) {
-	n := newTold()
+	n := newLogRecorder()
 	doubt := registry.Outlier{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Zone: fleet.Locality{Region: "eu", Zone: "b"}}
 	for _, tt := range []struct {
 		doubts []registry.Outlier

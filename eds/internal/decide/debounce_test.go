@@ -12,18 +12,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/debounce"
 )
 
-// restless is a pool that says that it has changed.
-type restless struct {
-	crowd
+// busyPool is a pool that says that it has changed.
+type busyPool struct {
+	largePool
 	changed chan struct{}
 	urgent  chan struct{}
 }
 
-func (r *restless) Urgent() <-chan struct{} { return r.urgent }
+func (r *busyPool) Urgent() <-chan struct{} { return r.urgent }
 
-func (r *restless) Changed() <-chan struct{} { return r.changed }
+func (r *busyPool) Changed() <-chan struct{} { return r.changed }
 
-func (r *restless) change() {
+func (r *busyPool) change() {
 	select {
 	case r.changed <- struct{}{}:
 	default:
@@ -36,7 +36,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)
-		p := &restless{changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
+		p := &busyPool{changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 		var at []time.Time
 		l := newLoop(t, Options{Pool: p, Prober: p, Overrides: store,
 			Feed: NewFeed(func(*registry.Snapshot) { at = append(at, time.Now()) })}, nil)

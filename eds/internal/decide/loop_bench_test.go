@@ -16,14 +16,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// crowd is a pool of many, and probes that found all of them good.
-type crowd struct {
+// largePool is a pool of many, and probes that found all of them good.
+type largePool struct {
 	members  []*fleet.Member
 	evidence map[probe.Key]probe.Evidence
 }
 
-func newCrowd(n int) *crowd {
-	c := &crowd{evidence: make(map[probe.Key]probe.Evidence)}
+func newLargePool(n int) *largePool {
+	c := &largePool{evidence: make(map[probe.Key]probe.Evidence)}
 	for i := range n {
 		m := fleet.Member{ID: uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i)), Role: fleet.RoleUpstream, Liveness: fleet.Alive, Service: "myservice",
 			Gossip:   netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), 7946),
@@ -36,25 +36,25 @@ func newCrowd(n int) *crowd {
 	return c
 }
 
-func (c *crowd) Members() []*fleet.Member               { return c.members }
-func (c *crowd) Evidence() map[probe.Key]probe.Evidence { return c.evidence }
-func (*crowd) Revision() uint64                         { return 1 }
-func (*crowd) Changed() <-chan struct{}                 { return nil }
-func (*crowd) Urgent() <-chan struct{}                  { return nil }
-func (*crowd) Joined() <-chan struct{}                  { return nil }
-func (*crowd) Watch([]*probe.Target)                    {}
-func (*crowd) ResumedAt() time.Time                     { return time.Time{} }
-func (*crowd) PausedSince(time.Time) bool               { return false }
-func (*crowd) Refresh()                                 {}
-func (*crowd) Refreshed() time.Time                     { return time.Time{} }
+func (c *largePool) Members() []*fleet.Member               { return c.members }
+func (c *largePool) Evidence() map[probe.Key]probe.Evidence { return c.evidence }
+func (*largePool) Revision() uint64                         { return 1 }
+func (*largePool) Changed() <-chan struct{}                 { return nil }
+func (*largePool) Urgent() <-chan struct{}                  { return nil }
+func (*largePool) Joined() <-chan struct{}                  { return nil }
+func (*largePool) Watch([]*probe.Target)                    {}
+func (*largePool) ResumedAt() time.Time                     { return time.Time{} }
+func (*largePool) PausedSince(time.Time) bool               { return false }
+func (*largePool) Refresh()                                 {}
+func (*largePool) Refreshed() time.Time                     { return time.Time{} }
 
 // BenchmarkOneOfManyChanges is what the loop does after one of 10,000 members
 // announced another weight, up to what streams encode.
 func BenchmarkOneOfManyChanges(b *testing.B) {
 	store := newStore(b, databasetest.New(b))
 	const members = 10_000
-	before := heap()
-	c := newCrowd(members)
+	before := heapInUse()
+	c := newLargePool(members)
 	l := newLoop(b, Options{Pool: c, Prober: c, Overrides: store,
 		Feed: NewFeed(xds.New(xds.Options{}).Update)}, c.members)
 	b.ReportAllocs()
@@ -67,12 +67,12 @@ func BenchmarkOneOfManyChanges(b *testing.B) {
 		b.StartTimer()
 		l.decide()
 	}
-	b.ReportMetric(float64(heap()-before)/members, "B/member")
+	b.ReportMetric(float64(heapInUse()-before)/members, "B/member")
 	runtime.KeepAlive(l)
 }
 
-// heap is what is in use, in bytes.
-func heap() int64 {
+// heapInUse is what is in use, in bytes.
+func heapInUse() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

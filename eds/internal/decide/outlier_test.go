@@ -2,9 +2,9 @@ package decide
 
 import "github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 
-// quietClients say nothing of any endpoint.
-type quietClients struct{}
+// noOutliers say nothing of any endpoint.
+type noOutliers struct{}
 
-func (quietClients) Verdicts() map[string][]loadstats.Verdict { return nil }
+func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }
 
-func (quietClients) Changed() <-chan struct{} { return nil }
+func (noOutliers) Changed() <-chan struct{} { return nil }

@@ -17,7 +17,7 @@ import (
 func BenchmarkPreview(b *testing.B) {
 	store := newStore(b, databasetest.New(b))
 	const members = 10_000
-	c := newCrowd(members)
+	c := newLargePool(members)
 	discovery := xds.New(xds.Options{})
 	l := newLoop(b, Options{Pool: c, Prober: c, Overrides: store,
 		Feed: NewFeed(func(s *registry.Snapshot) { settled := *s; settled.Settled = true; discovery.Update(&settled) })}, c.members)

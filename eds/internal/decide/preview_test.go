@@ -19,7 +19,7 @@ func TestPreviewIsTheSnapshotThatFollowsTheWrite(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)
-		p := &restless{crowd: *newCrowd(20)}
+		p := &busyPool{largePool: *newLargePool(20)}
 		p.members[7].Protocol = fleet.ProtocolH2
 		published := 0
 		l := newLoop(t, Options{Pool: p, Prober: p, Overrides: store,

@@ -18,10 +18,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// speakers is a service whose members speak two protocols, and an EDS server that restarts. A probe
+// protocolFleet is a service whose members speak two protocols, and an EDS server that restarts. A probe
 // tells the truth, a moment after the endpoint became a target.
-type speakers struct {
-	crowd
+type protocolFleet struct {
+	largePool
 	store    *override.Store
 	all      []*fleet.Member // that there will ever be
 	next     int             // of them
@@ -30,8 +30,8 @@ type speakers struct {
 	loop     *Loop
 }
 
-func newSpeakers(store *override.Store) *speakers {
-	s := &speakers{store: store, truth: make(map[uuid.UUID]probe.Verdict)}
+func newProtocolFleet(store *override.Store) *protocolFleet {
+	s := &protocolFleet{store: store, truth: make(map[uuid.UUID]probe.Verdict)}
 	for i := range 25 {
 		addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(8000+i))
 		s.all = append(s.all, &fleet.Member{
@@ -42,9 +42,9 @@ func newSpeakers(store *override.Store) *speakers {
 	return s
 }
 
-func (s *speakers) Revision() uint64 { s.revision++; return s.revision }
+func (s *protocolFleet) Revision() uint64 { s.revision++; return s.revision }
 
-func (s *speakers) Watch(targets []*probe.Target) {
+func (s *protocolFleet) Watch(targets []*probe.Target) {
 	before := s.evidence
 	s.evidence = make(map[probe.Key]probe.Evidence)
 	for _, t := range targets {
@@ -53,7 +53,7 @@ func (s *speakers) Watch(targets []*probe.Target) {
 }
 
 // pass lets probes happen and the server settle, which it does not where none answers.
-func (s *speakers) pass() *registry.Snapshot {
+func (s *protocolFleet) pass() *registry.Snapshot {
 	for i := 0; i < 4 || i < 15 && !s.loop.Snapshot().Settled; i++ {
 		s.loop.decide()
 		for key := range s.evidence {
@@ -68,7 +68,7 @@ func (s *speakers) pass() *registry.Snapshot {
 }
 
 // start starts the server, which remembers what it served.
-func (s *speakers) start(t *testing.T) {
+func (s *protocolFleet) start(t *testing.T) {
 	past := registry.PriorStates{}
 	if s.loop != nil {
 		for id := range s.loop.Snapshot().InService() {
@@ -81,7 +81,7 @@ func (s *speakers) start(t *testing.T) {
 }
 
 // join adds a member, which speaks a protocol and answers as truth says.
-func (s *speakers) join(protocol string, truth probe.Verdict) {
+func (s *protocolFleet) join(protocol string, truth probe.Verdict) {
 	m := s.all[s.next]
 	s.next++
 	m.Protocol, m.Started, m.Since = protocol, time.Now(), time.Now()
@@ -90,7 +90,7 @@ func (s *speakers) join(protocol string, truth probe.Verdict) {
 }
 
 // change replaces the i-th member.
-func (s *speakers) change(i int, edit func(*fleet.Member)) {
+func (s *protocolFleet) change(i int, edit func(*fleet.Member)) {
 	m := *s.members[i]
 	edit(&m)
 	m.Revision++
@@ -99,7 +99,7 @@ func (s *speakers) change(i int, edit func(*fleet.Member)) {
 	s.members[i] = &m
 }
 
-func (s *speakers) String() (text string) {
+func (s *protocolFleet) String() (text string) {
 	served := s.loop.Snapshot().InService()
 	for _, m := range s.members {
 		text += fmt.Sprintf("%x protocol=%q %s %s truth=%q served=%t\n", m.ID[15], m.Protocol, m.Liveness, m.Endpoint.Health, s.truth[m.ID], served[m.ID])
@@ -116,7 +116,7 @@ type event struct {
 }
 
 // happen returns the member that an event is about.
-func (s *speakers) happen(t *testing.T, e event) (about uuid.UUID) {
+func (s *protocolFleet) happen(t *testing.T, e event) (about uuid.UUID) {
 	switch {
 	case e.What == "restart":
 		s.start(t)
@@ -135,7 +135,7 @@ func (s *speakers) happen(t *testing.T, e event) (about uuid.UUID) {
 }
 
 // working returns the members that are in service and work, and whether there is any that works.
-func (s *speakers) working(snap *registry.Snapshot) (serve map[uuid.UUID]bool, any bool) {
+func (s *protocolFleet) working(snap *registry.Snapshot) (serve map[uuid.UUID]bool, any bool) {
 	serve = snap.InService()
 	for _, m := range s.members {
 		works := s.truth[m.ID] == probe.Good && m.Endpoint.Health == fleet.Healthy
@@ -161,7 +161,7 @@ func TestNoMemberTakesAWorkingEndpointOfAnotherProtocolOutOfService(t *testing.T
 		}), 1, 25).Draw(r, "events")
 		failure := ""
 		synctest.Test(t, func(t *testing.T) {
-			s := newSpeakers(store)
+			s := newProtocolFleet(store)
 			s.start(t)
 			var worked map[uuid.UUID]bool // after the event before
 			for i, e := range events {
@@ -194,7 +194,7 @@ func TestOperatorWhoDrainsTheLastEndpointOfAProtocolHasTheOthersTakeOver(t *test
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)
-		s := newSpeakers(store)
+		s := newProtocolFleet(store)
 		s.start(t)
 		for _, protocol := range []string{"", fleet.ProtocolH2, fleet.ProtocolH2} {
 			s.join(protocol, probe.Good)
