@@ -159,15 +159,15 @@ func TestServiceWithAKeyIsServedFromItsHoldersOnly(t *testing.T) {
 		want string
 	}{
 		{"signed", good, ""},
-		{"changed after it was signed", changed, "by none of its 2 keys"},
+		{"changed after it was signed", changed, "matches none of its 2 keys"},
 		{"signed again", good, ""},
-		{"claims a route after it was signed", routed, "by none of its 2 keys"},
+		{"claims a route after it was signed", routed, "matches none of its 2 keys"},
 		{"signed once more", good, ""},
-		{"speaks HTTP/2 after it was signed", speaks, "by none of its 2 keys"},
+		{"speaks HTTP/2 after it was signed", speaks, "matches none of its 2 keys"},
 		{"signed with the next key", sign(member(2), nextKey), ""},
 		{"not signed", member(3), "--service-key"},
-		{"signed by a stranger", sign(member(4), stranger), "by none of its 2 keys"},
-		{"another's signature", stolen, "by none of its 2 keys"},
+		{"signed by a stranger", sign(member(4), stranger), "matches none of its 2 keys"},
+		{"another's signature", stolen, "matches none of its 2 keys"},
 		{"another service, which is free", member(5, func(m *fleet.Member) { m.Service = "users" }), ""},
 	} {
 		r := g.Admit([]*fleet.Member{new(c.m)})

@@ -152,7 +152,7 @@ func TestRegistrationOfAServiceWithAKeyIsRefusedBeforeItCounts(t *testing.T) {
 		service string
 		named   bool
 		want    string
-	}{{"pay", true, ""}, {"pay", false, "name the service"}, {"shop", false, ""}, {"collector", true, "collector"}} {
+	}{{"pay", true, ""}, {"pay", false, "add the service"}, {"shop", false, ""}, {"collector", true, "collector"}} {
 		if got := a.RefusalReason(tt.service, fleet.Registered{By: "alice", Named: tt.named}); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: %q", tt, got)
 		}
