@@ -16,7 +16,7 @@ import (
 // memStream is a stream to a member: its gossip port answers as an endpoint does.
 type memStream struct{ net.Conn }
 
-func (s *stage) stream(ctx context.Context, t Target) (Stream, error) {
+func (s *testbed) stream(ctx context.Context, t Target) (Stream, error) {
 	if t.Path == "old" {
 		return nil, fmt.Errorf("%w: it is an old one", ErrNoStream)
 	}
@@ -69,7 +69,7 @@ func TestRulesOfStreams(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStage(t, 1, 0)
+				s := newTestbed(t, 1, 0)
 				defer s.stop()
 				behind(&s.targets[0])
 				s.watch(s.targets...)
@@ -119,7 +119,7 @@ func (s stuckStream) Ask() error {
 // Members that read nothing of their streams do not delay others.
 func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
 	const stuck = 30
-	inVirtualTime(t, 1+stuck, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1+stuck, func(t *testing.T, s *testbed) {
 		for i := range stuck {
 			behind(&s.targets[1+i])
 		}
@@ -141,7 +141,7 @@ func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
 }
 
 func TestMemberWithoutStreamsIsTrustedForItsHealth(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		behind(&s.targets[0])
 		s.targets[0].Path = "old"
 		s.watch(s.targets...)
@@ -157,7 +157,7 @@ func TestMemberWithoutStreamsIsTrustedForItsHealth(t *testing.T) {
 
 // Nobody says any more whether it takes streams.
 func TestMemberThatDiedBeforeItWasAskedForAStreamIsDead(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		behind(&s.targets[0])
 		s.targets[0].Path = "old"
 		s.do(0, "die")
@@ -171,10 +171,10 @@ func TestMemberThatDiedBeforeItWasAskedForAStreamIsDead(t *testing.T) {
 func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 	const servers, interval = 3, 2 * time.Second
 	synctest.Test(t, func(t *testing.T) {
-		first := newStage(t, 1, 0)
-		stages := []*stage{first}
+		first := newTestbed(t, 1, 0)
+		stages := []*testbed{first}
 		for range servers - 1 {
-			stages = append(stages, newStage(t, 0, 0))
+			stages = append(stages, newTestbed(t, 0, 0))
 		}
 		for i, s := range stages {
 			defer s.stop()
@@ -218,7 +218,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 // Abandoned requests keep a program that serves one at a time busy.
 func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 	const servers, timeout = 3, 5 * time.Second
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		target := s.targets[0]
 		target.Foreign, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Shares: servers}
 		s.watch(target)
@@ -239,7 +239,7 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 
 // Two have registered one endpoint: what one of them sees is news for the other.
 func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		other := s.targets[0]
 		other.ID, other.Kind, other.Foreign, other.Gossip = another, fleet.ProbeTCP, true, noPort
 		s.watch(s.targets[0], other)
@@ -259,7 +259,7 @@ func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
 // Two have registered a program that closes each connection in place of an answer: what each
 // sees is no reason for the other to ask again at once.
 func TestProgramThatHangsUpIsNotAskedWithoutEnd(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		first := s.targets[0]
 		first.Foreign, first.Gossip = true, noPort
 		other := first

@@ -25,15 +25,15 @@ var sentAnswers = map[string]bool{ // whether it is read without net/http
 	"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 OK\r\nContent-Length: 2": false,
 }
 
-type heard struct {
+type parsedResponse struct {
 	good bool
 	id   uuid.UUID
 }
 
-func hear(b []byte) (all []heard) {
+func parseAll(b []byte) (all []parsedResponse) {
 	readResponses(bytes.NewReader(b), func(good bool, id uuid.UUID, whole bool) bool {
 		if whole {
-			all = append(all, heard{good, id})
+			all = append(all, parsedResponse{good, id})
 		}
 		return true
 	})
@@ -58,7 +58,7 @@ func FuzzAnswersAreReadAsHTTPDoes(f *testing.F) {
 		if !plain {
 			return // net/http reads it
 		}
-		if got, want := []heard{{status < 300, id}}, hear(b); !slices.Equal(got, want) {
+		if got, want := []parsedResponse{{status < 300, id}}, parseAll(b); !slices.Equal(got, want) {
 			t.Errorf("%q: %v, want %v", b, got, want)
 		}
 	})

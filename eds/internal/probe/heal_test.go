@@ -11,7 +11,7 @@ import (
 func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 	for phase := time.Duration(0); phase < DefaultInterval; phase += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
-			s := newStage(t, 1, 0)
+			s := newTestbed(t, 1, 0)
 			defer s.stop()
 			s.watch(s.targets...)
 			s.pass(10 * time.Second)
@@ -32,7 +32,7 @@ func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 }
 
 func TestNewEndpointThatFailsIsFoundInTwoIntervals(t *testing.T) {
-	inVirtualTime(t, 20, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 20, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for i := range s.targets {
 			s.port(i).set(func(h *host) { h.status = 503 })

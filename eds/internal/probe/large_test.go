@@ -13,10 +13,10 @@ import (
 
 func TestVanishedHostIsFoundWithinASecond(t *testing.T) {
 	const rounds = 40
-	for name, change := range map[string]func(*stage){"library": func(*stage) {}, "wrapper": wrapped} {
+	for name, change := range map[string]func(*testbed){"library": func(*testbed) {}, "wrapper": wrapped} {
 		var out, back []time.Duration
 		for range rounds {
-			calmly(t, 10, func(s *stage) {
+			runOnQuietFleet(t, 10, func(s *testbed) {
 				since := time.Now()
 				s.do(3, "dark")
 				for late := time.After(2 * time.Second); s.evidence(3).Verdict == Good && time.Since(since) < 2*time.Second; {
@@ -59,7 +59,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 		} {
 			for _, walled := range []bool{false, true} { // off over UDP, too, but not for others
 				t.Run(fmt.Sprintf("%s, %s, udp %t", way, ports, !walled), func(t *testing.T) {
-					calmly(t, 3, func(s *stage) {
+					runOnQuietFleet(t, 3, func(s *testbed) {
 						s.do(0, "others")
 						s.do(0, "answer/30ms")
 						s.port(0).set(reject.port)
@@ -76,7 +76,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 						if v := s.evidence(0).Verdict; v == Good || v == Contradicted {
 							t.Errorf("it is %q after it died", v)
 						}
-					}, func(s *stage) { change(&s.targets[0]) })
+					}, func(s *testbed) { change(&s.targets[0]) })
 				})
 			}
 		}
@@ -85,7 +85,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 
 func TestProbesAreSpreadEvenly(t *testing.T) {
 	const n, slots = 2000, 10
-	inVirtualTime(t, n, func(t *testing.T, s *stage) {
+	inVirtualTime(t, n, func(t *testing.T, s *testbed) {
 		s.p.Watch(listOf(s.targets))
 		asked := 0
 		for round := range 3 {
@@ -112,7 +112,7 @@ func TestProbesAreSpreadEvenly(t *testing.T) {
 func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
 	const way = 55 * time.Millisecond
 	for range 50 {
-		calmly(t, 10, func(s *stage) {
+		runOnQuietFleet(t, 10, func(s *testbed) {
 			s.do(3, "syn/"+way.String())
 			s.do(3, "dark")
 			s.pass(2*time.Second + rand.N(time.Second))
@@ -125,7 +125,7 @@ func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
 }
 
 func TestNineOfFiftyDieAtOnce(t *testing.T) {
-	inVirtualTime(t, 50, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 50, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		dies := func(i int) bool { return i%6 == 0 } // 9 of them
@@ -155,23 +155,23 @@ func TestNineOfFiftyDieAtOnce(t *testing.T) {
 }
 
 func TestVanishedHostIsFoundLaterWhereNotAllIsCalm(t *testing.T) {
-	for name, before := range map[string]func(s *stage){
-		"another endpoint had a time-out 20 s ago": func(s *stage) {
+	for name, before := range map[string]func(s *testbed){
+		"another endpoint had a time-out 20 s ago": func(s *testbed) {
 			s.do(0, "freeze")
 			s.pass(time.Second)
 			s.do(0, "thaw")
 			s.pass(20 * time.Second)
 		},
-		"it had one itself": func(s *stage) {
+		"it had one itself": func(s *testbed) {
 			s.do(5, "freeze")
 			s.pass(time.Second)
 			s.do(5, "thaw")
 			s.pass(20 * time.Second)
 		},
-		"another one vanishes at the same moment": func(s *stage) { s.do(0, "dark") },
-		"another one vanishes a little before":    func(s *stage) { s.do(0, "dark"); s.pass(40 * time.Millisecond) },
+		"another one vanishes at the same moment": func(s *testbed) { s.do(0, "dark") },
+		"another one vanishes a little before":    func(s *testbed) { s.do(0, "dark"); s.pass(40 * time.Millisecond) },
 	} {
-		calmly(t, 10, func(s *stage) {
+		runOnQuietFleet(t, 10, func(s *testbed) {
 			before(s)
 			s.do(5, "dark")
 			s.pass(1500 * time.Millisecond)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLastAnswerChangesWithEachProbeAndEvidenceDoesNot(t *testing.T) {
-	inVirtualTime(t, 2, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 2, func(t *testing.T, s *testbed) {
 		s.watch(s.targets[0])
 		s.pass(10 * time.Second)
 		revision := s.p.Revision()
@@ -35,7 +35,7 @@ func TestLastAnswerDoesNotWaitForAProberThatHasEnded(t *testing.T) {
 }
 
 func TestProbesAreCountedByOutcome(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.port(1).set(func(h *host) { h.dark = true })
 		s.do(2, "quit")

@@ -50,12 +50,12 @@ func lossyPing(loss float64) func(context.Context, Target) bool {
 	}
 }
 
-// imagined counts the verdicts of silence on n live endpoints in a network that loses
+// countFalseVerdicts counts the verdicts of silence on n live endpoints in a network that loses
 // that share of all packets.
-func imagined(t *testing.T, n int, loss float64, d time.Duration) int {
+func countFalseVerdicts(t *testing.T, n int, loss float64, d time.Duration) int {
 	count := 0
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, n, 0)
+		s := newTestbed(t, n, 0)
 		defer s.stop()
 		s.p.opts.Ping = lossyPing(loss)
 		for i := range n {
@@ -94,7 +94,7 @@ func TestLossyNetworkIsNotDeath(t *testing.T) {
 		{100, 0.1, 5 * time.Minute},
 	} {
 		t.Run(fmt.Sprintf("%d hosts, %v lost, %v", tt.hosts, tt.loss, tt.span), func(t *testing.T) {
-			if n := imagined(t, tt.hosts, tt.loss, tt.span); n > 0 {
+			if n := countFalseVerdicts(t, tt.hosts, tt.loss, tt.span); n > 0 {
 				t.Errorf("%d times a live host was judged silent or hanging", n)
 			}
 		})
@@ -121,7 +121,7 @@ func TestFirstLossesAreNoDeath(t *testing.T) {
 // lostAsPacketsAre returns 1 if one of n live endpoints is taken out within 5 s of the first losses.
 func lostAsPacketsAre(t *testing.T, n int, loss float64) (lost int) {
 	var begun atomic.Bool
-	calmly(t, n, func(s *stage) {
+	runOnQuietFleet(t, n, func(s *testbed) {
 		begun.Store(true)
 		for i := range n {
 			s.port(i).lossy(loss)
@@ -135,7 +135,7 @@ func lostAsPacketsAre(t *testing.T, n int, loss float64) (lost int) {
 				}
 			}
 		}
-	}, func(s *stage) {
+	}, func(s *testbed) {
 		s.p.opts.Ping = func(ctx context.Context, t Target) bool { return !begun.Load() || lossyPing(loss)(ctx, t) }
 	})
 	return lost
@@ -154,7 +154,7 @@ func TestShortSilenceIsNoDeath(t *testing.T) {
 				most = 500 * time.Millisecond
 			}
 		}
-		calmly(t, n, func(s *stage) {
+		runOnQuietFleet(t, n, func(s *testbed) {
 			for range 5 {
 				d := rand.N(most)
 				for i := range silent {
@@ -178,9 +178,9 @@ func TestShortSilenceIsNoDeath(t *testing.T) {
 // Who has had a time-out makes the others patient, so that these have none yet when all are silent.
 // That is no reason to give up the first one.
 func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
-	for _, change := range []func(*stage){func(*stage) {}, wrapped, foreign, inTurns} {
+	for _, change := range []func(*testbed){func(*testbed) {}, wrapped, makeThirdParty, inTurns} {
 		for range 100 {
-			calmly(t, 2, func(s *stage) {
+			runOnQuietFleet(t, 2, func(s *testbed) {
 				s.do(0, "freeze")
 				s.pass(1100 * time.Millisecond)
 				s.do(0, "thaw")
@@ -195,16 +195,16 @@ func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
 	}
 }
 
-// foreign has programs that know nothing of rollcall.
-func foreign(s *stage) {
+// makeThirdParty has programs that know nothing of rollcall.
+func makeThirdParty(s *testbed) {
 	for i := range s.targets {
 		s.targets[i].Foreign, s.targets[i].Gossip = true, netip.AddrPort{}
 	}
 }
 
 // inTurns has programs that three other processes check, too.
-func inTurns(s *stage) {
-	foreign(s)
+func inTurns(s *testbed) {
+	makeThirdParty(s)
 	for i := range s.targets {
 		s.targets[i].Turn.Shares = 4
 	}
@@ -217,7 +217,7 @@ func TestLonelySilenceIsJudgedSoon(t *testing.T) {
 		var took []time.Duration
 		for range 50 {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStage(t, 10, 0)
+				s := newTestbed(t, 10, 0)
 				defer s.stop()
 				s.watch(s.targets...)
 				s.pass(10*time.Second + rand.N(time.Second))
@@ -242,7 +242,7 @@ func TestLonelySilenceIsJudgedSoon(t *testing.T) {
 
 func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, 10, 0)
+		s := newTestbed(t, 10, 0)
 		defer s.stop()
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
@@ -269,7 +269,7 @@ func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 
 func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, 10, 0)
+		s := newTestbed(t, 10, 0)
 		defer s.stop()
 		for i := range 6 {
 			s.do(i, []string{"freeze", "die", "quit"}[i%3])
@@ -288,7 +288,7 @@ func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
 // Silence that all endpoints share takes long to be believed, and is not remembered.
 func TestSilenceOfMostIsJudgedLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, 10, 0)
+		s := newTestbed(t, 10, 0)
 		defer s.stop()
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)

@@ -21,7 +21,7 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 		"a stream that broke, and is back":       "ended 10s rejected 3s =contradicted passed 3s =good others walled 3s =contradicted",
 	} {
 		t.Run(name, func(t *testing.T) {
-			calmly(t, 1, func(s *stage) {
+			runOnQuietFleet(t, 1, func(s *testbed) {
 				before := len(s.port(0).get().dials)
 				for word := range strings.FieldsSeq(script) {
 					if want, ok := strings.CutPrefix(word, "="); ok {
@@ -35,7 +35,7 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 				if n := len(s.port(0).get().dials) - before; strings.Contains(script, "1m =good") && n > 40 {
 					t.Errorf("%d checks in a minute, in which this server has 20 turns", n)
 				}
-			}, func(s *stage) {
+			}, func(s *testbed) {
 				s.targets[0].Foreign, s.targets[0].Turn = true, healthcheck.Turn{Shares: 3}
 			})
 		})

@@ -55,7 +55,7 @@ func TestPulseNoticesThatTheMachineSlept(t *testing.T) {
 }
 
 func TestProberThatIsStartedLateDidNotSleep(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		p := New(Options{Dial: s.net.dial})
 		time.Sleep(time.Minute)
 		go p.Run(t.Context())
@@ -94,12 +94,12 @@ func TestPauseRightAfterTheProberStartsIsNoticed(t *testing.T) {
 }
 
 // sleep makes it look as if the process had been paused until now.
-func (s *stage) sleep() {
+func (s *testbed) sleep() {
 	s.p.pauses.lastTick.Add(-int64(pauseThreshold))
 }
 
 func TestNoVerdictAfterAPause(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		s.do(0, "freeze")
@@ -125,7 +125,7 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 }
 
 func TestProofHoldsAlsoAfterSleep(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		s.sleep()
@@ -138,7 +138,7 @@ func TestProofHoldsAlsoAfterSleep(t *testing.T) {
 // The witness of a silence must not be believed to be noAnswer by a judge that slept
 // while it could have spoken.
 func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now())
 		w.detector.verdict, w.detector.timeouts, w.detector.timeoutsNeeded = Good, timeoutThreshold, timeoutThreshold
 		w.inquiry = &inquiry{cancel: func() {}, kind: eventPingResult, since: time.Now()}
@@ -152,7 +152,7 @@ func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
 }
 
 func TestTimerThatIsLateCountsForNothing(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.port(0).set(func(h *host) { h.dark = true })
 		go s.p.pauses.run(t.Context(), func() {})
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now().Add(time.Hour))

@@ -10,16 +10,16 @@ import (
 )
 
 // inVirtualTime plays with n endpoints that serve.
-func inVirtualTime(t *testing.T, n int, play func(t *testing.T, s *stage)) {
+func inVirtualTime(t *testing.T, n int, play func(t *testing.T, s *testbed)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, n, 0)
+		s := newTestbed(t, n, 0)
 		defer s.stop()
 		play(t, s)
 	})
 }
 
 func TestFewEndpointsAreProbedAtOnce(t *testing.T) {
-	inVirtualTime(t, 100, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 100, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for i := range s.targets {
 			s.want(i, Good)
@@ -52,7 +52,7 @@ func TestManyEndpointsAreConnectedGradually(t *testing.T) {
 }
 
 func TestEachEndpointIsCheckedOnceAnInterval(t *testing.T) {
-	inVirtualTime(t, 10, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 10, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		const checks = 300 // of each
 		s.pass(checks * DefaultInterval)
@@ -70,7 +70,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 		{"idle/1ns"}, {"close"}, {"hangup"}, {"accepts/1000000"}, {"raw/junk"}, {"raw/HTTP/1.1_100_X"}, {"freeze"}, {"dark"}, {"quit"}, {"nofiles"},
 	} {
 		for _, kind := range []fleet.ProbeKind{fleet.ProbeHTTP, fleet.ProbeTCP} {
-			inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+			inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 				s.targets[0].Kind = kind
 				for _, word := range words {
 					s.do(0, word)
@@ -90,7 +90,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 
 // A dial may succeed just after it was given up.
 func TestUnwantedConnectionIsClosed(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		l := newLoop(t.Context(), s.p)
 		conn, err := s.net.dial(t.Context(), "tcp", s.targets[0].Addr.String())
 		if err != nil {
@@ -104,7 +104,7 @@ func TestUnwantedConnectionIsClosed(t *testing.T) {
 }
 
 func TestAllDieAtOnce(t *testing.T) {
-	inVirtualTime(t, 50, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 50, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		for i := range s.targets {
@@ -118,7 +118,7 @@ func TestAllDieAtOnce(t *testing.T) {
 }
 
 func TestWatchReplacesTheTargets(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		s.watch(s.targets[0], s.targets[1])
 		s.pass(time.Minute)
 		since := s.evidence(0).Since
@@ -163,7 +163,7 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 }
 
 func TestCrowdIsThoseThatAreWatched(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		l := newLoop(t.Context(), s.p)
 		want := func(all, late int) {
 			t.Helper()
@@ -199,7 +199,7 @@ func TestCrowdIsThoseThatAreWatched(t *testing.T) {
 
 // A verdict outlives a change in how its endpoint is probed, until there is news.
 func TestWatchChangesATarget(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Minute)
 		s.do(0, "freeze")
@@ -219,7 +219,7 @@ func TestWatchChangesATarget(t *testing.T) {
 }
 
 func TestLastOfSeveralWatchesWins(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		for i := range 3 {
 			s.p.Watch(listOf(s.targets[i : i+1]))
 		}
@@ -231,7 +231,7 @@ func TestLastOfSeveralWatchesWins(t *testing.T) {
 }
 
 func TestVerifiedReflectsTheLastAnswer(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
 			word string
@@ -247,7 +247,7 @@ func TestVerifiedReflectsTheLastAnswer(t *testing.T) {
 }
 
 func TestOnlyAFailingEndpointIsUrgent(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Second)
 		for _, step := range []struct {
@@ -265,7 +265,7 @@ func TestOnlyAFailingEndpointIsUrgent(t *testing.T) {
 }
 
 func TestLateMeansNoAnswerYet(t *testing.T) {
-	inVirtualTime(t, 1, func(t *testing.T, s *stage) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
 			word   string

@@ -14,7 +14,7 @@ import (
 // who dials has looked.
 func TestConnectionResetWhileDialingIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, 1, 0)
+		s := newTestbed(t, 1, 0)
 		defer s.stop()
 		dial, dying := s.p.opts.Dial, false
 		var mu sync.Mutex

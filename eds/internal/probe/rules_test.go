@@ -135,7 +135,7 @@ func TestRules(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStage(t, 1, tt.interval)
+				s := newTestbed(t, 1, tt.interval)
 				defer s.stop()
 				if tt.change != nil {
 					tt.change(&s.targets[0])

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// calmly plays with n endpoints that have answered for a while.
-func calmly(t *testing.T, n int, play func(s *stage), change ...func(s *stage)) {
+// runOnQuietFleet plays with n endpoints that have answered for a while.
+func runOnQuietFleet(t *testing.T, n int, play func(s *testbed), change ...func(s *testbed)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(t, n, 0)
+		s := newTestbed(t, n, 0)
 		defer s.stop()
 		for _, change := range change {
 			change(s)
@@ -23,7 +23,7 @@ func calmly(t *testing.T, n int, play func(s *stage), change ...func(s *stage)) 
 	})
 }
 
-func wrapped(s *stage) {
+func wrapped(s *testbed) {
 	for i := range s.targets {
 		behind(&s.targets[i])
 	}
@@ -32,7 +32,7 @@ func wrapped(s *stage) {
 // An early verdict is enough where another endpoint can take over. Time-outs confirm it as soon
 // as they would have led to one.
 func TestEarlyVerdictIsConfirmed(t *testing.T) {
-	calmly(t, 10, func(s *stage) {
+	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		s.pass(1100 * time.Millisecond)
 		was := s.evidence(5)
@@ -45,7 +45,7 @@ func TestEarlyVerdictIsConfirmed(t *testing.T) {
 
 // A host that this server alone does not reach has not vanished.
 func TestHostThatOthersReachHasNotVanished(t *testing.T) {
-	calmly(t, 10, func(s *stage) {
+	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(0, "others")
 		s.do(5, "dark")
 		s.pass(1200 * time.Millisecond)
@@ -56,7 +56,7 @@ func TestHostThatOthersReachHasNotVanished(t *testing.T) {
 // In another region their word takes longer, as all answers from there do.
 func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 	const way = 80 * time.Millisecond
-	calmly(t, 10, func(s *stage) {
+	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.pass(timeoutMemory) // the first answers took as long as if packets had been lost
 		s.do(5, "dark")
 		for range 30 {
@@ -65,7 +65,7 @@ func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 				t.Fatalf("%+v", s.evidence(5))
 			}
 		}
-	}, func(s *stage) {
+	}, func(s *testbed) {
 		far := func() time.Duration { return way }
 		for i := range s.targets {
 			s.port(i).set(func(h *host) { h.leg, h.syn = far, far })
@@ -84,7 +84,7 @@ func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 
 // What a slow process has missed it hears as soon as it is awake: until then nothing is concluded.
 func TestNothingVanishesWhileThisProcessIsSlow(t *testing.T) {
-	calmly(t, 10, func(s *stage) {
+	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		for range 12 {
 			s.pass(100 * time.Millisecond)

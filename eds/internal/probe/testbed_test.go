@@ -17,8 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// stage is a Prober in virtual time with the endpoints that it watches.
-type stage struct {
+// testbed is a Prober in virtual time with the endpoints that it watches.
+type testbed struct {
 	t       *testing.T
 	net     network
 	p       *Prober
@@ -43,10 +43,10 @@ func target(i int) Target {
 	}
 }
 
-// newStage makes n endpoints that serve and gossip. None is watched yet. An interval
+// newTestbed makes n endpoints that serve and gossip. None is watched yet. An interval
 // of 0 is the default.
-func newStage(t *testing.T, n int, interval time.Duration) *stage {
-	s := &stage{t: t, probes: make(map[string]int)}
+func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
+	s := &testbed{t: t, probes: make(map[string]int)}
 	count := func(outcome string, _ time.Duration) {
 		s.net.mu.Lock()
 		defer s.net.mu.Unlock()
@@ -74,11 +74,11 @@ func newStage(t *testing.T, n int, interval time.Duration) *stage {
 	return s
 }
 
-func (s *stage) port(i int) *host   { return s.net.host(s.targets[i].Addr.String()) }
-func (s *stage) gossip(i int) *host { return s.net.host(target(i).Gossip.String()) }
+func (s *testbed) port(i int) *host   { return s.net.host(s.targets[i].Addr.String()) }
+func (s *testbed) gossip(i int) *host { return s.net.host(target(i).Gossip.String()) }
 
 // ping asks a gossip port that refuses, is dark or frozen in vain.
-func (s *stage) ping(ctx context.Context, t Target) bool {
+func (s *testbed) ping(ctx context.Context, t Target) bool {
 	s.net.mu.Lock()
 	s.pinged++
 	s.net.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *stage) ping(ctx context.Context, t Target) bool {
 
 // challenge reaches a process wherever its gossip port is not dark, whatever a firewall
 // refuses.
-func (s *stage) challenge(ctx context.Context, t Target) bool {
+func (s *testbed) challenge(ctx context.Context, t Target) bool {
 	s.net.mu.Lock()
 	wait := s.answer
 	s.net.mu.Unlock()
@@ -109,7 +109,7 @@ func (s *stage) challenge(ctx context.Context, t Target) bool {
 }
 
 // elsewhere finds a process that runs, unless it is dark for others, too.
-func (s *stage) elsewhere(ctx context.Context, t Target) bool {
+func (s *testbed) elsewhere(ctx context.Context, t Target) bool {
 	h := s.net.host(t.Gossip.String()).get()
 	s.net.mu.Lock()
 	others := s.others
@@ -134,20 +134,20 @@ func listOf(targets []Target) (list []*Target) {
 }
 
 // watch watches the targets and lets the first probes have an outcome.
-func (s *stage) watch(targets ...Target) {
+func (s *testbed) watch(targets ...Target) {
 	s.p.Watch(listOf(targets))
 	synctest.Wait()
 }
 
-func (s *stage) evidence(i int) Evidence { return s.p.Evidence()[s.targets[i].Key] }
+func (s *testbed) evidence(i int) Evidence { return s.p.Evidence()[s.targets[i].Key] }
 
 // pass lets virtual time pass.
-func (s *stage) pass(d time.Duration) {
+func (s *testbed) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func (s *stage) want(i int, want Verdict) {
+func (s *testbed) want(i int, want Verdict) {
 	s.t.Helper()
 	if got := s.evidence(i).Verdict; got != want {
 		s.t.Errorf("host %d is %q, want %q", i, got, want)
@@ -155,7 +155,7 @@ func (s *stage) want(i int, want Verdict) {
 }
 
 // do plays one word of a script on endpoint i. A word may have an argument: word/arg.
-func (s *stage) do(i int, word string) {
+func (s *testbed) do(i int, word string) {
 	word, arg, _ := strings.Cut(word, "/")
 	port, gossip := s.port(i), s.gossip(i)
 	d, _ := time.ParseDuration(arg)
