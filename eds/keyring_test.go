@@ -104,7 +104,7 @@ func TestMemberCanBeLockedOutOnPurpose(t *testing.T) {
 	}{
 		{"one that has not the key", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}}, b.String(), ""},
 		{"one that is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, silent: b}, b.String(), ""},
-		{"no member", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, silent: b}, uuid.New().String(), "of no member"},
+		{"no member", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, silent: b}, uuid.New().String(), "no member has the id"},
 		{"another one", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}}, a.String(), "1 of 2 members have key 22"},
 		{"an EDS server", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, server: b}, b.String(), "stop it first"},
 		{"an EDS server that is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, server: b, silent: b}, b.String(), ""},
