@@ -135,11 +135,11 @@ func (c *clientGroup) findUnrouted() {
 func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, hosts typeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := s.subscriptionFor(routing.ClusterURL); i.all {
-		clusters = typeState{true, i.inUse(), s.desiredResources(table, i)}
+	if sub := s.subscriptionFor(routing.ClusterURL); sub.all {
+		clusters = typeState{true, sub.inUse(), s.desiredResources(table, sub)}
 	}
-	if i := s.subscriptionFor(routing.RoutesURL); i.includesRoutes() {
-		hosts = typeState{true, i.accepted, s.desiredResources(table, i)}
+	if sub := s.subscriptionFor(routing.RoutesURL); sub.includesRoutes() {
+		hosts = typeState{true, sub.accepted, s.desiredResources(table, sub)}
 	}
 	return clusters, hosts
 }

@@ -54,7 +54,7 @@ func (s *runningServer) stays(t *testing.T, addr, want string) {
 }
 
 func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostB)))
 		c := open()
 		c.subscribe("web")

@@ -53,26 +53,26 @@ func newAuthorizer(policy func() Policy, cache *resources.Cache, onDenied func(i
 }
 
 // addStream installs a stream's access check, and keeps it up to date from now on.
-func (r *authorizer) addStream(s *stream) {
-	if r.policy == nil {
+func (a *authorizer) addStream(s *stream) {
+	if a.policy == nil {
 		s.client.Acks.SetAccessCheck(accessCheckFor(nil, s.id))
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.streams[s] = s.id
-	s.client.Acks.SetAccessCheck(accessCheckFor(r.policy(), s.id))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.streams[s] = s.id
+	s.client.Acks.SetAccessCheck(accessCheckFor(a.policy(), s.id))
 }
 
-func (r *authorizer) removeStream(s *stream) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.streams, s)
+func (a *authorizer) removeStream(s *stream) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.streams, s)
 }
 
 // run applies policy changes to all streams until ctx is done, and calls changed after each of them.
-func (r *authorizer) run(ctx context.Context, changed func()) {
-	if r.policy == nil {
+func (a *authorizer) run(ctx context.Context, changed func()) {
+	if a.policy == nil {
 		return
 	}
 	ticker := time.NewTicker(policyPollInterval)
@@ -83,29 +83,29 @@ func (r *authorizer) run(ctx context.Context, changed func()) {
 			return
 		case <-ticker.C:
 		}
-		if policy := r.policy(); policy != last {
+		if policy := a.policy(); policy != last {
 			last = policy
-			r.applyPolicy(policy)
+			a.applyPolicy(policy)
 			changed()
 		}
 	}
 }
 
-func (r *authorizer) applyPolicy(policy Policy) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for s, id := range r.streams {
+func (a *authorizer) applyPolicy(policy Policy) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for s, id := range a.streams {
 		check := accessCheckFor(policy, id)
 		before := s.client.Acks.SetAccessCheck(check)
 		var lost []string
-		r.cache.RecheckAccess(s.watcher, func(service string) bool {
+		a.cache.RecheckAccess(s.watcher, func(service string) bool {
 			had, has := before(service) == "", check(service) == ""
 			if had && !has {
 				lost = append(lost, service)
 			}
 			return had != has
 		})
-		r.onDenied(id, lost, deniedByPolicy)
+		a.onDenied(id, lost, deniedByPolicy)
 	}
 }
 

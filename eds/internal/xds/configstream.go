@@ -92,8 +92,8 @@ func (r requestInfo) withErrorDetail(errorDetail *rpcstatus.Status) requestInfo 
 
 // watchConfig opens a watch for clusters, routes or listeners.
 func (s *stream) watchConfig(typeURL string, node *corev3.Node, sub cachev3.Subscription, change func(*configSubscription), send func(routing.Set)) (func(), error) {
-	a := selection{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
-	if err := s.checkNameLimits(len(a.names), totalLength(slices.Values(a.names))); err != nil {
+	sel := selection{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
+	if err := s.checkNameLimits(len(sel.names), totalLength(slices.Values(sel.names))); err != nil {
 		return nil, err
 	}
 	if typeURL == routing.ListenerURL && !s.config.listenersRead {
@@ -102,16 +102,16 @@ func (s *stream) watchConfig(typeURL string, node *corev3.Node, sub cachev3.Subs
 	}
 	switch typeURL {
 	case routing.ListenerURL:
-		s.warnIfGRPCServer(a.names)
+		s.warnIfGRPCServer(sel.names)
 	case routing.ClusterURL:
-		s.client.All.Store(a.all)
+		s.client.All.Store(sel.all)
 	case routing.RoutesURL:
-		s.warnUnknownRoutes(a.names)
+		s.warnUnknownRoutes(sel.names)
 	}
-	prepared := s.config.prepare(a, s.server.feed.latestTable())
-	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(i *configSubscription) {
-		prepared(i)
-		change(i)
+	prepared := s.config.prepare(sel, s.server.feed.latestTable())
+	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
+		prepared(config)
+		change(config)
 	}, send), nil
 }
 
@@ -155,13 +155,13 @@ func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 // subscribed resources, unless it is the first request and its version is current.
 func (s *stream) watchConfigSotw(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
 	hasVerdict := s.config.hasVerdict
-	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(i *configSubscription) {
-		if first := i.watchCount == 0; first {
-			i.initialVersion, i.priorServices = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
-			i.mustRespond = !i.all
+	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(config *configSubscription) {
+		if first := config.watchCount == 0; first {
+			config.initialVersion, config.priorServices = req.GetVersionInfo(), routing.ServiceCount(req.GetVersionInfo())
+			config.mustRespond = !config.all
 		} else if !hasVerdict && s.config.nonces[req.GetTypeUrl()] == "" {
 			// If a nonce is pending, a response is already on its way.
-			i.mustRespond = true
+			config.mustRespond = true
 		}
 	}, func(next routing.Set) {
 		select {
@@ -176,15 +176,15 @@ func (s *stream) watchConfigSotw(req *cachev3.Request, sub cachev3.Subscription,
 func (s *stream) watchConfigDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
 	initial := s.config.initial
 	s.config.initial = nil
-	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(i *configSubscription) {
-		if i.watchCount == 0 {
-			i.setInitialVersions(initial)
+	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(config *configSubscription) {
+		if config.watchCount == 0 {
+			config.setInitialVersions(initial)
 		}
 		resend := req.GetResourceNamesSubscribe()
-		if i.all {
+		if config.all {
 			resend = slices.Concat(resend, req.GetResourceNamesUnsubscribe())
 		}
-		i.resend(resend)
+		config.resend(resend)
 	}, func(next routing.Set) {
 		select {
 		case out <- configDeltaResponse{lazyResponse{s}, req, next}:

@@ -46,16 +46,16 @@ func (s *configSubscriber) hasSubscribed(typeURL string) bool {
 
 // resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in before,
 // the previous result, because building clusters for 10,000 names takes a second.
-func (s *configSubscriber) resourcesByName(a selection, table *routing.Table, mayRead func(service string) bool, before routing.Set) routing.Set {
+func (s *configSubscriber) resourcesByName(sel selection, table *routing.Table, mayRead func(service string) bool, before routing.Set) routing.Set {
 	switch {
-	case a.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
-		return routing.APIClusters(a.names, before)
-	case a.typeURL == routing.ClusterURL:
-		return table.NamedClusters(a.names, mayRead, before)
+	case sel.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
+		return routing.APIClusters(sel.names, before)
+	case sel.typeURL == routing.ClusterURL:
+		return table.NamedClusters(sel.names, mayRead, before)
 	case s.grpc:
-		return routing.APIListeners(a.names, before)
+		return routing.APIListeners(sel.names, before)
 	default:
-		return s.listeners.Only(a.names)
+		return s.listeners.Only(sel.names)
 	}
 }
 
@@ -67,19 +67,19 @@ func (s *configSubscriber) setListeners(listeners routing.Set) {
 
 // prepare builds the resources that a stream requests by name, which is slow, without holding mu. It returns a function
 // that stores the result, and that must be called with mu held.
-func (s *configSubscriber) prepare(a selection, table *routing.Table) func(*configSubscription) {
+func (s *configSubscriber) prepare(sel selection, table *routing.Table) func(*configSubscription) {
 	s.mu.Lock()
-	i := s.subscriptionFor(a.typeURL)
-	before, unchanged, policy, mayRead := i.want, i.wantSource == table && i.selection.equal(a), s.policy, s.accessCheck()
+	sub := s.subscriptionFor(sel.typeURL)
+	before, unchanged, policy, mayRead := sub.want, sub.wantSource == table && sub.selection.equal(sel), s.policy, s.accessCheck()
 	s.mu.Unlock()
-	if unchanged || a.all || a.typeURL == routing.RoutesURL {
-		return func(i *configSubscription) { i.setSelection(a) }
+	if unchanged || sel.all || sel.typeURL == routing.RoutesURL {
+		return func(sub *configSubscription) { sub.setSelection(sel) }
 	}
-	want := s.resourcesByName(a, table, mayRead, before)
-	return func(i *configSubscription) {
-		i.setSelection(a)
+	want := s.resourcesByName(sel, table, mayRead, before)
+	return func(sub *configSubscription) {
+		sub.setSelection(sel)
 		if s.policy == policy {
-			i.want, i.wantSource = want, table
+			sub.want, sub.wantSource = want, table
 		}
 	}
 }
@@ -109,65 +109,65 @@ func (s *configSubscriber) setPolicy(policy Policy) {
 }
 
 // desiredResources returns the resources of one type that the client should have. The caller must hold mu.
-func (s *configSubscriber) desiredResources(table *routing.Table, i *configSubscription) routing.Set {
-	if i.wantSource == table {
-		return i.want
+func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSubscription) routing.Set {
+	if sub.wantSource == table {
+		return sub.want
 	}
 	if s.fullTable != table {
 		s.fullTable, s.visibleTable = table, s.feed.filtered.get(table, s.accessCheck())
 	}
-	switch i.wantSource = table; {
-	case i.typeURL == routing.RoutesURL && i.includesRoutes():
-		i.want = s.visibleTable.Hosts
-	case i.typeURL == routing.RoutesURL:
-		i.want = routing.SetOf(nil)
-	case !i.all:
-		i.want = s.resourcesByName(i.selection, table, s.accessCheck(), i.want)
-	case i.typeURL == routing.ClusterURL:
-		i.want = s.visibleTable.Clusters
+	switch sub.wantSource = table; {
+	case sub.typeURL == routing.RoutesURL && sub.includesRoutes():
+		sub.want = s.visibleTable.Hosts
+	case sub.typeURL == routing.RoutesURL:
+		sub.want = routing.SetOf(nil)
+	case !sub.all:
+		sub.want = s.resourcesByName(sub.selection, table, s.accessCheck(), sub.want)
+	case sub.typeURL == routing.ClusterURL:
+		sub.want = s.visibleTable.Clusters
 	default:
-		i.want = s.listeners
+		sub.want = s.listeners
 	}
-	return i.want
+	return sub.want
 }
 
 // sendIfChanged sends the client what is new for one resource type, unless it has to wait. The caller must hold mu.
-func (s *configSubscriber) sendIfChanged(table *routing.Table, i *configSubscription) {
+func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscription) {
 	now := time.Now()
-	send := i.sender(now)
-	if send == nil || !i.all && len(i.names) == 0 {
+	send := sub.sender(now)
+	if send == nil || !sub.all && len(sub.names) == 0 {
 		return
 	}
-	delayed, rejectedCount := false, len(i.rejected)
-	want, mustWait := s.desiredResources(table, i), func(*routing.Resource) bool { return false }
-	if clusters := s.subscriptionFor(routing.ClusterURL); i.typeURL == routing.RoutesURL && clusters.all {
+	delayed, rejectedCount := false, len(sub.rejected)
+	want, mustWait := s.desiredResources(table, sub), func(*routing.Resource) bool { return false }
+	if clusters := s.subscriptionFor(routing.ClusterURL); sub.typeURL == routing.RoutesURL && clusters.all {
 		delayOver := !s.routeDelayStart.IsZero() && now.Sub(s.routeDelayStart) >= maxRouteDelay
 		mustWait = func(host *routing.Resource) bool {
-			missing := !delayOver && !i.sent.Has(host) && slices.ContainsFunc(host.Clusters, clusters.lacks)
+			missing := !delayOver && !sub.sent.Has(host) && slices.ContainsFunc(host.Clusters, clusters.lacks)
 			delayed = delayed || missing
 			return missing
 		}
 		if len(clusters.rejected) > 0 {
-			want = want.HoldBack(i.accepted, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.isBlocked) })
+			want = want.HoldBack(sub.accepted, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.isBlocked) })
 		}
 	}
-	next, ok := i.next(want, mustWait)
-	s.trackRouteDelay(i, delayed, now)
+	next, ok := sub.next(want, mustWait)
+	s.trackRouteDelay(sub, delayed, now)
 	switch {
-	case !ok && len(i.rejected) < rejectedCount:
-		s.updateLedger(i)
-	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < i.priorServices:
+	case !ok && len(sub.rejected) < rejectedCount:
+		s.updateLedger(sub)
+	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < sub.priorServices:
 	default:
-		i.send, i.previousSend, i.sentAt = nil, send, time.Time{}
+		sub.send, sub.previousSend, sub.sentAt = nil, send, time.Time{}
 		send(next)
 	}
 }
 
 // trackRouteDelay records whether a route is waiting for its cluster, and schedules another attempt for when
 // maxRouteDelay has passed.
-func (s *configSubscriber) trackRouteDelay(i *configSubscription, delayed bool, now time.Time) {
+func (s *configSubscriber) trackRouteDelay(sub *configSubscription, delayed bool, now time.Time) {
 	switch {
-	case i.typeURL != routing.RoutesURL || delayed == !s.routeDelayStart.IsZero():
+	case sub.typeURL != routing.RoutesURL || delayed == !s.routeDelayStart.IsZero():
 	case delayed:
 		s.routeDelayStart = now
 		time.AfterFunc(maxRouteDelay, s.feed.routeDelayOver.Set)
@@ -189,29 +189,29 @@ type configResponse struct {
 func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) configResponse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := s.subscriptionFor(typeURL)
+	sub := s.subscriptionFor(typeURL)
 	r := configResponse{version: next.Version, all: next.Resources}
-	i.sentAt = time.Now()
-	r.changed, r.removed = i.recordSent(next)
+	sub.sentAt = time.Now()
+	r.changed, r.removed = sub.recordSent(next)
 	// A resource without content is a version that the client connected with.
 	r.changed = slices.DeleteFunc(r.changed, func(r *routing.Resource) bool { return r.Delta() == nil })
 	switch typeURL {
 	case routing.ClusterURL:
 		for _, c := range r.changed {
-			if had := i.accepted.Find(c.Name); had != nil && had.Version != "" {
+			if had := sub.accepted.Find(c.Name); had != nil && had.Version != "" {
 				r.warming = append(r.warming, c.Name)
 			}
 		}
-		s.client.Acks.RecordClusterUpdates(r.warming, i.sentAt)
+		s.client.Acks.RecordClusterUpdates(r.warming, sub.sentAt)
 	case routing.RoutesURL:
 		var routes []*routing.Resource
-		if i.includesRoutes() {
+		if sub.includesRoutes() {
 			routes = s.feed.routeConfigs.get(next, s.visibleTable).Resources
 		}
-		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(i.names)), slices.Concat(routes, emptyRouteConfigs(i.missingRoutes)), nil
+		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(sub.names)), slices.Concat(routes, emptyRouteConfigs(sub.missingRoutes)), nil
 	}
-	i.missingRoutes, i.priorServices = nil, 0
-	s.updateLedger(i)
+	sub.missingRoutes, sub.priorServices = nil, 0
+	s.updateLedger(sub)
 	return r
 }
 
@@ -227,25 +227,25 @@ func (s *configSubscriber) lastSentVersion(typeURL string) string {
 func (s *configSubscriber) recordVerdict(typeURL string, rejected bool, reason string) (version string, names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := s.subscriptionFor(typeURL)
-	version, i.sentAt = i.sent.Version, time.Time{}
+	sub := s.subscriptionFor(typeURL)
+	version, sub.sentAt = sub.sent.Version, time.Time{}
 	if rejected {
-		names, i.nackReason = i.nack(s.grpc), reason
+		names, sub.nackReason = sub.nack(s.grpc), reason
 	} else {
-		i.ack()
+		sub.ack()
 	}
-	s.updateLedger(i)
+	s.updateLedger(sub)
 	return version, names
 }
 
 // updateLedger records the client's progress with one type in the ledger. The caller must hold mu.
-func (s *configSubscriber) updateLedger(i *configSubscription) {
-	refused := i.rejectedNames()
+func (s *configSubscriber) updateLedger(sub *configSubscription) {
+	refused := sub.rejectedNames()
 	if len(refused) == 0 {
-		i.nackReason = ""
+		sub.nackReason = ""
 	}
 	s.client.Acks.SetTypeProgress(ledger.TypeProgress{
-		Name: configTypeNames[slices.Index(configTypes[:], i.typeURL)], Sent: i.sent.Version, Acked: i.accepted.Version, Refused: refused, Reason: i.nackReason,
+		Name: configTypeNames[slices.Index(configTypes[:], sub.typeURL)], Sent: sub.sent.Version, Acked: sub.accepted.Version, Refused: refused, Reason: sub.nackReason,
 	})
 	s.feed.noteProgress()
 }

@@ -19,8 +19,8 @@ func (a selection) equal(b selection) bool {
 }
 
 // includesRoutes reports whether the selection includes the only RouteConfiguration that contains routes.
-func (a selection) includesRoutes() bool {
-	return a.all || slices.Contains(a.names, routing.RoutesName)
+func (sel selection) includesRoutes() bool {
+	return sel.all || slices.Contains(sel.names, routing.RoutesName)
 }
 
 // emptyRouteConfigs returns an empty RouteConfiguration for each name other than routing.RoutesName. Without one, a
@@ -60,46 +60,46 @@ const ackTimeout = 2 * time.Second
 
 // sender returns the function that sends the client a response now, or nil if the client must first answer the previous
 // response.
-func (i *configSubscription) sender(now time.Time) func(routing.Set) {
-	if i.send == nil && i.isOverdue(now) {
-		return i.previousSend
+func (sub *configSubscription) sender(now time.Time) func(routing.Set) {
+	if sub.send == nil && sub.isOverdue(now) {
+		return sub.previousSend
 	}
-	return i.send
+	return sub.send
 }
 
 // isOverdue reports whether the previous response has gone unanswered for ackTimeout.
-func (i *configSubscription) isOverdue(now time.Time) bool {
-	return !i.sentAt.IsZero() && now.Sub(i.sentAt) >= ackTimeout
+func (sub *configSubscription) isOverdue(now time.Time) bool {
+	return !sub.sentAt.IsZero() && now.Sub(sub.sentAt) >= ackTimeout
 }
 
 // setSelection replaces the set of subscribed resources.
-func (i *configSubscription) setSelection(a selection) {
-	if !i.selection.equal(a) {
-		i.selection, i.wantSource = a, nil
+func (sub *configSubscription) setSelection(sel selection) {
+	if !sub.selection.equal(sel) {
+		sub.selection, sub.wantSource = sel, nil
 	}
-	if !i.all && i.typeURL != routing.RoutesURL {
-		i.accepted, i.sent = i.accepted.Only(i.names), i.sent.Only(i.names)
+	if !sub.all && sub.typeURL != routing.RoutesURL {
+		sub.accepted, sub.sent = sub.accepted.Only(sub.names), sub.sent.Only(sub.names)
 	}
 }
 
 // setInitialVersions records the versions that a delta client connected with, by name.
-func (i *configSubscription) setInitialVersions(versions map[string]string) {
-	if i.typeURL == routing.RoutesURL {
-		i.initialVersion = versions[routing.RoutesName]
-		i.priorServices = routing.ServiceCount(i.initialVersion)
+func (sub *configSubscription) setInitialVersions(versions map[string]string) {
+	if sub.typeURL == routing.RoutesURL {
+		sub.initialVersion = versions[routing.RoutesName]
+		sub.priorServices = routing.ServiceCount(sub.initialVersion)
 		return
 	}
-	i.accepted = routing.SetOfVersions(versions)
-	i.sent, i.priorServices = i.accepted, routing.ServiceCount(i.accepted.Version)
+	sub.accepted = routing.SetOfVersions(versions)
+	sub.sent, sub.priorServices = sub.accepted, routing.ServiceCount(sub.accepted.Version)
 }
 
 // resend forces a response about names to a delta client, even if it already has them.
-func (i *configSubscription) resend(names []string) {
+func (sub *configSubscription) resend(names []string) {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == routing.Wildcard })
-	i.mustRespond = i.mustRespond || len(names) > 0
-	if i.typeURL == routing.RoutesURL {
-		i.missingRoutes = append(i.missingRoutes, names...)
+	sub.mustRespond = sub.mustRespond || len(names) > 0
+	if sub.typeURL == routing.RoutesURL {
+		sub.missingRoutes = append(sub.missingRoutes, names...)
 		return
 	}
-	i.accepted = i.accepted.Invalidate(names)
+	sub.accepted = sub.accepted.Invalidate(names)
 }

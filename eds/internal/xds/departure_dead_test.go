@@ -56,7 +56,7 @@ func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
 				time.Sleep(resources.DefaultDepartureTimeout + 3*time.Second)
 				s.poll(t, version, web)
 			})
-			onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+			onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 				s.Update(settled(all))
 				c, stalls := open(), open()
 				for _, c := range []subscriber{c, stalls} {
@@ -73,7 +73,7 @@ func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
 
 // How many are healthy depends on what this client has, not on what another one has.
 func TestHealthyMajorityIsComputedForEachClient(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		all := service("web", hostA, hostB, hostC, "10.0.0.4:80")
 		s.Update(settled(all))
 		quick, slow := open(), open()

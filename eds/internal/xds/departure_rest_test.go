@@ -126,7 +126,7 @@ func TestOnePollDuringADepartureIsEnough(t *testing.T) {
 }
 
 func TestStreamsDoNotWaitForAPoller(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		s.poll(t, "", "web: "+hostA+", "+hostB)
 		c := open()

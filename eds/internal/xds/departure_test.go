@@ -15,9 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// onEachFarewell runs a test over each stream of a server that says farewell for
+// onEachDepartureStream runs a test over each stream of a server that says farewell for
 // longer than the test may take, so that only an acknowledgement ends it.
-func onEachFarewell(t *testing.T, test func(t *testing.T, s *runningServer, open func() subscriber)) {
+func onEachDepartureStream(t *testing.T, test func(t *testing.T, s *runningServer, open func() subscriber)) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, patient())
@@ -29,7 +29,7 @@ func onEachFarewell(t *testing.T, test func(t *testing.T, s *runningServer, open
 func patient() *Server { return newServer(Options{}, 10*patience) }
 
 func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -42,7 +42,7 @@ func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
 }
 
 func TestEndpointThatReturnsIsNotRemoved(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -58,7 +58,7 @@ func TestEndpointThatReturnsIsNotRemoved(t *testing.T) {
 }
 
 func TestSecondDepartureIsSentAgain(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -76,7 +76,7 @@ func TestSecondDepartureIsSentAgain(t *testing.T) {
 }
 
 func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		quick, slow := open(), open()
 		for _, c := range []subscriber{quick, slow} {
@@ -105,7 +105,7 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 }
 
 func TestDeparturesOfServicesAreIndependent(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("api", hostC), service("web", hostA)))
 		api, web := open(), open()
 		api.subscribe("api")
@@ -123,7 +123,7 @@ func TestDeparturesOfServicesAreIndependent(t *testing.T) {
 }
 
 func TestRejectedDepartureIsNotAcknowledged(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
@@ -137,7 +137,7 @@ func TestRejectedDepartureIsNotAcknowledged(t *testing.T) {
 }
 
 func TestDepartureWaitsForAClientThatConnectsMeanwhile(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		early, late := open(), open()
 		early.subscribe("web")

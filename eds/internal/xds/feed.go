@@ -202,18 +202,18 @@ func (f *configFeed) offer(s *configSubscriber) {
 func (f *configFeed) watch(s *configSubscriber, typeURL string, change func(*configSubscription), send func(routing.Set)) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := s.subscriptionFor(typeURL)
-	change(i)
-	i.send = send
-	i.watchCount++
+	sub := s.subscriptionFor(typeURL)
+	change(sub)
+	sub.send = send
+	sub.watchCount++
 	f.noteProgress()
 	f.offer(s) // Offer all types, because routes may have been waiting for this ACK of the clusters.
-	watchCount := i.watchCount
+	watchCount := sub.watchCount
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if i.watchCount == watchCount {
-			i.send, i.previousSend = nil, nil
+		if sub.watchCount == watchCount {
+			sub.send, sub.previousSend = nil, nil
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
 }
 
 func TestManyEndpointsOfManyServicesLeaveAtOnce(t *testing.T) {
-	onEachFarewell(t, func(t *testing.T, s *runningServer, open func() subscriber) {
+	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(crowd(500, 1), service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("crowd", "web")

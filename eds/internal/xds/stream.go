@@ -189,16 +189,16 @@ func (s *Server) clientZone(l *corev3.Locality) zoneaware.Client {
 
 // stageSubscription stores the names in a request until its watch is opened. It rejects a request that exceeds the
 // limits before doing any work for it.
-func (s *stream) stageSubscription(a stagedRequest) error {
+func (s *stream) stageSubscription(req stagedRequest) error {
 	// Envoy would reject an assignment without a name.
-	a.names = slices.DeleteFunc(a.names, func(name string) bool { return name == "" })
-	s.staged = a
-	count := max(len(a.names), len(a.dropped), len(a.initial))
-	size := max(totalLength(slices.Values(a.names)), totalLength(slices.Values(a.dropped)), totalLength(maps.Keys(a.initial)))
+	req.names = slices.DeleteFunc(req.names, func(name string) bool { return name == "" })
+	s.staged = req
+	count := max(len(req.names), len(req.dropped), len(req.initial))
+	size := max(totalLength(slices.Values(req.names)), totalLength(slices.Values(req.dropped)), totalLength(maps.Keys(req.initial)))
 	if err := s.checkNameLimits(count, size); err != nil {
 		return err
 	}
-	internNames(a.names)
+	internNames(req.names)
 	return nil
 }
 
