@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// onEachDepartureStream runs a test over each stream of a server that says farewell for
+// onEachDepartureStream runs a test over each stream of a server whose departure timeout is
 // longer than the test may take, so that only an acknowledgement ends it.
 func onEachDepartureStream(t *testing.T, test func(t *testing.T, s *runningServer, open func() subscriber)) {
 	for name, open := range transports {

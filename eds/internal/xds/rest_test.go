@@ -33,7 +33,7 @@ func post(serve http.HandlerFunc, body string, header ...string) *httptest.Respo
 	return w
 }
 
-// poll is the request that a 2018 Envoy sends.
+// pollBody returns the request that a 2018 Envoy sends.
 func pollBody(version string, names ...string) string {
 	b, _ := json.Marshal(map[string]any{
 		"node": map[string]any{"id": "envoy-1", "cluster": "test"}, "resource_names": names, "version_info": version,
