@@ -173,12 +173,12 @@ func (c *Cache) enqueue(s *partSubscription, canWait bool) {
 // runComparisons processes the queue until it is empty.
 func (c *Cache) runComparisons() {
 	for {
-		t, ok := c.dequeue()
+		next, ok := c.dequeue()
 		if !ok {
 			return
 		}
-		w := t.watcher
-		c.compare(t, w.desiredItem(t.current.forStream(w.client.AckedSeq(t.name), w.NoPanic)))
+		w := next.watcher
+		c.compare(next, w.desiredItem(next.current.forStream(w.client.AckedSeq(next.name), w.NoPanic)))
 		c.onCompared()
 	}
 }
@@ -192,7 +192,7 @@ type comparison struct {
 }
 
 // dequeue returns the next comparison, or false if the queue is empty.
-func (c *Cache) dequeue() (t comparison, ok bool) {
+func (c *Cache) dequeue() (next comparison, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := &c.queue
@@ -200,9 +200,9 @@ func (c *Cache) dequeue() (t comparison, ok bool) {
 		for len(*list) > 0 && !q.closed {
 			s := (*list)[0]
 			if *list = (*list)[1:]; s.queued {
-				t = comparison{s, c.current(s.name), c.seq, !s.urgent}
+				next = comparison{s, c.current(s.name), c.seq, !s.urgent}
 				s.queued, s.urgent = false, false
-				return t, true
+				return next, true
 			}
 		}
 	}
@@ -211,16 +211,16 @@ func (c *Cache) dequeue() (t comparison, ok bool) {
 }
 
 // compare marks the service stale for the stream, unless the client already has the desired part.
-func (c *Cache) compare(t comparison, desired ledger.Item) {
+func (c *Cache) compare(next comparison, desired ledger.Item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := t.watcher
-	if !c.entries[t.name].isWatchedBy(w) {
+	w := next.watcher
+	if !c.entries[next.name].isWatchedBy(w) {
 		return
 	}
 	// If the subscription has been replaced, desired may have the wrong size.
-	if w.partSubscription(t.name) != t.partSubscription || !w.client.SetDesired(desired, t.seq) {
-		w.markStale(t.name, t.canWait, nil)
+	if w.partSubscription(next.name) != next.partSubscription || !w.client.SetDesired(desired, next.seq) {
+		w.markStale(next.name, next.canWait, nil)
 		c.notifyIfDue(w)
 	}
 }

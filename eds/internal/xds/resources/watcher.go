@@ -39,8 +39,8 @@ type Variant struct {
 	Uses assignment.MetadataFilter
 }
 
-func (f Variant) apply(a *assignment.Assignment) *assignment.Assignment {
-	return a.ZoneView(f.At).Lean(f.Uses)
+func (v Variant) apply(a *assignment.Assignment) *assignment.Assignment {
+	return a.ZoneView(v.At).Lean(v.Uses)
 }
 
 // Watcher holds one stream's subscriptions, and tracks which of them have changed since they were last sent.
