@@ -14,36 +14,36 @@ type Population struct {
 }
 
 // Join adds a client.
-func (c *Population) Join(client Client) {
-	if c.counts == nil {
-		c.counts = make(map[Client]int)
+func (p *Population) Join(client Client) {
+	if p.counts == nil {
+		p.counts = make(map[Client]int)
 	}
-	c.total, c.sumOfSquares = c.total+1, c.sumOfSquares+2*c.counts[client]+1
-	c.counts[client]++
+	p.total, p.sumOfSquares = p.total+1, p.sumOfSquares+2*p.counts[client]+1
+	p.counts[client]++
 }
 
 // Leave removes a client that has joined, and reports whether it was the last.
-func (c *Population) Leave(client Client) (last bool) {
-	c.counts[client]--
-	c.total, c.sumOfSquares = c.total-1, c.sumOfSquares-2*c.counts[client]-1
-	if c.counts[client] == 0 {
-		delete(c.counts, client)
+func (p *Population) Leave(client Client) (last bool) {
+	p.counts[client]--
+	p.total, p.sumOfSquares = p.total-1, p.sumOfSquares-2*p.counts[client]-1
+	if p.counts[client] == 0 {
+		delete(p.counts, client)
 	}
-	return c.total == 0
+	return p.total == 0
 }
 
 // PartSize returns how many endpoints each client should get, which is at least minSize, or 0 if clients need all
 // endpoints. Changing the size affects every client, so it moves in large steps and has hysteresis: it shrinks only if
 // the smaller size would still suffice with 1/16 fewer clients.
-func (c *Population) PartSize(minSize, endpoints int) int {
+func (p *Population) PartSize(minSize, endpoints int) int {
 	// Clients with the same identity get the same part, so they count for less.
-	clients := c.total * c.total / max(1, c.sumOfSquares)
+	clients := p.total * p.total / max(1, p.sumOfSquares)
 	needed, ample := sufficientSize(minSize, endpoints, clients), sufficientSize(minSize, endpoints, clients*15/16)
 	size := needed
-	for size < min(c.lastSize, ample) {
+	for size < min(p.lastSize, ample) {
 		size = nextSize(size)
 	}
-	if c.lastSize = size; size >= endpoints {
+	if p.lastSize = size; size >= endpoints {
 		return 0
 	}
 	return size
