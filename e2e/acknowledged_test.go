@@ -147,7 +147,7 @@ func TestChangesAreMeasuredUntilEverybodyHasThem(t *testing.T) {
 	if n, err := e.changes(within(t, patience), "lose"); err == nil {
 		t.Errorf("%v are counted that one has not acknowledged", n)
 	}
-	time.Sleep(time.Second) // the time that it was suspended is in the sum
+	time.Sleep(time.Second) // The metric must include this second, in which Envoy is suspended.
 	e.signal(syscall.SIGCONT)
 	e.counted("lose", 1)
 	sum := must2(e.metric(within(t, patience), `rollcall_change_acknowledged_seconds_sum{kind="lose"}`))(t)

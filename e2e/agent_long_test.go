@@ -39,10 +39,11 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 				load := localfleet.StartLoad(within(t, patience), s.client, 200)
 				c := s.machines[0].runs(containerLine + " " + starts)
 				s.has(stays, c)
-				time.Sleep(300 * time.Millisecond) // for both to have requests
+				awaitDistinctUpstreams(t, 2, load)
 				began := c.does(tt.lines)
 				s.has(stays)
-				time.Sleep(300 * time.Millisecond) // failures can be late
+				// The load continues for a while, because a failure can follow its cause late.
+				time.Sleep(300 * time.Millisecond)
 				answers := load.Stop()
 				failed := answers.Failed()
 				if lost = append(lost, len(failed)); len(failed) > tt.most {
@@ -109,11 +110,11 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 		}
 		return err
 	}))
-	time.Sleep(10 * time.Second) // for what the start has left
+	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	const long = 20 * time.Second
 	agent := childOf(t, s.agents[0].PID())
 	before := must2(faults.UsedBy(agent))(t)
-	time.Sleep(long)
+	time.Sleep(long) // CPU time is measured over this period.
 	used := (must2(faults.UsedBy(agent))(t) - before) / (long / time.Second)
 	memory := resident(t, agent) / 1000
 	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
@@ -130,6 +131,7 @@ func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
 	for range 20 {
 		gone := s.machines[0].runs(containerLine) // another one: who comes and goes has to wait
 		s.has(gone, stays)
+		// Each cut happens at a random point between two heartbeats.
 		time.Sleep(time.Duration(rand.N(1000)) * time.Millisecond)
 		began := time.Now()
 		must(t, 0, s.network.Cut(t.Context(), s.index[gone.host], true))
@@ -146,7 +148,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	s := newShops(t, "")
 	m := s.machines[0]
 	s.has(m.runs(containerLine), s.machines[1].runs(containerLine))
-	time.Sleep(10 * time.Second) // for what the start has left
+	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	before := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
 	var others []int
 	for host, i := range s.index {
@@ -158,20 +160,21 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 		"all its processors are busy": func() { m.sh("for i in 1 2 3 4; do timeout 10 sh -c \"while :; do :; done\" & done; wait") },
 		"it loses 1 % of its packets": func() {
 			must(t, 0, s.network.Lose(t.Context(), s.index[m.host], 1))
-			time.Sleep(30 * time.Second)
+			time.Sleep(30 * time.Second) // This is how long the packet loss lasts.
 			must(t, 0, s.network.Lose(t.Context(), s.index[m.host], 0))
 		},
 		"it pauses for 500 ms": func() {
 			for range 10 {
 				must(t, 0, s.network.Part(t.Context(), s.index[m.host], others...))
-				time.Sleep(500 * time.Millisecond)
+				time.Sleep(500 * time.Millisecond) // This is how long the partition lasts.
 				must(t, 0, s.network.Part(t.Context(), s.index[m.host]))
+				// The partitions are spaced irregularly.
 				time.Sleep(time.Duration(1000+rand.N(1000)) * time.Millisecond)
 			}
 		},
 	} {
 		trouble()
-		time.Sleep(3 * time.Second)
+		time.Sleep(3 * time.Second) // The endpoints must not change after the trouble either.
 		after := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
 		if after != before {
 			t.Errorf("%s: the endpoints of envoy changed %d times", what, after-before)

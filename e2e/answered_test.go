@@ -196,7 +196,7 @@ func (h *harness) writeUntilKilled(writers []*writer) {
 		}
 		return nil
 	})
-	time.Sleep(rand.N(50 * time.Millisecond)) // so that each kill happens at another moment
+	time.Sleep(rand.N(50 * time.Millisecond)) // Each kill happens at a different point in a write.
 	server.Kill()
 	running.Wait()
 }

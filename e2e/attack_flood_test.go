@@ -45,7 +45,7 @@ func (c *crowd) packets(t *testing.T, pool, to string, key []byte, n int) {
 		name, at := c.next()
 		_, _ = conn.Write(must2(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
 		if i%100 == 0 {
-			time.Sleep(time.Millisecond) // so that most of them are read
+			time.Sleep(time.Millisecond) // Pacing the packets keeps the receive buffer from dropping most of them.
 		}
 	}
 }

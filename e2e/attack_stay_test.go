@@ -91,6 +91,9 @@ func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
 	req := must2(http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+l.Addresses.HTTP+"/edsservice/stolen", body))(t)
 	req.Header.Set("Authorization", "Bearer "+l.token)
 	req.Header.Set("Content-Type", "application/json")
+	// The client sends the body only after "100 Continue", which the server sends once it has accepted the token.
+	req.Header.Set("Expect", "100-continue")
+	client.Transport.(*http.Transport).ExpectContinueTimeout = patience
 	answered := make(chan int, 1)
 	go func() {
 		resp, err := client.Do(req)
@@ -102,8 +105,9 @@ func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
 		_ = resp.Body.Close()
 		answered <- resp.StatusCode
 	}()
-	_, _ = io.WriteString(write, `{"hosts":[{"ip_address":"10.9.9.9","port":666,"tags":{}}]`)
-	time.Sleep(time.Second) // it is accepted by now, or else refused
+	if _, err := io.WriteString(write, `{"hosts":[{"ip_address":"10.9.9.9","port":666,"tags":{}}]`); err != nil {
+		t.Fatalf("the request ended with status %d while its token was valid: %v", <-answered, err)
+	}
 	l.write(l.at("tokens"), []byte(otherToken(t)))
 	l.eventually("the server has noticed", func(context.Context) error {
 		if len(answered) == 0 && !strings.Contains(l.Processes()[0].Log(), "request ended: its token") {
@@ -140,7 +144,7 @@ func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
 	resp, err := l.get(client, "", "/events")
 	must(t, resp, err)
 	ended(t, "a stream of events whose certificate has expired", resp.Body)
-	time.Sleep(time.Until(began.Add(life + time.Second)))
+	time.Sleep(time.Until(began.Add(life + time.Second))) // The certificate must have expired.
 	// On a connection from before it is 401; a new one is refused.
 	if got, err := status(); got != http.StatusUnauthorized && (err == nil || !strings.Contains(err.Error(), "expired certificate")) {
 		t.Errorf("status %d, %v once it has expired", got, err)

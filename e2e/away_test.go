@@ -27,6 +27,7 @@ func TestEDSServerThatStartsSendsEnvoysToTheOneThatIsReady(t *testing.T) {
 // firstAnswer returns the error with which the i-th server ends a stream, or "" if it sends a response.
 func (p *pair) firstAnswer(i int) string {
 	p.t.Helper()
+	// The sleep paces a bounded poll.
 	for ctx := within(p.t, patience); ; time.Sleep(10 * time.Millisecond) {
 		stream, err := subscriber(ctx, p.t, p.at[i].XDS, nil)
 		if err == nil {

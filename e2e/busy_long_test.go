@@ -35,14 +35,14 @@ func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 	stop := func(d time.Duration, meanwhile func()) {
 		must(t, 0, p.Signal(syscall.SIGSTOP))
 		meanwhile()
-		time.Sleep(d)
+		time.Sleep(d) // This is how long Envoy stays suspended.
 		must(t, 0, p.Signal(syscall.SIGCONT))
 	}
 	for i := range 3 {
 		stop(2500*time.Millisecond, func() {
 			h.request(http.StatusOK, http.MethodPatch, fmt.Sprintf("/edsservice/%s/hosts/127.64.0.%d:9", h.Service, i+1), `{"load_balancing_weight":2}`)
 		})
-		time.Sleep(30 * time.Millisecond) // a quarter of what it needs
+		time.Sleep(30 * time.Millisecond) // Envoy runs for a quarter of the time that it needs to read the update.
 		stop(1500*time.Millisecond, func() {})
 		h.eventually("envoy has the change", func(ctx context.Context) error {
 			n, err := h.Admin.Updates(ctx, localfleet.Backend)

@@ -151,7 +151,7 @@ func (p *payments) during(what string, most int, happens func()) {
 		loads[language] = c.StartLoad()
 	}
 	happens()
-	time.Sleep(time.Second) // failures can be late
+	time.Sleep(time.Second) // The load continues for a while, because a failure can follow its cause late.
 	for language, l := range loads {
 		calls := must2(l.Stop())(p.t)
 		failed, longest := 0, time.Duration(0)

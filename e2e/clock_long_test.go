@@ -33,7 +33,7 @@ func setClock(t *testing.T) (binary string, set func(seconds string)) {
 	set = func(seconds string) {
 		t.Helper()
 		must(t, 0, os.WriteFile(clock, []byte(seconds), 0o600))
-		time.Sleep(100 * time.Millisecond) // it is read each 20 ms
+		time.Sleep(100 * time.Millisecond) // The binary rereads the file every 20 ms and does not report when it has.
 	}
 	set("+0")
 	return wrapped(t, built, "export "+ClockVariable+"="+clock), set

@@ -61,7 +61,7 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	_, two := start()
 	serves(one, two)
 	load := h.load()
-	time.Sleep(6 * time.Second) // twice as long as a program may be silent
+	time.Sleep(6 * time.Second) // No registration may become overdue for twice its TTL.
 	if log := eds.Log(); strings.Contains(log, "have not renewed") {
 		t.Errorf("the programs are late: %s", log)
 	}

@@ -46,6 +46,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 			for i, program := range programs {
 				stops.Go(func() {
 					after := times[i] * time.Second
+					// Each application is stopped at a set time after the crash.
 					time.Sleep(time.Until(crash.Add(after)))
 					_ = program.Signal(syscall.SIGTERM)
 					_ = program.Wait(within(t, patience)) // its code is the program's

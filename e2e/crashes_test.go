@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -19,7 +20,14 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 		for _, u := range f.Upstreams {
 			u.Kill()
 		}
-		time.Sleep(100 * time.Millisecond)
+		// Each crash must be detected before the restart, or it would not count towards damping.
+		must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+			usable, err := f.Admin.Usable(ctx, localfleet.Backend)
+			if err == nil && usable > 0 {
+				err = fmt.Errorf("envoy still uses %d endpoints", usable)
+			}
+			return err
+		}))
 		for i, u := range f.Upstreams {
 			again, err := f.Upstream(within(t, patience), u.Port)
 			f.Upstreams[i] = must(t, again, err)

@@ -69,7 +69,7 @@ func TestRetriesHideKills(t *testing.T) {
 	must(t, f, err)
 	load := h.load()
 	for range 10 {
-		time.Sleep(100 * time.Millisecond) // so that there are requests to lose
+		awaitAnswers(t, 20, load) // Requests must be flowing when the upstream is killed.
 		f.Upstreams[0].Kill()
 		f.Upstreams = f.Upstreams[1:]
 		must(t, 0, f.Fill(within(t, patience), 5))

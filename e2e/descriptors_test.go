@@ -43,10 +43,11 @@ func TestProbesLeaveFileDescriptorsToThePorts(t *testing.T) {
 	}
 	h.request(http.StatusCreated, http.MethodPost, "/edsservice/many", `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
 	must(t, 0, p.Signal(syscall.SIGSTOP)) // after a moment all probes are due at once
-	time.Sleep(500 * time.Millisecond)
+	time.Sleep(500 * time.Millisecond)    // The pause makes many probes fall due at once.
 	must(t, 0, p.Signal(syscall.SIGCONT))
 	h.logs(p, "level=WARN", "some endpoints are not probed", "limit=80")
 
+	// The server must keep answering for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		ctx := within(t, patience)
 		for _, path := range []string{"/healthz", "/readyz", "/members"} {

@@ -102,7 +102,7 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 				return err
 			})
 			updated := time.Now().Add(time.Second) // time for every worker thread of Envoy to apply it, also on a busy machine
-			time.Sleep(2 * time.Second)
+			time.Sleep(2 * time.Second)            // No request may fail in the second that follows the update.
 			failed := 0
 			for _, a := range load.Stop() {
 				if a.Sent.After(updated) && a.Failure() != nil {
@@ -136,7 +136,7 @@ func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*local
 	}
 	h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(ports...))
 	answered := time.Now()
-	time.Sleep(most + 2*time.Second) // while requests continue
+	time.Sleep(most + 2*time.Second) // The load continues past the limit, so that a late request would be seen.
 	for _, u := range gone {
 		var last time.Duration
 		for _, a := range load.Answers() {

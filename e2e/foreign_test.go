@@ -55,7 +55,10 @@ func TestProgramOnADeadUpstreamsPortIsNeverServed(t *testing.T) {
 			c.Kill()
 			h.letsGoOf(c) // this takes milliseconds; it must not be added again
 			requests := takeOver(t, c.Port)
-			time.Sleep(5 * time.Second) // with the lan profile gossip notices the death meanwhile, with wan it does not
+			time.Sleep(5 * time.Second) // The program must get no request for five probe intervals.
+			if profile == "lan" {       // With the wan profile, gossip takes much longer to notice the death.
+				h.awaitDepartedMember()
+			}
 			h.noneFailed(load)
 			if n := requests.Load(); n > 0 {
 				t.Errorf("it got %d requests", n)
@@ -76,7 +79,7 @@ func TestUpstreamOfAnotherServiceOnADeadOnesPortIsNeverServed(t *testing.T) {
 	b.Kill()
 	h.letsGoOf(b)
 	other := must2(h.Upstream(within(t, patience), b.Port, "--profile", "wan", "--service", "other"))(t)
-	time.Sleep(3 * time.Second)
+	time.Sleep(3 * time.Second) // The other service must get no request for three probe intervals.
 	for _, answer := range h.noneFailed(load) {
 		if answer.ID() == other.ID {
 			t.Fatal("an upstream of another service answered")

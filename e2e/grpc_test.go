@@ -228,7 +228,7 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	server := must2(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(server.Kill)
 	logs(t, server, "speaks HTTP/2 alone")
-	time.Sleep(3 * time.Second) // several checks
+	time.Sleep(3 * time.Second) // The server must log no warning during several health checks.
 	isAnswered(h, built, callers.Go)
 	if err := server.Stop(within(t, patience)); err != nil || strings.Contains(server.Log(), "WARN") {
 		t.Errorf("%v, and it has logged\n%s", err, server.Log())

@@ -210,7 +210,7 @@ func (h *harness) load() *localfleet.Load {
 // noneFailed stops l and fails the test unless an upstream answered every request.
 func (h *harness) noneFailed(l *localfleet.Load) localfleet.Answers {
 	h.t.Helper()
-	time.Sleep(600 * time.Millisecond) // failures can be late
+	time.Sleep(600 * time.Millisecond) // The load continues for a while, because a failure can follow its cause late.
 	h.isUnderWay(l)
 	answers := l.Stop()
 	if failed := answers.Failed(); len(failed) > 0 {

@@ -25,8 +25,8 @@ func TestNewsReachesAnEnvoyWhosePollIsHeld(t *testing.T) {
 	h.ownEnvoy(h.waiting(delay, 20*time.Second))
 	h.serves(one)
 	h.polls(0)
-	h.polls(1) // started just now, for five seconds
-	time.Sleep(200 * time.Millisecond)
+	h.polls(1)                         // started just now, for five seconds
+	time.Sleep(200 * time.Millisecond) // The poll must stay unanswered while nothing changes.
 	if n := must2(h.Admin.Waiting(within(t, patience), "xds_cluster"))(t); n != 1 {
 		t.Fatal("its poll was answered at once")
 	}

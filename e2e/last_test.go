@@ -40,7 +40,8 @@ func TestServiceStaysKnownAfterItsOnlyUpstreamWasKilled(t *testing.T) {
 		t.Errorf("%d clients ask for it, want the Envoy", before.Clients)
 	}
 	h.logs(eds, "level=WARN", "service has no endpoint left", "last="+addr)
-	time.Sleep(8 * time.Second) // gossip gives it up after 3 s or so
+	h.awaitDepartedMember()
+	time.Sleep(5 * time.Second) // The service must stay listed after gossip has declared its last member dead.
 	h.lastIs(addr)
 	metrics := h.request(200, "GET", "/metrics", "")
 	if series := fmt.Sprintf("rollcall_endpoints{served=\"true\",service=%q} 0\n", h.Service); !strings.Contains(metrics, series) {

@@ -42,7 +42,7 @@ func TestRequestsStayInTheZoneWhileItsEndpointsLeave(t *testing.T) {
 	h.envoy(envoy.REST, "--zone", "a")
 	h.serves(stay...)
 	load := h.load()
-	time.Sleep(1100 * time.Millisecond) // Envoy applies changes of health late that follow others within a second
+	time.Sleep(1100 * time.Millisecond) // Envoy delays a health change that follows another update within a second.
 	h.rollcall("drain", "--tag", "leaves=yes")
 	h.serves(stay[:2]...)
 	for _, a := range h.noneFailed(load) {

@@ -43,7 +43,7 @@ func TestLongOneOfTwoServersNotifies(t *testing.T) {
 	servers, u := h.notifiers("webhook: " + hook.url + "\nfor: 10s")
 	u.Kill()
 	said := hook.told("FIRING RollcallServiceHasNoEndpoint")
-	time.Sleep(20 * time.Second) // the other server waits for 15 s before it sends what it has not heard of
+	time.Sleep(20 * time.Second) // The other server must send no duplicate when its delay of 15 s is over.
 	sender := 0
 	if strings.Contains(said, servers[1].gossip) {
 		sender = 1

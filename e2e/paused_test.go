@@ -58,7 +58,7 @@ func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
 			}
 		})
 	}
-	time.Sleep(2 * time.Second) // a pause is one from a second on
+	time.Sleep(2 * time.Second) // The server only treats a second or more as a pause.
 	must(t, 0, p.eds[1].Signal(syscall.SIGCONT))
 	resumed := time.Now()
 	p.eventually("it knows", func(ctx context.Context) error { return p.api[1].Ready(ctx) })
@@ -156,6 +156,6 @@ func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
 		if took > 2*time.Second {
 			t.Errorf("Envoy hears of a death after %s", took)
 		}
-		time.Sleep(700 * time.Millisecond) // at another moment of its polls
+		time.Sleep(700 * time.Millisecond) // The next kill happens at a different point in Envoy's polling cycle.
 	}
 }

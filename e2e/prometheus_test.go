@@ -41,7 +41,8 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	}
 	h := newHarness(t)
 	eds, first, second := h.eds(), h.upstream(), h.upstream()
-	shows := h.prometheus("prometheus", strings.Replace(prometheusConfig, "127.0.0.1:8080", h.Addresses.HTTP, 1))
+	port := must2(localfleet.FreePort())(t)
+	shows := h.prometheusOn(port, "prometheus", strings.Replace(prometheusConfig, "127.0.0.1:8080", h.Addresses.HTTP, 1))
 	one, two := localfleet.Local(first.Port)+" myservice ", localfleet.Local(second.Port)+" myservice "
 	shows(one+"healthy", two+"healthy")
 	killed := time.Now()
@@ -49,7 +50,16 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	shows(one+"dead", two+"healthy")
 	t.Logf("Prometheus knows of a death after %v", time.Since(killed).Round(time.Millisecond))
 	eds.Kill()
-	time.Sleep(2500 * time.Millisecond) // it asks in vain, twice at least
+	const failures = "prometheus_sd_http_failures_total"
+	api := localfleet.NewAPI(localfleet.Local(port))
+	before := must2(metricOf(within(t, patience), api, failures))(t)
+	h.eventually("Prometheus fails to refresh its targets twice", func(ctx context.Context) error {
+		n, err := metricOf(ctx, api, failures)
+		if err == nil && n < before+2 {
+			err = fmt.Errorf("%v refreshes have failed", n-before)
+		}
+		return err
+	})
 	shows(one+"dead", two+"healthy")
 }
 
@@ -73,7 +83,12 @@ func (h *harness) program(path, config string, args ...string) {
 // prometheus starts one. It returns what waits until these are its targets.
 func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
 	h.t.Helper()
-	port := must2(localfleet.FreePort())(h.t)
+	return h.prometheusOn(must2(localfleet.FreePort())(h.t), path, config)
+}
+
+// prometheusOn is like prometheus, but serves Prometheus's own API on the given port.
+func (h *harness) prometheusOn(port int, path, config string) (shows func(want ...string)) {
+	h.t.Helper()
 	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.Local(port))
 	return func(want ...string) {
 		h.t.Helper()

@@ -26,7 +26,7 @@ func TestLongRampWaitsForAServerThatDoesNotAnswer(t *testing.T) {
 	p.rollcall("split", p.Service, "version=2", "--ramp", "5%/15s,100%")
 	p.atStep(1, "at both", 5)
 	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
-	time.Sleep(time.Until(made.Add(25 * time.Second)))
+	time.Sleep(time.Until(made.Add(25 * time.Second))) // The ramp must not advance when its next step falls due.
 	p.atStep(0, "10 s after the next step was due", 5)
 	must(t, 0, p.eds[1].Signal(syscall.SIGCONT))
 	for i := range p.eds {

@@ -42,7 +42,7 @@ func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 		p.atStep(i, "after the canary has died", 0)
 	}
 	p.restart(0, syscall.SIGKILL)
-	time.Sleep(time.Until(made.Add(23 * time.Second))) // the last step was due
+	time.Sleep(time.Until(made.Add(23 * time.Second))) // The ramp must stay rolled back after its last step was due.
 	for i := range p.eds {
 		p.atStep(i, "for good", 0)
 	}

@@ -63,14 +63,15 @@ func TestEndpointOfTwoRegistrarsStaysInServiceWhenOneEnds(t *testing.T) {
 			h.envoy("grpc", "--no-retries")
 			h.serves(program)
 			load := h.load()
-			time.Sleep(500 * time.Millisecond)
+			h.isUnderWay(load)
 			ending := older
 			if tt.newer {
 				ending = newer
 			}
 			must(t, 0, ending.Signal(tt.end))
 			<-ending.Done()
-			time.Sleep(4 * time.Second) // gossip notices the death of a killed registrar
+			h.awaitDepartedMember()
+			awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
 			h.noneFailed(load)
 			h.serves(program)
 		})
@@ -107,7 +108,8 @@ func TestProgramStaysInServiceWhenItsOnlyRegistrarIsKilled(t *testing.T) {
 	load := h.load()
 	must(t, 0, registrar.Signal(syscall.SIGKILL))
 	<-registrar.Done()
-	time.Sleep(4 * time.Second) // gossip notices the death
+	h.awaitDepartedMember()
+	awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
 	h.noneFailed(load)
 	h.serves(program)
 }
@@ -180,6 +182,7 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 		return fmt.Errorf("no member is dead: %+v", got.Members)
 	})
 	must(t, 0, again.Stop(within(t, patience)))
+	// The endpoint must not come back for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if n, err := h.Admin.Usable(t.Context(), "service_backend"); err != nil || n != 0 {
 			t.Fatalf("Envoy has %d endpoints after the latest registrar has left: %v", n, err)

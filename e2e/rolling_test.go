@@ -95,13 +95,13 @@ func TestADrainWhoseEDSServerIsKilledLosesNoRequest(t *testing.T) {
 	p, err := faults.NewPair(within(t, patience), first.Fleet, second.Fleet, 4)
 	must(t, p, err)
 	loads := faults.StartLoads(within(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
-	time.Sleep(time.Second) // of load
+	awaitAnswers(t, 100, loads...)
 	leaving := p.Upstreams[0]
 	must(t, 0, leaving.Signal(syscall.SIGTERM))
 	second.Processes()[0].Kill()
 	must(t, 0, leaving.Wait(within(t, patience)))
 	first.letsGoOf(leaving)
 	second.letsGoOf(leaving)
-	time.Sleep(time.Second) // of load
+	awaitAnswers(t, 100, loads...)
 	noneLost(t, loads)
 }

@@ -158,7 +158,7 @@ func TestAnOrphanThatHasThePortIsNotTakenForTheProgramStartedAgain(t *testing.T)
 	h.logs(p, "level=WARN", "address is still in use: waiting to restart the program", "127.0.0.1:"+port+" is in use")
 	h.answers(503, "no healthy upstream")
 	load := h.load()
-	time.Sleep(3 * time.Second)
+	time.Sleep(3 * time.Second) // The orphan must get no request for three probe intervals.
 	for _, a := range load.Stop() {
 		if a.Status != http.StatusServiceUnavailable {
 			t.Fatalf("the orphan is served: status %d, body %q, error %v", a.Status, a.Body, a.Err)

@@ -174,7 +174,7 @@ func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
 			p.patch(1-at, b.ID, `{"state":"exclude"}`)
 			p.hasHosts(c)
 			t.Logf("it follows the other server %s after the kill", time.Since(killed).Round(time.Millisecond))
-			time.Sleep(time.Second) // of load
+			awaitAnswers(t, 200, load)
 			p.noneFailed(load)
 		})
 	}
@@ -201,7 +201,7 @@ func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	for i := range p.eds {
 		p.eds[i].Kill()
 	}
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // This is how long the load runs without any EDS server.
 	for i := range p.eds {
 		p.start(i)
 	}

@@ -182,6 +182,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 	h.eventually("the program is served", func(ctx context.Context) error { return servesOne(ctx, first) })
 	second := h.secondEDS()
 	before, began, unused := must2(app.Checks())(t), time.Now(), 0
+	// The application must stay in service for 20 s, during which its connections are sampled.
 	for ; time.Since(began) < 20*time.Second; time.Sleep(250 * time.Millisecond) {
 		if must2(connectionsTo(app.Port))(t) == 0 {
 			unused++

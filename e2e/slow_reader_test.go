@@ -78,7 +78,7 @@ func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
 		slowest = max(slowest, time.Since(asked))
 		heard = append(heard, hears.next(t))
 		left = must2(h.metric(within(t, patience), "rollcall_event_readers"))(t)
-		time.Sleep(100 * time.Millisecond) // for the tests that run in parallel
+		time.Sleep(100 * time.Millisecond) // Pacing the writes leaves CPU time for the tests that run in parallel.
 	}
 	consecutive(t, heard)
 	grown := memory() - before

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -62,8 +61,9 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	must(t, 0, m.on(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000").Await(within(t, patience), m.api(eds).Ready))
 	p := m.on(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
-		loads faults.Loads
-		slow  []*localfleet.Client
+		loads  faults.Loads
+		slow   []*localfleet.Client
+		admins []*localfleet.Admin
 	)
 	for _, e := range []struct{ host, without, slow string }{{reports, "nothing", "/1500ms"}, {silent, "load_stats_config", "/3s"}} {
 		host := e.host
@@ -78,14 +78,23 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			}
 			return err
 		}))
-		slow = append(slow, c.Posting().At(e.slow))
+		slow, admins = append(slow, c.Posting().At(e.slow)), append(admins, admin)
 		loads = append(loads, localfleet.StartLoad(within(t, patience), c.At("/20ms"), 50), localfleet.StartLoad(within(t, patience), c.Posting().At("/20ms"), 50))
 	}
 	answers := make(chan localfleet.Answer, 20)
 	for i := range cap(answers) {
 		go func() { answers <- slow[i%len(slow)].Get(within(t, patience)) }()
 	}
-	time.Sleep(time.Second) // so that each container has some of them
+	for _, admin := range admins {
+		must(t, 0, p.Await(within(t, patience), func(ctx context.Context) error {
+			// On a busy machine the first slow requests can finish before this check sees all of them in flight.
+			active, err := admin.Waiting(ctx, localfleet.Backend)
+			if want := cap(answers) / len(admins); err == nil && active < want && len(answers) == 0 {
+				err = fmt.Errorf("envoy has %d requests in flight, want %d", active, want)
+			}
+			return err
+		}))
+	}
 	must(t, 0, os.WriteFile(filepath.Join(m.home, "replace"), nil, 0o600))
 	for range cap(answers) {
 		if err := (<-answers).Failure(); err != nil {

@@ -31,7 +31,7 @@ func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
 
 	h.sh(fmt.Sprintf("kill -STOP %s; sleep %v; kill -CONT %[1]s", all, short.Seconds()))
 	must(t, 0, h.Pause(short))
-	time.Sleep(watchdog + time.Second) // what was not heard by then is restarted
+	time.Sleep(watchdog + time.Second) // No unit may be restarted within a full watchdog period.
 	for _, unit := range units {
 		if pid := h.property(unit, "MainPID"); pid != pids[unit] {
 			t.Errorf("%s was restarted after a short pause", unit)

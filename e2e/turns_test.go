@@ -78,7 +78,7 @@ func runnable() int {
 	const samples = 5
 	sum := 0
 	for range samples {
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond) // The samples are spread over 100 ms.
 		var load float64
 		var n int
 		line, _ := os.ReadFile("/proc/loadavg")

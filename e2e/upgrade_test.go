@@ -130,6 +130,7 @@ func TestAWebsocketIsWaitedForWhenItsServerStops(t *testing.T) {
 	ws := h.websocket()
 	must(t, 0, p.Signal(syscall.SIGTERM))
 	h.answers(http.StatusServiceUnavailable, "no healthy upstream") // the upstream has drained
+	// The WebSocket must keep working for 4 s after the drain.
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if err := ws.echoes(); err != nil {
 			t.Fatalf("the websocket is cut off: %v", err)

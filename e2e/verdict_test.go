@@ -98,7 +98,7 @@ func (w *paged) begins(ctx context.Context, i, code int, parts []string) error {
 		if cmd.ProcessState.ExitCode() == code && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(first, part) }) {
 			return nil
 		}
-		time.Sleep(100 * time.Millisecond) // each look is a process
+		time.Sleep(100 * time.Millisecond) // The poll is slow because each attempt starts a process.
 		return fmt.Errorf("status at EDS server %d: want exit code %d and %q, got %v:\n%s", i, code, parts, err, out)
 	})
 }

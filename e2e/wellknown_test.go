@@ -29,7 +29,7 @@ func wellKnown(t *testing.T) localfleet.Addresses {
 	a := localfleet.WellKnown()
 	err := a.CheckFree()
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = a.CheckFree() {
-		time.Sleep(50 * time.Millisecond) // the Envoy of a test before takes a moment to end
+		time.Sleep(50 * time.Millisecond) // This paces the poll while an earlier test's Envoy exits.
 	}
 	if err != nil {
 		t.Fatalf("this test needs rollcall's default ports: %v", err)
