@@ -52,6 +52,7 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 		t.Errorf("with a certificate that has ended it finds %v", kinds)
 	}
 	issue(time.Hour)
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(30 * time.Second); len(found()) > 0; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("with a new certificate it finds %v", found())

@@ -48,6 +48,7 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 	})
 	await := func(want int) (found []client.Finding) {
 		t.Helper()
+		// The sleep paces a bounded poll.
 		for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 			if found = problems(t, s); len(found) == want {
 				return found

@@ -93,6 +93,7 @@ func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Folde
 // until waits for something that another server is to hear.
 func until(t *testing.T, what string, ready func() bool) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(20 * time.Second); !ready(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: not within 20 s", what)

@@ -49,6 +49,7 @@ func TestStoppingServerAnswersOpenPolls(t *testing.T) {
 		return resp.StatusCode, string(b)
 	}
 	var version string
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(30 * time.Second); version == ""; time.Sleep(10 * time.Millisecond) {
 		if _, body := poll(""); strings.Contains(body, `"version_info":"`) {
 			_, version, _ = strings.Cut(body, `"version_info":"`)

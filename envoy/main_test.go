@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	case "deaf": // never stops by itself within a test
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("ignoring SIGTERM")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // The process hangs until the test kills it.
 	case "runner": // runs the Envoy and the bootstrap file that it is given
 		opts := RunOptions{Path: os.Args[1], BootstrapFile: os.Args[2], Stderr: os.Stderr, LogLevel: "info"}
 		if err := Run(context.Background(), opts); err != nil {

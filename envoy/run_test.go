@@ -103,7 +103,7 @@ func (r *running) awaitReady(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("not ready within 30 s: %d %s", status, body)
 		}
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond) // This paces the poll.
 	}
 }
 

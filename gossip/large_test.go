@@ -149,7 +149,7 @@ func TestTenThousandFakeMembersFindNoRoom(t *testing.T) {
 			at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1, byte(i >> 8), byte(i)}), 9)
 			send(swimwire.Alive(DefaultFleet, uuid.NewString(), at, 1, meta))
 			if i%100 == 0 {
-				time.Sleep(time.Millisecond) // so that most of them are read
+				time.Sleep(time.Millisecond) // Pacing the packets keeps the receive buffer from dropping most of them.
 			}
 		}
 	})

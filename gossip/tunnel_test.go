@@ -143,6 +143,7 @@ func TestServerThatStopsAnswersWhatIsUnderWay(t *testing.T) {
 	web := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		close(asked)
 		<-stops
+		// The connection must stay open for a handler that outlasts the start of the shutdown.
 		time.Sleep(100 * time.Millisecond)
 		_, _ = io.WriteString(w, "done")
 	})}

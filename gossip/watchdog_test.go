@@ -60,6 +60,7 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 // long over when it continues.
 func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 	const inside = "ROLLCALL_TEST_PAUSE"
+	// The check fills most of each interval, so that a pause is likely to interrupt it.
 	w := watchdog{every: 20 * time.Millisecond, ticks: 20, check: func() { time.Sleep(15 * time.Millisecond) }}
 	if os.Getenv(inside) != "" {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -89,6 +90,7 @@ func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 			if err := cmd.Process.Signal(s); err != nil {
 				t.Error(err)
 			}
+			// Each pause, and each run between pauses, outlasts the watchdog's limit.
 			time.Sleep(time.Duration(w.ticks+5) * w.every)
 		}
 	}

@@ -29,6 +29,7 @@ func TestAStopBetweenTwoPoolsServesAWhile(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- r.Serve(ctx, &http.Server{}) }()
 	stop()
+	// The sleep paces a bounded poll.
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		resp, err := http.Get("http://" + ln.Addr().String() + "/healthz")
 		if err != nil {

@@ -44,6 +44,7 @@ func spoof(t *testing.T, victim fleet.Member, incarnation uint32, to ...fleet.Me
 func (o observer) renew(t *testing.T, reg *upstream.Registration) {
 	t.Helper()
 	m := reg.Member()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(5 * time.Minute); reg.ID() == m.ID; time.Sleep(100 * time.Millisecond) {
 		if err := o.TellMissing(&m); time.Now().After(end) {
 			t.Fatalf("it keeps its id: %v", err)
@@ -122,7 +123,7 @@ func TestAMemberThatIsToldOnceKeepsItsID(t *testing.T) {
 	if err := o.TellMissing(&m); err != nil { // its word is on its way
 		t.Fatal(err)
 	}
-	time.Sleep(500 * time.Millisecond)
+	time.Sleep(500 * time.Millisecond) // The ID must not change in the time that rejoining would take.
 	if reg.ID() != m.ID {
 		t.Error("it has a new id")
 	}

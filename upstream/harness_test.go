@@ -88,6 +88,7 @@ func observe(t *testing.T, opts gossip.Options) observer {
 // SendReceipt tries again for a while: a busy machine may take too long to accept a connection.
 func (o observer) SendReceipt(m *fleet.Member, r fleet.Receipt) error {
 	err := o.Pool.SendReceipt(m, r)
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		err = o.Pool.SendReceipt(m, r)
 	}

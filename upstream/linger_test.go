@@ -77,6 +77,7 @@ func TestAClientMayUseItsConnectionUntilItClosesIt(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
+		// The request must come some time after the receipt, while the server lingers.
 		time.Sleep(200 * time.Millisecond)
 		closing, err, took := ln.isClosing(), k.ask("/"), time.Since(since)
 		_ = k.conn.Close()

@@ -55,6 +55,7 @@ func TestFailingHealthCheckIsInTheLogOfTheProgram(t *testing.T) {
 				}
 				return
 			}
+			// The sleep paces a bounded poll.
 			for deadline := time.Now().Add(patience); !warned(); time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("the log has\n%s", log)

@@ -53,6 +53,7 @@ func TestDrainWaitsForAnEDSServerThatComesInTheMiddle(t *testing.T) {
 	late := observe(t, gossip.Options{Seeds: []string{reg.Member().Gossip.String()}})
 	late.await(t, reg.ID(), "draining", draining)
 	a.await(t, late.Self().ID, "alive", alive)
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); reg.EDSServers() < 2; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the upstream does not meet it")
@@ -96,7 +97,7 @@ func TestWhatCountsAsAReceipt(t *testing.T) {
 		t.Errorf("Drain = %v, want nil", err)
 	}
 	send(fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptPending, Behind: "envoy-1"}) // overtaken on its way
-	time.Sleep(100 * time.Millisecond)
+	time.Sleep(100 * time.Millisecond)                                                        // The stale receipt must have no effect, so there is no event to wait for.
 	if err := receive(t, drain(t.Context(), reg), "the second Drain's end"); err != nil {
 		t.Errorf("a second Drain = %v, want nil", err)
 	}

@@ -120,6 +120,7 @@ func TestTheServerStopsAcceptingOnlyOnceNoEnvoySendsRequests(t *testing.T) {
 
 	var requests sync.WaitGroup
 	requests.Go(func() {
+		// The sleep paces the requests, which continue until the listener closes.
 		for ; !ln.isClosing(); time.Sleep(10 * time.Millisecond) {
 			if _, err := tryGet(t.Context(), ln.Addr(), "/"); err != nil && !ln.isClosing() {
 				t.Errorf("a request on the way out: %v", err)
@@ -128,7 +129,7 @@ func TestTheServerStopsAcceptingOnlyOnceNoEnvoySendsRequests(t *testing.T) {
 	})
 	stop()
 	o.await(t, reg.ID(), "draining", draining)
-	time.Sleep(150 * time.Millisecond)
+	time.Sleep(150 * time.Millisecond) // The listener must stay open while there is no receipt.
 	if ln.isClosing() {
 		t.Error("the listener closes before the EDS server has answered")
 	}

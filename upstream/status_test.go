@@ -19,6 +19,7 @@ func TestStatusSaysWhatKeepsAnEndpointOutOfService(t *testing.T) {
 	reg := register(t, listen(t), upstream.Service{Name: "web"}, upstream.WithSeeds(o.Self().Gossip.String()), upstream.WithUnhealthy())
 	until := func(want string) {
 		t.Helper()
+		// The sleep paces a bounded poll.
 		for end := time.Now().Add(patience); !strings.Contains(reg.Status().Problem(), want) || want == "" && reg.Status().Problem() != ""; time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%+v has the problem %q, want %q", reg.Status(), reg.Status().Problem(), want)

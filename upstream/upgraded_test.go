@@ -101,6 +101,7 @@ func TestUpgradedConnectionsAreWaitedFor(t *testing.T) {
 			first, second := upgraded(t, client(dial(t, ln))), upgraded(t, client(dial(t, ln)))
 			first.conn.Close()
 			stop()
+			// The connection must keep working for some time after the stop.
 			for end := time.Now().Add(300 * time.Millisecond); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 				if err := second.echoes(); err != nil {
 					t.Fatalf("the connection is cut off: %v", err)

@@ -117,7 +117,7 @@ func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { defer close(ended); opts.Machines.Here(ctx, s.Addr, s.CA.Token()) }()
 	for end := time.Now().Add(20 * time.Second); !folder.Joined() && time.Now().Before(end); {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // This paces the poll.
 	}
 	select {
 	case <-ended:

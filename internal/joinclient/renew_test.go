@@ -221,6 +221,7 @@ func TestMachineThatWasOffHasThePoolsKeyAtOnce(t *testing.T) {
 	}
 	s.Set(func(a *joinclient.Answer) { a.Keys = &joinclient.Keys{Since: 9, Keys: []string{jointest.Key(9)}} })
 	defer f.Keep(slog.New(slog.DiscardHandler))()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(10 * time.Second); !slices.Equal(keys(t, f), []string{jointest.Key(9)}); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("it begins with the key of before")

@@ -112,6 +112,7 @@ func (c asker) next(lines *json.Decoder) (p Progress) {
 
 func (c asker) becomes(tab *table, want string) {
 	c.Helper()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(10 * time.Second); tab.entry() != want; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			c.Fatalf("EDS servers get %q, want %q", tab.entry(), want)

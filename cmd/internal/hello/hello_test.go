@@ -121,6 +121,7 @@ func TestWhileDrainingItServesButIsNotHealthy(t *testing.T) {
 	defer r.finish(t)
 	joined.await(t, "msg=registered")
 	r.stop()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
 		resp, body := r.get(t, "/healthz")
 		if resp.StatusCode == 503 && body == "draining" {

@@ -212,6 +212,7 @@ func atoi(t *testing.T, s string) int {
 // member that leaves while it joins.
 func (r *running) joins(t *testing.T) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); !strings.Contains(r.log.String(), "joined the pool"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("it does not join the pool")
@@ -319,6 +320,7 @@ func get(t *testing.T, addr netip.AddrPort, path string) int {
 // gone waits until the process pid no longer exists.
 func gone(t *testing.T, pid int) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); syscall.Kill(pid, 0) == nil && !zombie(pid); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("process %d is still there", pid)

@@ -86,7 +86,7 @@ func wantCheck(t *testing.T, s string, addr netip.AddrPort, want string) {
 func wantClosed(t *testing.T, s string, addr netip.AddrPort) {
 	t.Helper()
 	for end := time.Now().Add(patience); time.Now().Before(end) && !strings.Contains(check(t, s, addr), "refused"); {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // This paces the poll.
 	}
 	wantCheck(t, s, addr, "refused")
 }
@@ -197,6 +197,7 @@ func TestACommandThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 		checked <- err
 	}()
 	var pid []byte
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); len(pid) == 0; time.Sleep(10 * time.Millisecond) {
 		if pid, _ = os.ReadFile(file); time.Now().After(end) {
 			t.Fatal("the command does not start")

@@ -19,7 +19,7 @@ func TestHealthPageIsReadToItsEnd(t *testing.T) {
 			var err error
 			for i := range 20 {
 				if i > 0 {
-					time.Sleep(time.Millisecond)
+					time.Sleep(time.Millisecond) // A slow body gives the client time to close too early.
 				}
 				fmt.Fprintln(w, "line", i)
 				http.NewResponseController(w).Flush()

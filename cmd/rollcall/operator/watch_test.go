@@ -31,6 +31,7 @@ func (s *screen) Write(p []byte) (int, error) {
 // await waits until s has part, and forgets what came up to it.
 func (s *screen) await(t *testing.T, part string) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		s.mu.Lock()
 		text := s.text.String()

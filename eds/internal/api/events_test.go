@@ -93,7 +93,7 @@ func TestEventsOutliveTheLimitsOfARequestAndEndWithTheServer(t *testing.T) {
 	}()
 	lines, _ := r.listen(t.Context(), server.URL, "")
 	r.expect(lines, ": rollcall")
-	time.Sleep(limit + 100*time.Millisecond) // the server's limits for requests have passed
+	time.Sleep(limit + 100*time.Millisecond) // The stream must outlive the server's read and write timeouts.
 	r.hub.Update(r.registry.Snapshot())
 	id := r.expect(lines, "id: ")
 	if kind := r.expect(lines, "event: "); kind != "member" {

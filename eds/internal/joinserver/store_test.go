@@ -67,7 +67,7 @@ func TestRevokedMachineStaysOutWhateverElseChanges(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * time.Millisecond) // so that the renewal is later
+			time.Sleep(2 * time.Millisecond) // The clock must advance, so that the renewal gets a later timestamp.
 			renewed := there.joins(t, "key", "web")
 			if _, err := third.Merge(order(renewed, revoked, older)); err != nil || !third.IsRevoked("key") || third.machine("key").Revoked.IsZero() {
 				t.Errorf("the third server lets it in: %+v, %v", third.machine("key"), err)

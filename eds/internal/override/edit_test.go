@@ -198,7 +198,7 @@ func TestOverrideEndsOnTimeEvenIfTheDiskFails(t *testing.T) {
 func TestOvertakenOverrideIsInTheAuditOnce(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	lost := drain(t, other, drained, 0)
-	time.Sleep(2 * time.Millisecond) // a later stamp
+	time.Sleep(2 * time.Millisecond) // The clock must advance, so that the second override gets a later timestamp.
 	won := drain(t, s, drained, 0)
 	for range 2 {
 		if news, err := s.Merge([]Override{lost, lost}); err != nil || len(news) > 0 {

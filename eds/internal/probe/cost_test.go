@@ -46,6 +46,7 @@ func BenchmarkCost(b *testing.B) {
 	p.opts.Probed = counts.add
 	p.Watch(listOf(targets))
 	began := time.Now()
+	// The sleep paces a bounded poll.
 	for unknown := costEndpoints; unknown > 0; time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			b.Fatalf("%d endpoints without an answer after a minute", unknown)
@@ -53,10 +54,10 @@ func BenchmarkCost(b *testing.B) {
 		unknown = costEndpoints - good(p)
 	}
 	b.Logf("all answered after %v", time.Since(began).Round(100*time.Millisecond))
-	time.Sleep(settle)
+	time.Sleep(settle) // Start-up activity must die down before the measurement begins.
 	cpu, from := processorTime(b), time.Now()
 	counts.reset()
-	time.Sleep(measured)
+	time.Sleep(measured) // CPU time is measured over this period.
 	cores := float64(processorTime(b)-cpu) / float64(time.Since(from))
 	memory := resident(b)
 	least, most, all := counts.spread()

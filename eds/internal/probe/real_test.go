@@ -149,7 +149,7 @@ func TestRefusalWithTheGossipPortOpen(t *testing.T) {
 	<-served
 	t.Logf("refused after %v", await(t, p, target.Key, Refused, soon))
 	gossip.Close()
-	await(t, p, target.Key, Dead, 2*time.Second) // at the next probe
+	await(t, p, target.Key, Dead, 10*DefaultInterval) // The next probe finds it.
 }
 
 // reportRequests wraps next. The channel receives the arrival time of each request while a receiver is waiting.

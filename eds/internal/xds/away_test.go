@@ -13,23 +13,52 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
+// isSendingAway reports whether the server is still in the period after its start in which it sends Envoys away.
+func (s *Server) isSendingAway() bool {
+	s.arrivals.mu.Lock()
+	defer s.arrivals.mu.Unlock()
+	return s.arrivals.streams != nil
+}
+
+// awaitCondition fails the test unless done returns true in time.
+func awaitCondition(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	// The sleep paces a bounded poll.
+	for deadline := time.Now().Add(patience); !done(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
 func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	t.Parallel()
 	var others atomic.Bool
-	s := start(t, Options{Others: others.Load})
+	var rounds atomic.Int64
+	s := start(t, Options{Others: func() bool {
+		rounds.Add(1)
+		return others.Load()
+	}})
+	awaitThreeRounds := func() {
+		t.Helper()
+		want := rounds.Load() + 3
+		awaitCondition(t, "three checks of the streams", func() bool { return rounds.Load() >= want || !s.isSendingAway() })
+	}
 	s.Update(unsettled(service("web", hostA)))
 	c := openADS(t, s.conn)
 	c.subscribe("web")
 	s.eventually(t, "subscribed", subscribed("web"))
 	program := openADS(t, s.conn) // comes back to the same server
 	program.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}, TypeUrl: assignment.TypeURL, ResourceNames: []string{"web"}})
-	time.Sleep(3 * awayEvery)
+	awaitCondition(t, "both subscriptions", func() bool { return s.ledger.Subscribers("web") == 2 })
+	awaitThreeRounds()
 	others.Store(true)
 	if _, err := c.recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("an Envoy receives %v", err)
 	}
 	left := time.Now()
 	for s.ledger.Subscribers("web") > 1 { // the program
+		// The sleep paces a bounded poll.
 		if time.Sleep(time.Millisecond); time.Since(left) > 4*time.Second {
 			t.Fatal("an upstream that stops waits for the Envoy 4 s later")
 		}
@@ -41,7 +70,7 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	c = openADS(t, s.conn)
 	c.subscribe("web")
 	c.ack(next(t, c, "1", "web: "+hostA))
-	time.Sleep(3 * awayEvery)
+	awaitThreeRounds()
 	s.Update(settled(service("web", hostB)))
 	next(t, c, "2", "web: "+hostB)
 }
@@ -50,11 +79,11 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 func TestEnvoyThatComesBackAfterSomeSecondsWaits(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{Others: func() bool { return true }})
-	time.Sleep(awayFor + awayEvery)
+	awaitCondition(t, "the end of the start-up period", func() bool { return !s.isSendingAway() })
 	c := openADS(t, s.conn)
 	c.subscribe("web")
 	s.eventually(t, "subscribed", subscribed("web"))
-	time.Sleep(3 * awayEvery)
+	time.Sleep(3 * awayEvery) // The Envoy must not be sent away for three check intervals.
 	s.Update(settled(service("web", hostA)))
 	next(t, c, "1", "web: "+hostA)
 }

@@ -98,6 +98,7 @@ func TestHealthyMajorityIsComputedForEachClient(t *testing.T) {
 // eventuallyAcked waits until so many clients have acknowledged what they were sent.
 func (s *running) eventuallyAcked(t *testing.T, name string, want int) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		have := 0
 		for _, c := range s.ledger.Clients() {

@@ -93,7 +93,7 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		s.leaves(t, "web", hostB)
 		standing := func() ledger.Standing { return s.ledger.Standings("web").At(registrytest.Endpoint(hostA).Addr) }
 		for deadline := time.Now().Add(patience); !standing().Acked() && time.Now().Before(deadline); {
-			time.Sleep(time.Millisecond) // the server has yet to read what was sent last
+			time.Sleep(time.Millisecond) // This paces the poll until the server has read the last ACK.
 		}
 		if st := standing(); !st.Out || !st.Acked() {
 			t.Errorf("with all of it acknowledged the host stands at %+v", st)
@@ -158,7 +158,7 @@ func TestDepartureWaitsForAClientThatConnectsMeanwhile(t *testing.T) {
 // acknowledged that it leaves.
 func (s *Server) stillLeaves(t *testing.T, name, want string) {
 	t.Helper()
-	time.Sleep(10 * ackedTogether)
+	time.Sleep(10 * ackedTogether) // The assignment must not change while an acknowledgement is missing.
 	if got := s.lines(name); got != want {
 		t.Fatalf("with a client that has not acknowledged, the assignment is %q, want %q", got, want)
 	}
@@ -167,6 +167,7 @@ func (s *Server) stillLeaves(t *testing.T, name, want string) {
 // leaves waits until the assignment is want.
 func (s *Server) leaves(t *testing.T, name, want string) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); s.lines(name) != want; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the assignment is %q, want %q", s.lines(name), want)

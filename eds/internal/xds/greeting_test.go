@@ -24,6 +24,7 @@ func TestClientOfAnotherProtocolIsLoggedAndCounted(t *testing.T) {
 			must(t, err)
 			defer func() { _ = conn.Close() }()
 			tt.client(conn)
+			// The sleep paces a bounded poll.
 			for deadline := time.Now().Add(patience); len(log.with("level=WARN", tt.want)) == 0; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("nothing with %q is logged: %q", tt.want, log.with(""))

@@ -296,6 +296,7 @@ func (r reply) lines() []string {
 // eventually waits until the one client there is fits.
 func (s *running) eventually(t *testing.T, what string, fits func(ledger.Client) bool) ledger.Client {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if list := s.ledger.Clients(); len(list) == 1 && fits(list[0]) {
 			return list[0]

@@ -297,6 +297,7 @@ func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
 // eventuallyHolds waits until so many polls are held.
 func (s *Server) eventuallyHolds(t *testing.T, n int) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); s.ledger.Held() != n; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d polls are held, want %d", s.ledger.Held(), n)

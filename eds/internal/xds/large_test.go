@@ -34,7 +34,7 @@ func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
 			c.subscribe(names...)
 			wantEnd(t, c, codes.InvalidArgument, "at most 10000 are allowed")
 			for deadline := time.Now().Add(patience); len(s.ledger.Clients()) > 0 && time.Now().Before(deadline); {
-				time.Sleep(time.Millisecond)
+				time.Sleep(time.Millisecond) // This paces the poll.
 			}
 			entries, _ := s.cache.Size()
 			if entries > 1 || len(s.ledger.Clients()) > 0 || refused.of(refusedNames) != 1 {

@@ -149,12 +149,12 @@ func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing
 		c.subscribe("crowd")
 		r, err := c.recv()
 		must(t, err)
-		time.Sleep(time.Second / 3) // it is busy
+		time.Sleep(time.Second / 3) // A slow ACK makes the server hold back the next response for a second.
 		c.ack(r)
 		s.eventually(t, "acknowledged", acked("crowd"))
 		for n := range 5 {
 			s.Update(settled(crowd(1_001+n, 1)))
-			time.Sleep(time.Millisecond)
+			time.Sleep(time.Millisecond) // The updates are spaced so that they could be sent separately.
 		}
 		if r, err = c.recv(); err != nil || len(r.hosts["crowd"]) != 1_005 {
 			t.Errorf("over %s it receives %d endpoints, want all: %v", transport, len(r.hosts["crowd"]), err)

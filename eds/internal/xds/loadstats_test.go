@@ -31,6 +31,7 @@ func reporter(t *testing.T, s *running, node *corev3.Node) (loadstatsv3.LoadRepo
 // reports waits until the load of a service fits.
 func (s *running) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); !fits(s.loads.Of(service)); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the load of %s is %+v", service, s.loads.Of(service))

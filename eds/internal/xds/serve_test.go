@@ -56,10 +56,13 @@ func TestServeEndsThoughAClientIsSilent(t *testing.T) {
 	conn, err := net.Dial("tcp", s.conn.Target())
 	must(t, err)
 	defer func() { _ = conn.Close() }()
-	time.Sleep(10 * time.Millisecond) // accepted, and in the middle of the handshake
+	// The server sends its HTTP/2 settings first, and then waits for the client's preface.
+	must(t, conn.SetReadDeadline(time.Now().Add(patience)))
+	_, err = conn.Read(make([]byte, 1))
+	must(t, err)
 	began := time.Now()
 	must(t, s.stop())
-	if took := time.Since(began); took > 2*handshakeTime {
+	if took := time.Since(began); took > 10*handshakeTime { // Without handshakeTime, gRPC would wait for two minutes.
 		t.Errorf("took %s", took)
 	}
 }

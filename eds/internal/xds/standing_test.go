@@ -25,6 +25,7 @@ func (s *running) stands(t *testing.T, addr, want string) {
 func (s *running) standsAt(t *testing.T, service, addr, want string) {
 	t.Helper()
 	var have string
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		st := s.ledger.Standings(service).At(netip.MustParseAddrPort(addr))
 		if have = describe(st); have == want {
@@ -49,7 +50,7 @@ func describe(st ledger.Standing) string {
 func (s *running) stays(t *testing.T, addr, want string) {
 	t.Helper()
 	s.stands(t, addr, want)
-	time.Sleep(10 * ackedTogether)
+	time.Sleep(10 * ackedTogether) // The standing must not change for ten batches of acknowledgements.
 	s.stands(t, addr, want)
 }
 

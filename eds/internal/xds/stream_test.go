@@ -308,6 +308,7 @@ func TestStreamThatEndsIsForgotten(t *testing.T) {
 	c.subscribe("web", "nobody", "*")
 	next(t, c, "1", "nobody:", "web: "+hostA)
 	cancel()
+	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); len(s.ledger.Clients()) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the client is still there")
@@ -346,6 +347,7 @@ func TestLogShowsClientsAndRejections(t *testing.T) {
 			s := start(t, Options{Logger: log.logger()})
 			logs := func(n int, parts ...string) {
 				t.Helper()
+				// The sleep paces a bounded poll.
 				for deadline := time.Now().Add(patience); len(log.with(parts...)) < n && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 				}
 				if got := log.with(parts...); len(got) != n {

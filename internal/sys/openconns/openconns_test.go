@@ -39,6 +39,7 @@ func TestConnectionsToAnEndpointAreThoseThatTheKernelLists(t *testing.T) {
 			t.Errorf("%s has connections from %v, %v; want %v", at, list, err, from)
 		}
 		_ = conn.Close()
+		// The sleep paces a bounded poll.
 		for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
 			if list, err := connections("self", to); err == nil && len(list) == 0 {
 				break

@@ -42,6 +42,7 @@ func children(t *testing.T) []string {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(20 * time.Second); !done(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s is still missing; children: %q", what, children(t))
@@ -94,7 +95,7 @@ func TestAnOwnChildThatIsNotWaitedForYetHoldsUpNoOrphan(t *testing.T) {
 	if err := Run(exec.Command("/bin/sh", "-c", "(sh -c 'exit 9' &)")); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(5 * retryEvery)
+	time.Sleep(5 * retryEvery) // The reaper must leave the child's exit status alone for five retries.
 	if err := Wait(cmd); err == nil || cmd.ProcessState.ExitCode() != 7 {
 		t.Errorf("Wait = %v, exit code %d, want 7", err, cmd.ProcessState.ExitCode())
 	}

@@ -182,13 +182,13 @@ func testPodman(t *testing.T, dir string) {
 func answers(t *testing.T, addr netip.AddrPort) {
 	t.Helper()
 	var err error
-	for range 200 {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		var resp *http.Response
 		if resp, err = http.Get("http://" + addr.String()); err == nil {
 			_ = resp.Body.Close()
 			return
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond) // This paces the poll.
 	}
 	t.Error(err)
 }

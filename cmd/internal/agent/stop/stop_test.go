@@ -162,6 +162,7 @@ func TestInterruptedStopLeavesTheContainerRunning(t *testing.T) {
 	if _, err := stop.Container(ctx, m.Options, "shop-1"); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
+	// The sleep paces a bounded poll.
 	for until := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		m.mu.Lock()
 		asked := slices.Clone(m.asked)

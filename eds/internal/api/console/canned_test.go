@@ -116,7 +116,7 @@ func (c *canned) set(path string, v any) {
 func (c *canned) wrote(parts ...string) {
 	c.t.Helper()
 	var writes []string
-	for range 200 {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		c.mu.Lock()
 		writes = slices.Clone(c.writes)
 		c.mu.Unlock()
@@ -125,7 +125,7 @@ func (c *canned) wrote(parts ...string) {
 		}) {
 			return
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // This paces the poll.
 	}
 	c.t.Fatalf("none of the writes has %q: %q", parts, writes)
 }

@@ -105,8 +105,11 @@ func TestDrainWaitsForReportedRequestsOfAnEnvoyWhoseReportsMayLackSome(t *testin
 	}
 	report(0) // says who it is
 	report(1)
-	for o.reports.Of("myservice").Total.Active == 0 {
-		time.Sleep(time.Millisecond)
+	for deadline := time.Now().Add(time.Minute); o.reports.Of("myservice").Total.Active == 0; {
+		if time.Now().After(deadline) {
+			t.Fatal("the load report did not arrive")
+		}
+		time.Sleep(time.Millisecond) // This paces the poll.
 	}
 	a = drained(a)
 	o.update(a)

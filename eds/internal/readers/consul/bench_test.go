@@ -36,7 +36,7 @@ func BenchmarkChange(b *testing.B) {
 					go func() { answered <- read(b.Context(), client, path+fmt.Sprint(e.index)) }()
 				}
 				for s.Held() < size.readers {
-					time.Sleep(time.Millisecond)
+					time.Sleep(time.Millisecond) // This paces the poll.
 				}
 				next := registrytest.Settled(registrytest.Crowd(size.endpoints, uint32(i+2)))
 				if i > 0 {

@@ -13,7 +13,7 @@ func TestSilenceIsKnownBelowTLSAndLimits(t *testing.T) {
 	silence := make(chan time.Duration, 1)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		for end := time.Now().Add(10 * time.Second); Silence(r) == 0 && time.Now().Before(end); {
-			time.Sleep(time.Millisecond) // the client waits, and sends nothing
+			time.Sleep(time.Millisecond) // This paces the poll until the kernel has measured the client's silence.
 		}
 		silence <- Silence(r)
 	}))
