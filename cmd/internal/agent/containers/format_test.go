@@ -1,0 +1,12 @@
+package containers
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// The field names must match those of the container engine's API.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, container{}, binding{}, network{}, listed{}, event{})
+}

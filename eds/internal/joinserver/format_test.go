@@ -1,0 +1,14 @@
+package joinserver
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// EDS servers store these records, and replicate machines and the CA to servers of other versions.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	golden.Formats(t, "testdata/structs.golden", golden.JSON,
+		ca{}, secrets{}, Invitation{}, Use{}, Machine{}, Rotation{},
+	)
+}

@@ -1,0 +1,12 @@
+package loadstats
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// EDS servers of different versions exchange load figures.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Testimony{}, Witness{}, Heard{}, Load{}, Requests{})
+}

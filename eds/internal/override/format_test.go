@@ -1,0 +1,15 @@
+package override
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// EDS servers store overrides and audit entries, and replicate overrides to servers of other versions.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	golden.Formats(t, "testdata/structs.golden", golden.JSON,
+		Entry{}, Key{}, Override{}, Endpoint{}, Target{}, Control{}, ServiceSettings{}, SettingsJSON{}, SettingsChange{},
+		record{},
+	)
+}

@@ -1,0 +1,12 @@
+package status
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// EDS servers store losses on disk and send reports to servers of other versions.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Loss{}, Report{})
+}

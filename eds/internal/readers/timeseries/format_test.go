@@ -1,0 +1,17 @@
+package timeseries
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+)
+
+// EDS servers of different versions exchange their request figures.
+func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+	codec := golden.Codec{
+		Marshal:   func(v any) ([]byte, error) { return encode(v), nil },
+		Unmarshal: json.Unmarshal,
+	}
+	golden.Formats(t, "testdata/structs.golden", codec, question{}, answer{}, hour{})
+}

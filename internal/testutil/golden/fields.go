@@ -1,0 +1,40 @@
+package golden
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// tagName returns the name in the field's JSON tag, or "" if the tag has none.
+func tagName(field reflect.StructField) string {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return name
+}
+
+// isEncoded reports whether a JSON encoder reads the field. An embedded struct is read even if its type is unexported.
+func isEncoded(field reflect.StructField) bool {
+	return field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous && field.Type.Kind() == reflect.Struct)
+}
+
+// isInlined reports whether the field's members are written into the enclosing object, so that it needs no name.
+func isInlined(field reflect.StructField) bool {
+	options := strings.Split(field.Tag.Get("json"), ",")[1:]
+	if slices.Contains(options, "inline") || slices.Contains(options, "unknown") {
+		return true
+	}
+	typ := field.Type
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	return field.Anonymous && tagName(field) == "" && typ.Kind() == reflect.Struct
+}
+
+// hasEncoder reports whether the type encodes itself, in which case its fields are not part of the format.
+func hasEncoder(typ reflect.Type) bool {
+	pointer := reflect.PointerTo(typ)
+	return pointer.Implements(reflect.TypeFor[json.Marshaler]()) ||
+		pointer.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
