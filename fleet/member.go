@@ -45,8 +45,8 @@ const (
 
 // Locality is where an endpoint runs, in Envoy's terms.
 type Locality struct {
-	Region string
-	Zone   string
+	Region string `json:"Region"`
+	Zone   string `json:"Zone"`
 }
 
 // Compare orders localities by region, then zone.
@@ -56,67 +56,67 @@ func (l Locality) Compare(o Locality) int {
 
 // Endpoint is one backend of a service.
 type Endpoint struct {
-	Addr     netip.AddrPort
-	Weight   uint32 // load balancing weight, 1 to 65535
-	Locality Locality
-	Canary   bool
-	Tags     map[string]string // further tags; nil when there are none; never written after creation
-	Health   Health
+	Addr     netip.AddrPort    `json:"Addr"`
+	Weight   uint32            `json:"Weight"` // load balancing weight, 1 to 65535
+	Locality Locality          `json:"Locality"`
+	Canary   bool              `json:"Canary"`
+	Tags     map[string]string `json:"Tags"` // further tags; nil when there are none; never written after creation
+	Health   Health            `json:"Health"`
 }
 
 // Member is a process in the gossip pool, as seen by this one. It is immutable, and lists
 // of members share it: a reader may keep one. A member that does not change is the same
 // pointer from one list to the next.
 type Member struct {
-	ID      uuid.UUID // new at each start of the process; its name in the pool
-	Role    Role
-	Started time.Time // by the member's own clock, to the millisecond
-	Version uint64    // its metadata format version
+	ID      uuid.UUID `json:"ID"` // new at each start of the process; its name in the pool
+	Role    Role      `json:"Role"`
+	Started time.Time `json:"Started"` // by the member's own clock, to the millisecond
+	Version uint64    `json:"Version"` // its metadata format version
 
 	// Revision counts the member's announcements: a later one replaces an earlier one, in
 	// whatever order they arrive.
-	Revision uint64
+	Revision uint64 `json:"Revision"`
 
 	// Signature is the signature that Sign makes, in base64; "" if there is none. It proves
 	// nothing before Verify has checked it.
-	Signature string
+	Signature string `json:"Signature"`
 
 	// Unknown is the text of the fields that this version of rollcall does not know. It is
 	// kept since the signature covers them.
-	Unknown string
+	Unknown string `json:"Unknown"`
 
 	// Set for RoleUpstream only, except Endpoint.Health, which is Draining for any member
 	// that is about to leave.
-	Service  string
-	Endpoint Endpoint
-	Probe    Probe
-	Routes   []Route `json:",omitempty"` // beside the service's own name; never written after creation
-	Protocol string  `json:",omitempty"` // that the endpoint speaks: "" for HTTP/1.1, or ProtocolH2
+	Service  string   `json:"Service"`
+	Endpoint Endpoint `json:"Endpoint"`
+	Probe    Probe    `json:"Probe"`
+	Routes   []Route  `json:"Routes,omitempty"`   // beside the service's own name; never written after creation
+	Protocol string   `json:"Protocol,omitempty"` // that the endpoint speaks: "" for HTTP/1.1, or ProtocolH2
 
 	// Set by the observer, never by the member itself.
-	Gossip     netip.AddrPort // the address it gossips at
-	Liveness   Liveness
-	Since      time.Time // when the observer last saw Liveness or the metadata change
-	Quarantine string    // why the member is not served; "": it is not quarantined
+	Gossip     netip.AddrPort `json:"Gossip"` // the address it gossips at
+	Liveness   Liveness       `json:"Liveness"`
+	Since      time.Time      `json:"Since"`      // when the observer last saw Liveness or the metadata change
+	Quarantine string         `json:"Quarantine"` // why the member is not served; "": it is not quarantined
 
 	// Registered is set for an endpoint that was registered over HTTP: it is no process of the pool, and
 	// Gossip is not valid.
-	Registered Registered `json:",omitzero"`
+	Registered Registered `json:"Registered,omitzero"`
 }
 
 // Registered says who registered an endpoint over HTTP.
 type Registered struct {
-	By    string // the name of its token or certificate, or the IP address that the request came from
-	Named bool   // that may register the service since it is named for it, not since it may register any
+	By    string `json:"By"`    // the name of its token or certificate, or the IP address that the request came from
+	Named bool   `json:"Named"` // that may register the service since it is named for it, not since it may register any
 
 	// Refused says that the endpoint's port has refused connections since: who answers there now is another program.
-	Refused bool
+	Refused bool `json:"Refused"`
 
 	// Watched says that the agent of its machine checks the program, and has registered it.
-	Watched bool
+	Watched bool `json:"Watched"`
 
 	// Vanished says that nothing of its machine was heard when its agent fell silent.
-	Vanished bool
+	Vanished bool `json:"Vanished"`
 }
 
 // ProbeKind is how EDS servers may check an endpoint.
@@ -131,20 +131,21 @@ const (
 
 // Probe configures the checks of an endpoint by EDS servers.
 type Probe struct {
-	Kind ProbeKind
-	Path string // for ProbeHTTP; begins with a slash
+	Kind ProbeKind `json:"Kind"`
+	Path string    `json:"Path"` // for ProbeHTTP; begins with a slash
 
 	// OnBehalf is true when another process serves the endpoint than the one that gossips,
 	// so that the state of the gossip port proves nothing about the endpoint.
-	OnBehalf bool
+	OnBehalf bool `json:"OnBehalf"`
 
 	// Port is the one that is asked; 0: the endpoint's. It is not announced: only endpoints that are registered over
 	// HTTP have another one.
-	Port uint16 `json:",omitzero"`
+	Port uint16 `json:"Port,omitzero"`
 
 	// Interval and Timeout of a check; 0: the EDS server's own. Whole milliseconds, at most
 	// MaxCheck. Interval is at least MinInterval.
-	Interval, Timeout time.Duration
+	Interval time.Duration `json:"Interval"`
+	Timeout  time.Duration `json:"Timeout"`
 }
 
 // CompareIDs orders members by id. It compares pointers first: fetching thousands of members

@@ -14,8 +14,8 @@ const (
 
 // Route is a host, and the part of its paths, that a service answers.
 type Route struct {
-	Host   string // in lower case, without a port
-	Prefix string // "/" for all paths, or whole segments like "/api"
+	Host   string `json:"Host"`   // in lower case, without a port
+	Prefix string `json:"Prefix"` // "/" for all paths, or whole segments like "/api"
 }
 
 // ParseRoute parses "HOST[/PREFIX]", like "shop.example.org/api".

@@ -91,15 +91,20 @@ func routed(ctx context.Context, admin string) (hosts []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	type route struct {
+		Route struct {
+			Cluster string `json:"cluster"`
+		} `json:"route"`
+	}
 	var dump struct {
 		Configs []struct {
 			Routes struct {
 				Hosts []struct {
-					Domains []string
-					Routes  []struct{ Route struct{ Cluster string } }
+					Domains []string `json:"domains"`
+					Routes  []route  `json:"routes"`
 				} `json:"virtual_hosts"`
 			} `json:"route_config"`
-		}
+		} `json:"configs"`
 	}
 	if err := json.Unmarshal([]byte(answer), &dump); err != nil {
 		return nil, fmt.Errorf("read the routes of envoy: %w", err)
@@ -107,7 +112,7 @@ func routed(ctx context.Context, admin string) (hosts []string, err error) {
 	for _, config := range dump.Configs {
 		for _, host := range config.Routes.Hosts {
 			for _, domain := range host.Domains {
-				own := slices.ContainsFunc(host.Routes, func(r struct{ Route struct{ Cluster string } }) bool {
+				own := slices.ContainsFunc(host.Routes, func(r route) bool {
 					return strings.EqualFold(r.Route.Cluster, domain)
 				})
 				if !own && strings.Contains(domain, ".") {

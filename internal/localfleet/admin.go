@@ -45,7 +45,10 @@ type hostStatus struct {
 	Health struct {
 		EDS string `json:"eds_health_status"`
 	} `json:"health_status"`
-	Stats []struct{ Name, Value string } `json:"stats"`
+	Stats []struct {
+		Name  string `json:"name"`
+		Value string `json:"value"`
+	} `json:"stats"`
 }
 
 // Hosts returns the ports of the hosts that Envoy has in a cluster, sorted.

@@ -39,7 +39,8 @@ const (
 
 // ca is a CA on disk, and for other EDS servers.
 type ca struct {
-	Cert, Key []byte // PEM
+	Cert []byte `json:"Cert"`
+	Key  []byte `json:"Key"` // PEM
 }
 
 // secrets are what EDS servers alone have.

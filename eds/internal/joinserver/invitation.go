@@ -18,22 +18,22 @@ import (
 // Invitation lets machines in. Only the server that made it takes its token, so that nobody uses it twice at servers that do not see
 // each other.
 type Invitation struct {
-	ID    string // for people: the first letters of the secret's checksum
-	Role  joinclient.Role
-	By    string // who made it
-	Maker string `json:",omitempty"` // the key of that one's machine; "": none
-	Until time.Time
-	Most  int        // uses
-	From  netip.Addr `json:",omitzero"` // the one machine that may use it; zero: any
-	Used  []Use
+	ID    string          `json:"ID"` // for people: the first letters of the secret's checksum
+	Role  joinclient.Role `json:"Role"`
+	By    string          `json:"By"`              // who made it
+	Maker string          `json:"Maker,omitempty"` // the key of that one's machine; "": none
+	Until time.Time       `json:"Until"`
+	Most  int             `json:"Most"`          // uses
+	From  netip.Addr      `json:"From,omitzero"` // the one machine that may use it; zero: any
+	Used  []Use           `json:"Used"`
 }
 
 // Use is a machine that has shown the token.
 type Use struct {
-	Key     string // of the machine, which may ask again: the answer may have been lost
-	Name    string
-	Address netip.Addr
-	At      time.Time
+	Key     string     `json:"Key"` // of the machine, which may ask again: the answer may have been lost
+	Name    string     `json:"Name"`
+	Address netip.Addr `json:"Address"`
+	At      time.Time  `json:"At"`
 }
 
 // The limits of an invitation.

@@ -19,24 +19,24 @@ import (
 
 // Machine is one that has joined. It is immutable.
 type Machine struct {
-	Key        string // the checksum of its public key
-	Name       string
-	Role       joinclient.Role
-	Address    netip.Addr // from which it came last
-	Invitation string     // by which it has joined: its first letters, and who made it
-	Joined     time.Time
-	Until      time.Time // when its certificate ends
-	Revoked    time.Time `json:",omitzero"`  // when it was revoked
-	By         string    `json:",omitempty"` // who did that
-	Rotation   *Rotation `json:",omitempty"` // what followed
-	Stamp      replica.Stamp
+	Key        string          `json:"Key"` // the checksum of its public key
+	Name       string          `json:"Name"`
+	Role       joinclient.Role `json:"Role"`
+	Address    netip.Addr      `json:"Address"`    // from which it came last
+	Invitation string          `json:"Invitation"` // by which it has joined: its first letters, and who made it
+	Joined     time.Time       `json:"Joined"`
+	Until      time.Time       `json:"Until"`              // when its certificate ends
+	Revoked    time.Time       `json:"Revoked,omitzero"`   // when it was revoked
+	By         string          `json:"By,omitempty"`       // who did that
+	Rotation   *Rotation       `json:"Rotation,omitempty"` // what followed
+	Stamp      replica.Stamp   `json:"Stamp"`
 }
 
 // Rotation is a new gossip key, since a revoked machine has the others.
 type Rotation struct {
-	Fingerprint string // of the new key
-	API         string // the EDS server that has made it, and gives it to the others
-	Since       int64  // when, in milliseconds since 1970, and after all earlier ones even if a clock is wrong
+	Fingerprint string `json:"Fingerprint"` // of the new key
+	API         string `json:"API"`         // the EDS server that has made it, and gives it to the others
+	Since       int64  `json:"Since"`       // when, in milliseconds since 1970, and after all earlier ones even if a clock is wrong
 }
 
 // keyOf names a public key.

@@ -12,9 +12,9 @@ import (
 
 // Load is how many requests a place has.
 type Load struct {
-	Requests float64 // that ended, each second
-	Failed   float64 // of them
-	Active   uint64  // in flight
+	Requests float64 `json:"Requests"` // that ended, each second
+	Failed   float64 `json:"Failed"`   // of them
+	Active   uint64  `json:"Active"`   // in flight
 }
 
 func (a Load) plus(b Load) Load {

@@ -62,12 +62,12 @@ var (
 
 // Entry is one line of the audit.
 type Entry struct {
-	ID       string `json:"-"` // sorts by age; Audit continues from it
-	At       time.Time
-	Action   Action
-	Override Override  // the new override
-	Before   *Override `json:",omitempty"` // the override that it replaced; for Overtaken the later one
-	Key      string    `json:",omitempty"` // see Done
+	ID       string    `json:"-"` // sorts by age; Audit continues from it
+	At       time.Time `json:"At"`
+	Action   Action    `json:"Action"`
+	Override Override  `json:"Override"`         // the new override
+	Before   *Override `json:"Before,omitempty"` // the override that it replaced; for Overtaken the later one
+	Key      string    `json:"Key,omitempty"`    // see Done
 }
 
 // Audit returns the entries since a time, newest first, at most limit. With before, the ID of an

@@ -46,9 +46,9 @@ const (
 // Key is the target of an override: an endpoint of a service, its manual list, its settings, its
 // split, endpoints of all services (see Selection), or a route.
 type Key struct {
-	Service  string // "" for a route and a Selection
-	Endpoint string `json:"Host,omitempty"` // a member's uuid or an ip:port, both canonical; Settings; Split; a Selection; "" for the list
-	Route    string `json:",omitempty"`     // HOST[/PREFIX] as fleet.Route writes it; "" for all others
+	Service  string `json:"Service"`         // "" for a route and a Selection
+	Endpoint string `json:"Host,omitempty"`  // a member's uuid or an ip:port, both canonical; Settings; Split; a Selection; "" for the list
+	Route    string `json:"Route,omitempty"` // HOST[/PREFIX] as fleet.Route writes it; "" for all others
 }
 
 // Compare orders keys by service, then host. Routes come first.
@@ -108,41 +108,41 @@ func (k Key) Later() bool { return k.Kind() != OfEndpoint && k.Kind() != OfList 
 // Endpoints, Tags, To or Split once it is in a Store.
 type Override struct {
 	Key
-	ID      string        `json:"-"`          // Key.ID; filled in by the Store
-	Stamp   replica.Stamp `json:",omitzero"`  // filled in by the Store
-	Revoked bool          `json:",omitempty"` // a tombstone: the override was revoked
+	ID      string        `json:"-"`                 // Key.ID; filled in by the Store
+	Stamp   replica.Stamp `json:"Stamp,omitzero"`    // filled in by the Store
+	Revoked bool          `json:"Revoked,omitempty"` // a tombstone: the override was revoked
 
 	// For a manual list.
-	Mode      Mode       `json:",omitempty"` // Merge or Pin
-	Endpoints []Endpoint `json:"Hosts"`      // sorted by address; may be empty with Pin
+	Mode      Mode       `json:"Mode,omitempty"` // Merge or Pin
+	Endpoints []Endpoint `json:"Hosts"`          // sorted by address; may be empty with Pin
 
 	// For an endpoint; at least one is set.
-	State  State             `json:",omitempty"`
-	Weight uint32            `json:",omitempty"` // 0: not set
-	Tags   map[string]string `json:",omitempty"` // by the API's names: az, region, canary and further ones
+	State  State             `json:"State,omitempty"`
+	Weight uint32            `json:"Weight,omitempty"` // 0: not set
+	Tags   map[string]string `json:"Tags,omitempty"`   // by the API's names: az, region, canary and further ones
 
 	ServiceSettings // for the settings of a service; at least one is set
 
-	To []Target `json:",omitempty"` // for a route, sorted by service
+	To []Target `json:"To,omitempty"` // for a route, sorted by service
 
-	Split   *split.Split `json:",omitempty"` // for the split of a service
-	Step    int          `json:"-"`          // of its ramp, at this server
-	Control *Control     `json:",omitempty"` // for Course and Back
+	Split   *split.Split `json:"Split,omitempty"`   // for the split of a service
+	Step    int          `json:"-"`                 // of its ramp, at this server
+	Control *Control     `json:"Control,omitempty"` // for Course and Back
 
-	Owner  string    `json:",omitempty"` // who has declared it; stays when another actor changes or revokes it
-	Actor  string    `json:",omitempty"`
-	Reason string    `json:",omitempty"`
-	Exact  string    `json:",omitempty"` // of Reason, on the wire and on disk alone; see portable
-	Since  time.Time // when it was made, UTC; filled in by the Store when zero
-	Until  time.Time `json:",omitzero"` // when it ends, by the wall clock; zero: no end
+	Owner  string    `json:"Owner,omitempty"` // who has declared it; stays when another actor changes or revokes it
+	Actor  string    `json:"Actor,omitempty"`
+	Reason string    `json:"Reason,omitempty"`
+	Exact  string    `json:"Exact,omitempty"` // of Reason, on the wire and on disk alone; see portable
+	Since  time.Time `json:"Since"`           // when it was made, UTC; filled in by the Store when zero
+	Until  time.Time `json:"Until,omitzero"`  // when it ends, by the wall clock; zero: no end
 
 	// For is the duration, if one was given. Each server measures it with its monotonic clock
 	// from when it received the override. Servers that do not know For use Until.
-	For  time.Duration `json:",omitempty"`
-	Left time.Duration `json:",omitempty"` // what was left of For when a message was sent; negative: over
+	For  time.Duration `json:"For,omitempty"`
+	Left time.Duration `json:"Left,omitempty"` // what was left of For when a message was sent; negative: over
 
 	// Age is for how long the override was in force when a message was sent, for ramps.
-	Age time.Duration `json:",omitempty"`
+	Age time.Duration `json:"Age,omitempty"`
 
 	end   time.Time // end of For by the monotonic clock; see begin
 	began time.Time // when a ramp was made, by the monotonic clock
@@ -151,13 +151,13 @@ type Override struct {
 // Endpoint is an endpoint in a manual list.
 type Endpoint struct {
 	fleet.Endpoint
-	Probe bool `json:",omitempty"` // probed like a member; otherwise always served
+	Probe bool `json:"Probe,omitempty"` // probed like a member; otherwise always served
 }
 
 // Target is a service that has a share of the requests of a route.
 type Target struct {
-	Service string
-	Weight  uint32 // 1 to fleet.MaxWeight
+	Service string `json:"Service"`
+	Weight  uint32 `json:"Weight"` // 1 to fleet.MaxWeight
 }
 
 // Shares returns the weights of services; nil for none.

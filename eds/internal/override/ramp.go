@@ -14,8 +14,8 @@ import (
 
 // Control is about one ramp: a later split of the service has another stamp.
 type Control struct {
-	Of     replica.Stamp // of the split
-	Course split.Course  // zero where it is taken back
+	Of     replica.Stamp `json:"Of"`     // of the split
+	Course split.Course  `json:"Course"` // zero where it is taken back
 }
 
 func (o Override) ramps() bool { return o.Split != nil && o.Split.Ramp != nil }

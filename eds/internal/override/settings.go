@@ -21,11 +21,11 @@ import (
 // client/override.go, its words in cmd/internal/show/settings.go and the console's words.js, its command in
 // cmd/rollcall/operator/settings.go with a place in the help (cli/help.go), and its place in openapi.yaml.
 type ServiceSettings struct {
-	Protocol string          `json:",omitempty"` // HTTP1 or HTTP2
-	Policy   string          `json:",omitempty"` // one of policies
-	Near     zoneaware.Scope `json:",omitempty"` // which endpoints clients prefer
-	Warmup   time.Duration   `json:",omitempty"` // in which a new endpoint comes to its weight
-	Aperture int             `json:",omitempty"` // how many endpoints each client has; ApertureOff for all
+	Protocol string          `json:"Protocol,omitempty"` // HTTP1 or HTTP2
+	Policy   string          `json:"Policy,omitempty"`   // one of policies
+	Near     zoneaware.Scope `json:"Near,omitempty"`     // which endpoints clients prefer
+	Warmup   time.Duration   `json:"Warmup,omitempty"`   // in which a new endpoint comes to its weight
+	Aperture int             `json:"Aperture,omitempty"` // how many endpoints each client has; ApertureOff for all
 }
 
 // ApertureOff is the Aperture of a service of which each client has all endpoints.

@@ -111,8 +111,8 @@ type Store struct {
 // record is the newest override for a key.
 type record struct {
 	Override
-	Ended    bool           `json:",omitempty"` // it ended, and the audit has the entry
-	Position split.Position `json:",omitzero"`  // of this server in a ramp
+	Ended    bool           `json:"Ended,omitempty"`   // it ended, and the audit has the entry
+	Position split.Position `json:"Position,omitzero"` // of this server in a ramp
 
 	inForce bool
 	sum     [sha256.Size]byte // hash of key and stamp

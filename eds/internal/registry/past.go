@@ -14,9 +14,9 @@ type Past map[uuid.UUID]Was
 
 // Was is a state, and since when an endpoint was in it.
 type Was struct {
-	State  string
-	Since  time.Time
-	Served bool
+	State  string    `json:"State"`
+	Since  time.Time `json:"Since"`
+	Served bool      `json:"Served"`
 }
 
 // continued is what lasts over a restart of this server.

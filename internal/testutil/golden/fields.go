@@ -38,3 +38,27 @@ func hasEncoder(typ reflect.Type) bool {
 	return pointer.Implements(reflect.TypeFor[json.Marshaler]()) ||
 		pointer.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
+
+// unnamedFields returns the fields within typ whose encoded name is their Go name, because their tag gives none.
+func unnamedFields(typ reflect.Type, visited map[reflect.Type]bool) []string {
+	if visited[typ] || hasEncoder(typ) {
+		return nil
+	}
+	visited[typ] = true
+	var unnamed []string
+	switch typ.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return unnamedFields(typ.Elem(), visited)
+	case reflect.Struct:
+		for field := range typ.Fields() {
+			if !isEncoded(field) {
+				continue
+			}
+			if tagName(field) == "" && !isInlined(field) {
+				unnamed = append(unnamed, typ.String()+"."+field.Name)
+			}
+			unnamed = append(unnamed, unnamedFields(field.Type, visited)...)
+		}
+	}
+	return unnamed
+}

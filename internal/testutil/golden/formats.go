@@ -22,11 +22,16 @@ var JSON = Codec{Marshal: json.Marshal, Unmarshal: json.Unmarshal}
 // The file has two lines for each type: a value with every exported field set, and the zero value, which shows the
 // fields that are omitted when empty. The fields are set by reflection, so a new field changes the file without anyone
 // having to remember it. The first line must also survive being decoded and encoded again.
+//
+// Every encoded field must have an explicit name in its tag.
 func Formats(t testing.TB, path string, codec Codec, samples ...any) {
 	t.Helper()
 	var blocks []string
 	for _, sample := range samples {
 		typ := reflect.TypeOf(sample)
+		for _, field := range unnamedFields(typ, make(map[reflect.Type]bool)) {
+			t.Errorf("%s has no name in its json tag: add one, so that renaming the field cannot change the format", field)
+		}
 		full := reflect.New(typ)
 		if err := fill(full.Elem(), "value", nil); err != nil {
 			t.Fatalf("fill %s: %v", typ, err)

@@ -67,3 +67,16 @@ func TestFormatsReportsADecoderThatLosesData(t *testing.T) {
 		t.Errorf("failure = %q, want it to report the round trip", failure)
 	}
 }
+
+func TestFormatsReportsAFieldWithoutAnExplicitName(t *testing.T) {
+	type item struct {
+		Enabled bool `json:",omitempty"`
+	}
+	type list struct {
+		Items []*item `json:"items"`
+	}
+	const lines = `{"items":[{"Enabled":true}]}` + "\n" + `{"items":null}` + "\n"
+	if failure := formatsFailure(t, lines, JSON, list{}); !strings.Contains(failure, "item.Enabled has no name") {
+		t.Errorf("failure = %q, want it to report item.Enabled", failure)
+	}
+}

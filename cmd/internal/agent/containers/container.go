@@ -12,33 +12,44 @@ import (
 
 // container is what GET /containers/ID/json says, as far as it matters here. Names are read in any case: Docker writes Id and HostIp.
 type container struct {
-	ID    string
-	Name  string // begins with a slash
+	ID    string `json:"ID"`
+	Name  string `json:"Name"` // begins with a slash
 	State struct {
-		Status    string
-		Pid       int // 0 unless it runs
-		Paused    bool
-		StartedAt string
-		Health    struct{ Status string } // of the image's own check; "" or "none" if it has none
-	}
+		Status    string `json:"Status"`
+		Pid       int    `json:"Pid"` // 0 unless it runs
+		Paused    bool   `json:"Paused"`
+		StartedAt string `json:"StartedAt"`
+		Health    struct {
+			Status string `json:"Status"`
+		} `json:"Health"` // of the image's own check; "" or "none" if it has none
+	} `json:"State"`
 	Config struct {
-		Labels       map[string]string
-		ExposedPorts map[string]struct{} // by "8080/tcp"
-		StopSignal   string              // "SIGQUIT", "QUIT" or "3"; "" for SIGTERM
-		StopTimeout  int                 // seconds
-	}
-	HostConfig      struct{ NetworkMode string }
+		Labels       map[string]string   `json:"Labels"`
+		ExposedPorts map[string]struct{} `json:"ExposedPorts"` // by "8080/tcp"
+		StopSignal   string              `json:"StopSignal"`   // "SIGQUIT", "QUIT" or "3"; "" for SIGTERM
+		StopTimeout  int                 `json:"StopTimeout"`  // seconds
+	} `json:"Config"`
+	HostConfig struct {
+		NetworkMode string `json:"NetworkMode"`
+	} `json:"HostConfig"`
 	NetworkSettings struct {
-		Ports    map[string][]binding // by "8080/tcp"; none for a port that is not published
-		Networks map[string]network
-	}
+		Ports    map[string][]binding `json:"Ports"` // by "8080/tcp"; none for a port that is not published
+		Networks map[string]network   `json:"Networks"`
+	} `json:"NetworkSettings"`
 }
 
 // binding is an address of the machine at which a port is published.
-type binding struct{ HostIP, HostPort string }
+type binding struct {
+	HostIP   string `json:"HostIP"`
+	HostPort string `json:"HostPort"`
+}
 
 // network is what a container has in one.
-type network struct{ IPAddress, GlobalIPv6Address, Gateway string }
+type network struct {
+	IPAddress         string `json:"IPAddress"`
+	GlobalIPv6Address string `json:"GlobalIPv6Address"`
+	Gateway           string `json:"Gateway"`
+}
 
 func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 

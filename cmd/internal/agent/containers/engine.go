@@ -161,9 +161,9 @@ func (e engine) read(ctx context.Context, path string, query url.Values, most in
 
 // listed is a container in the answer to GET /containers/json.
 type listed struct {
-	ID     string
-	State  string
-	Labels map[string]string
+	ID     string            `json:"ID"`
+	State  string            `json:"State"`
+	Labels map[string]string `json:"Labels"`
 }
 
 // list returns all containers: Podman leaves out those that are paused unless asked for all.
@@ -194,15 +194,16 @@ func (e engine) inspect(ctx context.Context, id string) (*container, error) {
 // event says that a container has changed. Docker 29 has no other fields for this; those before it, and Podman, repeat some
 // at the top.
 type event struct {
-	Type, Action string
-	Actor        struct {
-		ID         string
+	Type   string `json:"Type"`
+	Action string `json:"Action"`
+	Actor  struct {
+		ID         string `json:"ID"`
 		Attributes struct {
-			Signal    string // of Docker's kill
-			Container string // of Docker's events of networks
-		}
-	}
-	TimeNano int64
+			Signal    string `json:"Signal"`    // of Docker's kill
+			Container string `json:"Container"` // of Docker's events of networks
+		} `json:"Attributes"`
+	} `json:"Actor"`
+	TimeNano int64 `json:"TimeNano"`
 }
 
 // container returns the id of the container that e is about.

@@ -40,7 +40,9 @@ func Find(ctx context.Context, socket, name string) (f Found, known bool, err er
 
 // Running returns the names of the containers that run.
 func Running(ctx context.Context, socket string) (names []string, err error) {
-	var all []struct{ Names []string }
+	var all []struct {
+		Names []string `json:"Names"`
+	}
 	err = newEngine(socket).read(ctx, "/containers/json", url.Values{}, maxList, &all)
 	for _, c := range all {
 		if len(c.Names) > 0 {

@@ -198,7 +198,9 @@ func send(ctx context.Context, socket, method, path string, query url.Values) (*
 func message(resp *http.Response) string {
 	const enough = 4 << 10
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, enough)) // what arrived says enough
-	var said struct{ Message string }
+	var said struct {
+		Message string `json:"message"`
+	}
 	if json.Unmarshal(b, &said) == nil && said.Message != "" {
 		return said.Message
 	}

@@ -156,7 +156,9 @@ func serves(ctx context.Context, api string, m *fleet.Member) (bool, error) {
 		return false, fmt.Errorf("GET %s: %s", r.URL, answer.Status)
 	}
 	var host struct {
-		Endpoint struct{ Served bool }
+		Endpoint struct {
+			Served bool `json:"served"`
+		} `json:"endpoint"`
 	}
 	err = json.NewDecoder(answer.Body).Decode(&host)
 	return host.Endpoint.Served, err

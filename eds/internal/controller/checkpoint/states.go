@@ -33,10 +33,10 @@ type States struct {
 
 // state is the form on disk.
 type state struct {
-	State  string
-	Since  time.Time
-	Served bool          `json:",omitempty"`
-	Member *fleet.Member `json:",omitempty"` // a departed one
+	State  string        `json:"State"`
+	Since  time.Time     `json:"Since"`
+	Served bool          `json:"Served,omitempty"`
+	Member *fleet.Member `json:"Member,omitempty"` // a departed one
 }
 
 func (s state) same(o state) bool {

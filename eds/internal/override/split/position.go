@@ -4,8 +4,8 @@ import "time"
 
 // Position is how far one EDS server has taken a ramp. It is kept over restarts.
 type Position struct {
-	Step   int // Back once it was taken back
-	Course Course
+	Step   int    `json:"Step"` // Back once it was taken back
+	Course Course `json:"Course"`
 
 	waits time.Duration // since the ramp was made, when this server began to wait for what a step needs; 0: it does not
 }

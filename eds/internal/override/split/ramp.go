@@ -122,9 +122,9 @@ func (s *Split) At(step int) *Split {
 // Course is how far a ramp was when an operator, or an EDS server, changed its course last. The
 // zero value is that of a ramp that was just made.
 type Course struct {
-	Step   int
-	At     time.Duration // since the ramp was made
-	Paused bool
+	Step   int           `json:"Step"`
+	At     time.Duration `json:"At"` // since the ramp was made
+	Paused bool          `json:"Paused"`
 }
 
 // Due returns which step is due so long after the ramp was made, and since when.

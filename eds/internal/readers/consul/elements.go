@@ -14,56 +14,80 @@ import (
 
 // What Consul's readers use of its objects, in its order. There are no nodes here: an address is one.
 type (
-	indexes struct{ CreateIndex, ModifyIndex uint64 }
+	indexes struct {
+		CreateIndex uint64 `json:"CreateIndex"`
+		ModifyIndex uint64 `json:"ModifyIndex"`
+	}
 
 	// entry is an element of /v1/health/service: an endpoint with its node and its check.
 	entry struct {
-		Node    node
-		Service service
-		Checks  []check
+		Node    node    `json:"Node"`
+		Service service `json:"Service"`
+		Checks  []check `json:"Checks"`
 	}
 
 	node struct {
-		ID, Node, Address, Datacenter string
-		Meta                          map[string]string
+		ID         string            `json:"ID"`
+		Node       string            `json:"Node"`
+		Address    string            `json:"Address"`
+		Datacenter string            `json:"Datacenter"`
+		Meta       map[string]string `json:"Meta"`
 		indexes
 	}
 
 	service struct {
-		ID, Service string
-		Tags        []string
-		Meta        map[string]string
-		Address     string
-		Port        uint16
-		Weights     weights
-		Locality    *locality `json:",omitempty"`
+		ID       string            `json:"ID"`
+		Service  string            `json:"Service"`
+		Tags     []string          `json:"Tags"`
+		Meta     map[string]string `json:"Meta"`
+		Address  string            `json:"Address"`
+		Port     uint16            `json:"Port"`
+		Weights  weights           `json:"Weights"`
+		Locality *locality         `json:"Locality,omitempty"`
 		indexes
 	}
 
 	// check is an element of /v1/health/state.
 	check struct {
-		Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName string
-		ServiceTags                                                        []string
-		Type                                                               string
+		Node        string   `json:"Node"`
+		CheckID     string   `json:"CheckID"`
+		Name        string   `json:"Name"`
+		Status      string   `json:"Status"`
+		Notes       string   `json:"Notes"`
+		Output      string   `json:"Output"`
+		ServiceID   string   `json:"ServiceID"`
+		ServiceName string   `json:"ServiceName"`
+		ServiceTags []string `json:"ServiceTags"`
+		Type        string   `json:"Type"`
 		indexes
 	}
 
 	// catalogued is an element of /v1/catalog/service.
 	catalogued struct {
-		ID, Node, Address, Datacenter string
-		NodeMeta                      map[string]string
-		ServiceID, ServiceName        string
-		ServiceTags                   []string
-		ServiceMeta                   map[string]string
-		ServiceAddress                string
-		ServicePort                   uint16
-		ServiceWeights                weights
-		ServiceLocality               *locality `json:",omitempty"`
+		ID              string            `json:"ID"`
+		Node            string            `json:"Node"`
+		Address         string            `json:"Address"`
+		Datacenter      string            `json:"Datacenter"`
+		NodeMeta        map[string]string `json:"NodeMeta"`
+		ServiceID       string            `json:"ServiceID"`
+		ServiceName     string            `json:"ServiceName"`
+		ServiceTags     []string          `json:"ServiceTags"`
+		ServiceMeta     map[string]string `json:"ServiceMeta"`
+		ServiceAddress  string            `json:"ServiceAddress"`
+		ServicePort     uint16            `json:"ServicePort"`
+		ServiceWeights  weights           `json:"ServiceWeights"`
+		ServiceLocality *locality         `json:"ServiceLocality,omitempty"`
 		indexes
 	}
 
-	weights  struct{ Passing, Warning uint32 }
-	locality struct{ Region, Zone string }
+	weights struct {
+		Passing uint32 `json:"Passing"`
+		Warning uint32 `json:"Warning"`
+	}
+	locality struct {
+		Region string `json:"Region"`
+		Zone   string `json:"Zone"`
+	}
 )
 
 // elements makes elements of endpoints.

@@ -73,7 +73,9 @@ func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
 
 // Answer answers another server, and reports whether the question was for it.
 func (n *Notifier) Answer(b []byte) ([]byte, bool) {
-	var q struct{ Peer string }
+	var q struct {
+		Peer string `json:"peer"`
+	}
 	if json.Unmarshal(b, &q) != nil || q.Peer != "notes" {
 		return nil, false
 	}

@@ -33,11 +33,11 @@ type Losses struct {
 
 // Loss is what a service has lost at once.
 type Loss struct {
-	Since  time.Time        // when the first endpoint went
-	Before int              // in service until then, without those in Out
-	Gone   []netip.AddrPort // that have not returned
-	Out    []netip.AddrPort // that were taken out since, and count again once they are back
-	Part   bool             // a third or more went within a minute
+	Since  time.Time        `json:"Since"`  // when the first endpoint went
+	Before int              `json:"Before"` // in service until then, without those in Out
+	Gone   []netip.AddrPort `json:"Gone"`   // that have not returned
+	Out    []netip.AddrPort `json:"Out"`    // that were taken out since, and count again once they are back
+	Part   bool             `json:"Part"`   // a third or more went within a minute
 }
 
 // Departed returns the endpoints that s has lost and that it no longer shows, while nothing has taken their place.

@@ -67,7 +67,10 @@ func (a *Agent) report(status string) handler {
 }
 
 func (a *Agent) updateCheck(r *http.Request) (any, error) {
-	var said struct{ Status, Output string }
+	var said struct {
+		Status string `json:"Status"`
+		Output string `json:"Output"`
+	}
 	if err := readBody(r, &said); err != nil {
 		return nil, err
 	}
@@ -108,12 +111,21 @@ func (r *record) find(id string) int {
 
 // shownCheck is a check as it is answered.
 type shownCheck struct {
-	Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName string
-	ServiceTags                                                        []string
-	Type                                                               string
-	Interval, Timeout                                                  string
-	Definition                                                         struct{}
-	CreateIndex, ModifyIndex                                           uint64
+	Node        string   `json:"Node"`
+	CheckID     string   `json:"CheckID"`
+	Name        string   `json:"Name"`
+	Status      string   `json:"Status"`
+	Notes       string   `json:"Notes"`
+	Output      string   `json:"Output"`
+	ServiceID   string   `json:"ServiceID"`
+	ServiceName string   `json:"ServiceName"`
+	ServiceTags []string `json:"ServiceTags"`
+	Type        string   `json:"Type"`
+	Interval    string   `json:"Interval"`
+	Timeout     string   `json:"Timeout"`
+	Definition  struct{} `json:"Definition"`
+	CreateIndex uint64   `json:"CreateIndex"`
+	ModifyIndex uint64   `json:"ModifyIndex"`
 }
 
 // services answers with the services of the program's machine.

@@ -26,35 +26,48 @@ const maxBody = 64 << 10
 
 // definition is a service as a client registers it.
 type definition struct {
-	ID, Name, Address string
-	Port              int
-	Tags              []string
-	Meta              map[string]string
-	TaggedAddresses   map[string]taggedAddress
-	EnableTagOverride bool
-	Weights           *weights
-	Locality          *locality
-	Check             *checkDefinition
-	Checks            []*checkDefinition
-	Token             string // for what Consul's agent does later
+	ID                string                   `json:"ID"`
+	Name              string                   `json:"Name"`
+	Address           string                   `json:"Address"`
+	Port              int                      `json:"Port"`
+	Tags              []string                 `json:"Tags"`
+	Meta              map[string]string        `json:"Meta"`
+	TaggedAddresses   map[string]taggedAddress `json:"TaggedAddresses"`
+	EnableTagOverride bool                     `json:"EnableTagOverride"`
+	Weights           *weights                 `json:"Weights"`
+	Locality          *locality                `json:"Locality"`
+	Check             *checkDefinition         `json:"Check"`
+	Checks            []*checkDefinition       `json:"Checks"`
+	Token             string                   `json:"Token"` // for what Consul's agent does later
 
 	Other map[string]jsontext.Value `json:",unknown"`
 }
 
 // checkDefinition is a check as a client registers it.
 type checkDefinition struct {
-	ID, CheckID, Name, Notes, ServiceID string
+	ID        string `json:"ID"`
+	CheckID   string `json:"CheckID"`
+	Name      string `json:"Name"`
+	Notes     string `json:"Notes"`
+	ServiceID string `json:"ServiceID"`
 
-	Status                         string // at first, of one with a TTL
-	TTL, Interval, Timeout         duration
-	HTTP, Method, TCP              string
-	DeregisterCriticalServiceAfter duration
+	Status                         string   `json:"Status"` // at first, of one with a TTL
+	TTL                            duration `json:"TTL"`
+	Interval                       duration `json:"Interval"`
+	Timeout                        duration `json:"Timeout"`
+	HTTP                           string   `json:"HTTP"`
+	Method                         string   `json:"Method"`
+	TCP                            string   `json:"TCP"`
+	DeregisterCriticalServiceAfter duration `json:"DeregisterCriticalServiceAfter"`
 
 	// What has no effect here: how many answers in a row count, the registry decides.
-	Token, Shell                                                        string
-	TLSSkipVerify                                                       bool
-	SuccessBeforePassing, FailuresBeforeWarning, FailuresBeforeCritical int
-	OutputMaxSize                                                       int
+	Token                  string `json:"Token"`
+	Shell                  string `json:"Shell"`
+	TLSSkipVerify          bool   `json:"TLSSkipVerify"`
+	SuccessBeforePassing   int    `json:"SuccessBeforePassing"`
+	FailuresBeforeWarning  int    `json:"FailuresBeforeWarning"`
+	FailuresBeforeCritical int    `json:"FailuresBeforeCritical"`
+	OutputMaxSize          int    `json:"OutputMaxSize"`
 
 	Other map[string]jsontext.Value `json:",unknown"`
 }

@@ -23,46 +23,56 @@ var statuses = []string{passing, warning, critical}
 
 // record is what is kept of a service with its registration: what its program has registered, and has said of it since.
 type record struct {
-	Service     service
-	Checks      []check `json:",omitempty"`
-	Maintenance *string `json:",omitempty"` // why; nil: it is not in maintenance
+	Service     service `json:"Service"`
+	Checks      []check `json:"Checks,omitempty"`
+	Maintenance *string `json:"Maintenance,omitempty"` // why; nil: it is not in maintenance
 }
 
 // service is a service as its program has registered it, and is answered.
 type service struct {
-	ID, Service       string
-	Tags              []string
-	Meta              map[string]string
-	Port              int
-	Address           string
-	TaggedAddresses   map[string]taggedAddress `json:",omitempty"`
-	Weights           weights
-	EnableTagOverride bool
-	Locality          *locality `json:",omitempty"`
+	ID                string                   `json:"ID"`
+	Service           string                   `json:"Service"`
+	Tags              []string                 `json:"Tags"`
+	Meta              map[string]string        `json:"Meta"`
+	Port              int                      `json:"Port"`
+	Address           string                   `json:"Address"`
+	TaggedAddresses   map[string]taggedAddress `json:"TaggedAddresses,omitempty"`
+	Weights           weights                  `json:"Weights"`
+	EnableTagOverride bool                     `json:"EnableTagOverride"`
+	Locality          *locality                `json:"Locality,omitempty"`
 }
 
 type (
-	weights       struct{ Passing, Warning int }
-	locality      struct{ Region, Zone string }
+	weights struct {
+		Passing int `json:"Passing"`
+		Warning int `json:"Warning"`
+	}
+	locality struct {
+		Region string `json:"Region"`
+		Zone   string `json:"Zone"`
+	}
 	taggedAddress struct {
-		Address string
-		Port    int
+		Address string `json:"Address"`
+		Port    int    `json:"Port"`
 	}
 )
 
 // check is a check of a service.
 type check struct {
-	ID, Name, Type string
-	Notes          string        `json:",omitempty"`
-	Status         string        // of one with a TTL: what its program has said last
-	Output         string        `json:",omitempty"` // and why, when it changed
-	TTL            time.Duration `json:",omitempty"`
+	ID     string        `json:"ID"`
+	Name   string        `json:"Name"`
+	Type   string        `json:"Type"`
+	Notes  string        `json:"Notes,omitempty"`
+	Status string        `json:"Status"`           // of one with a TTL: what its program has said last
+	Output string        `json:"Output,omitempty"` // and why, when it changed
+	TTL    time.Duration `json:"TTL,omitempty"`
 
-	Path              string        `json:",omitempty"`
-	Port              uint16        `json:",omitempty"`
-	Interval, Timeout time.Duration `json:",omitempty"`
+	Path     string        `json:"Path,omitempty"`
+	Port     uint16        `json:"Port,omitempty"`
+	Interval time.Duration `json:"Interval,omitempty"`
+	Timeout  time.Duration `json:"Timeout,omitempty"`
 
-	Reap time.Duration `json:",omitempty"` // after so long out of service it is deregistered
+	Reap time.Duration `json:"Reap,omitempty"` // after so long out of service it is deregistered
 }
 
 // asks reports whether EDS servers do the check, not the program.

@@ -22,9 +22,9 @@ const maxLease = 8 << 10
 // Lease is how a program keeps a registration that has learned to do so elsewhere: by names of its own, and at intervals
 // that it chooses. It does not come again because its port has refused, so that this is an outage and no end.
 type Lease struct {
-	Names []string        `json:",omitempty"` // by which it is found; a later registration with one of them takes that over
-	Life  time.Duration   `json:",omitempty"` // since the last request, until it is late; 0: as Terms say
-	Note  json.RawMessage `json:",omitempty"` // what its program wants to have back
+	Names []string        `json:"Names,omitempty"` // by which it is found; a later registration with one of them takes that over
+	Life  time.Duration   `json:"Life,omitempty"`  // since the last request, until it is late; 0: as Terms say
+	Note  json.RawMessage `json:"Note,omitempty"`  // what its program wants to have back
 }
 
 func (l Lease) equal(o Lease) bool {

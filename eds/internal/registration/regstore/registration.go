@@ -47,21 +47,21 @@ func (s State) found() bool { return s == Refused || s == Lost }
 
 // Registration is an endpoint that was registered by a request. It is immutable.
 type Registration struct {
-	Addr     netip.AddrPort    // its key
-	ID       uuid.UUID         // of its process
-	Stamp    replica.Stamp     // its server hears when the registration is renewed
-	State    State             `json:",omitempty"`
-	Since    time.Time         // of State and Announces
-	Came     time.Time         `json:",omitzero"` // its last request, once it is not renewed; zero: the server that heard it is gone
-	Announce json.RawMessage   // its metadata, as fleet.Encode has it, but for the tags, which may be longer
-	Tags     map[string]string `json:",omitempty"`
-	Asked    uint16            `json:",omitempty"` // the port that is checked; 0: that of Addr
-	By       string            // see fleet.Registered
-	Named    bool              `json:",omitempty"`
-	Instance string            `json:",omitempty"` // what its program calls this start of itself; may be empty
-	Watched  bool              `json:",omitempty"` // by the agent of its machine, which says what it finds: EDS servers look seldom
-	Vanished bool              `json:",omitempty"` // while it is late: nothing of its machine is heard
-	Session  int64             `json:",omitempty"` // in which its agent has said so; a later one has a higher number
+	Addr     netip.AddrPort    `json:"Addr"`  // its key
+	ID       uuid.UUID         `json:"ID"`    // of its process
+	Stamp    replica.Stamp     `json:"Stamp"` // its server hears when the registration is renewed
+	State    State             `json:"State,omitempty"`
+	Since    time.Time         `json:"Since"`         // of State and Announces
+	Came     time.Time         `json:"Came,omitzero"` // its last request, once it is not renewed; zero: the server that heard it is gone
+	Announce json.RawMessage   `json:"Announce"`      // its metadata, as fleet.Encode has it, but for the tags, which may be longer
+	Tags     map[string]string `json:"Tags,omitempty"`
+	Asked    uint16            `json:"Asked,omitempty"` // the port that is checked; 0: that of Addr
+	By       string            `json:"By"`              // see fleet.Registered
+	Named    bool              `json:"Named,omitempty"`
+	Instance string            `json:"Instance,omitempty"` // what its program calls this start of itself; may be empty
+	Watched  bool              `json:"Watched,omitempty"`  // by the agent of its machine, which says what it finds: EDS servers look seldom
+	Vanished bool              `json:"Vanished,omitempty"` // while it is late: nothing of its machine is heard
+	Session  int64             `json:"Session,omitempty"`  // in which its agent has said so; a later one has a higher number
 	Lease
 }
 
