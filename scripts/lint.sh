@@ -18,25 +18,15 @@ unformatted=$(gofmt -l $(git ls-files '*.go'))
 [ -z "$unformatted" ] || fail "gofmt wants to change: $unformatted"
 built=scripts/as-built.sh staticcheck=$(go tool -n staticcheck)
 $built go vet ./...
-$built go vet -tags grpcnotrace,long,clients ./e2e
+$built go vet -tags grpcnotrace,long,clients ./e2e ./eds/internal/bench/fanout
 $built "$staticcheck" ./...
-$built "$staticcheck" -tags grpcnotrace,long,clients ./e2e
+$built "$staticcheck" -tags grpcnotrace,long,clients ./e2e ./eds/internal/bench/fanout
 fixes=$($built go fix -diff ./... 2>/dev/null || true)
 [ -z "$fixes" ] || { echo "$fixes"; fail "go fix wants to change the above"; }
 go mod verify >/dev/null || fail "a module is not what go.sum says"
 go mod tidy -diff >/dev/null || fail "go.mod is not tidy: run go mod tidy"
 $built go test ./envoy -run Samples -count=1 >/dev/null || fail "the sample files in envoy/ are not what the code writes: go test ./envoy -run Samples -update"
-if linters=$(scripts/fetch-python.sh scripts/python-linters.txt); then
-	(
-		cd compat
-		export PYTHONPATH=$linters PYTHONDONTWRITEBYTECODE=1
-		"$linters/bin/ruff" check --quiet --no-cache . check || fail "ruff has found the above"
-		"$linters/bin/ruff" format --quiet --no-cache --diff . check || fail "ruff wants to change the above: (cd compat; $linters/bin/ruff format . check)"
-		python3 -m mypy --no-error-summary --cache-dir "$linters/cache" check kept || fail "mypy has found the above"
-	)
-else
-	echo "lint: ruff and mypy cannot be had here: the Python of compat/ is not checked"
-fi
+scripts/lint-scripts.sh
 # gosec works on the sources alone. What is left out: G104 (errors that are dropped
 # on purpose are assigned to _), G115 (conversions, bounded where they are made),
 # G304 and G204 (files and programs are named by the operator), G404 (delays and
