@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestOversizedRequestsAreRefused(t *testing.T) {
@@ -78,6 +79,7 @@ func TestSlowHeadersAreCutOffBeforeASlowBody(t *testing.T) {
 func TestOneAddressHasSoManyConnectionsAndOthersAreServed(t *testing.T) {
 	t.Parallel()
 	const most = 50
+	prereq.NetworkNamespaces(t)
 	network := must2(netns.New(within(t, patience), 3))(t)
 	t.Cleanup(func() { must(t, 0, network.Close()) })
 	dir := t.TempDir()

@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // The attacker has the key. It joins members that accept everyone, and these announce it to the EDS
@@ -46,6 +47,7 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 // flags to set. With --insecure it opens the address and logs a warning.
 func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 	t.Parallel()
+	prereq.NetworkNamespaces(t)
 	network := must2(netns.New(within(t, patience), 2))(t)
 	t.Cleanup(func() { must(t, 0, network.Close()) })
 	here := network.Addr(0)

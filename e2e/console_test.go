@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -14,32 +13,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// sharedBrowser serves all tests: it costs more to start than what they do with it.
-type sharedBrowser struct {
-	mu      sync.Mutex
-	browser *browser.Browser // nil until a test opens a tab
-}
-
-var chromium sharedBrowser
-
-func (s *sharedBrowser) open() (p *browser.Page, closeTab func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.browser == nil {
-		if s.browser, err = browser.Start(context.Background()); err != nil {
-			return nil, nil, err
-		}
-	}
-	return s.browser.Tab()
-}
-
-func (s *sharedBrowser) stop() {
-	if s.browser != nil {
-		s.browser.Stop()
-	}
-}
+var chromium browser.Shared
 
 // console is a tab with the console of a fleet's EDS server. What cannot be done in time fails
 // the test.
@@ -51,7 +28,8 @@ type console struct {
 // console opens the console. The test fails if the page complains, or asks another server.
 func (h *harness) console() console {
 	h.t.Helper()
-	page, closeTab, err := chromium.open()
+	prereq.Browser(h.t)
+	page, closeTab, err := chromium.Tab()
 	if err != nil {
 		h.t.Fatal(err)
 	}

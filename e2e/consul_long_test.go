@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // sample returns a file of examples/consul, for the EDS server of h.
@@ -24,12 +25,12 @@ func (h *harness) sample(name string) string {
 	return strings.ReplaceAll(string(must2(os.ReadFile("../examples/consul/"+name))(h.t)), "127.0.0.1:8080", h.Addresses.HTTP)
 }
 
-// fetched returns the path of a program from conda-forge. The test is skipped where none can be had.
+// fetched returns the path of a program from conda-forge.
 func fetched(t *testing.T, name, version string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "../scripts/fetch-program.sh", name, version).Output()
 	if err != nil {
-		t.Skipf("no %s: %v", name, err)
+		prereq.Missing(t, "this test needs %s %s: install micromamba, which fetches it (%v)", name, version, err)
 	}
 	return strings.TrimSpace(string(out))
 }

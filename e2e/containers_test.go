@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 const containersPage = "docs/containers.md"
@@ -37,9 +39,7 @@ func TestContainersCommandsAreCovered(t *testing.T) {
 // on port 8080. Podman takes the commands of Docker.
 func newEngine(t *testing.T) *host {
 	t.Helper()
-	if _, err := exec.LookPath("podman"); err != nil {
-		t.Skip("wants podman:", err)
-	}
+	prereq.Program(t, "podman", "podman")
 	program := filepath.Join(t.TempDir(), "program")
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-w", "-o", program, "../cmd/internal/agent/containers/testdata/program")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // dig asks the DNS port for the records of a name, with the program dig, and returns their data, sorted.
@@ -23,6 +24,7 @@ func dig(ctx context.Context, port int, name, kind string, args ...string) ([]st
 
 func TestDigSeesWhoIsInService(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "dig", "bind9-dnsutils")
 	h, port := newHarness(t), must2(localfleet.FreePort())(t)
 	h.eds("--dns", localfleet.Local(port))
 	first, second := h.upstream("--weight", "5"), h.upstream()
@@ -50,6 +52,7 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 // More endpoints have the misspelt name than the right one, so that a new server could take it for the right one.
 func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "dig", "bind9-dnsutils")
 	h, port := newHarness(t), must2(localfleet.FreePort())(t)
 	eds := h.eds("--dns", localfleet.Local(port))
 	first := h.upstream()

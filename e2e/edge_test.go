@@ -21,6 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // balanced asks as a load balancer does for a caller at 192.0.2.7, by the PROXY protocol. It returns the status and the body.
@@ -130,6 +131,7 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 	const ended, broken, lacking = "old.crt: it ended on", "broken.crt: it cannot be used", "cart.example.test: the host has a route and no certificate"
 	h.problemsOfEnvoys(ended, broken, lacking)
 
+	prereq.Browser(t)
 	page, stop, err := browser.Open(within(t, 3*patience))
 	must(t, 0, err)
 	t.Cleanup(stop)

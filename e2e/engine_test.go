@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // engineFiles give a host a container engine that leaves nothing behind, on this machine's disk or in its network. The shell
@@ -44,10 +45,7 @@ type engineHost struct {
 // engines starts a container engine on each of the hosts.
 func (m *readmeHosts) engines(hosts ...string) []*engineHost {
 	m.t.Helper()
-	podman, err := exec.LookPath("podman")
-	if err != nil {
-		m.t.Fatal("the tests want Podman (Debian: podman):", err)
-	}
+	podman := prereq.Program(m.t, "podman", "podman")
 	must(m.t, 0, os.Mkdir(filepath.Join(m.home, "bin"), 0o700))
 	must(m.t, 0, os.Symlink(podman, filepath.Join(m.home, "bin", "docker")))
 	for name, text := range engineFiles {

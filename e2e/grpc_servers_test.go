@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestGRPCProgramsFollowADeploymentAfterTheDeathOfAnEDSServer(t *testing.T) {
@@ -22,6 +23,7 @@ func TestGRPCProgramsFollowADeploymentAfterTheDeathOfAnEDSServer(t *testing.T) {
 // replaces another.
 func followAfterADeath(t *testing.T, languages ...string) {
 	t.Helper()
+	prereq.Root(t, "replace /etc/hosts in a mount namespace")
 	built, h := programs(t, languages...), newHarness(t)
 	_, port, _ := net.SplitHostPort(h.Addresses.XDS)
 	second := must2(localfleet.Fresh())(t)

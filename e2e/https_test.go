@@ -23,6 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 const httpsPage = "docs/https.md"
@@ -146,6 +147,7 @@ func line(t *testing.T, conn io.Writer, answers *bufio.Reader, text string) {
 
 func TestHTTPSForEachHostLosesNothingAtARenewal(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "curl", "curl")
 	h := newHarness(t)
 	c := h.https()
 	must(t, 0, os.Mkdir(c.live(), 0o700))
@@ -268,6 +270,8 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 
 func TestBrowserTrustsHTTPS(t *testing.T) {
 	t.Parallel()
+	prereq.Browser(t)
+	prereq.Program(t, "certutil", "libnss3-tools")
 	h := newHarness(t)
 	c := h.https()
 	c.issue("*.example.test")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // Set by TestMain, read by every test.
@@ -49,15 +50,14 @@ func run(m *testing.M) (int, error) {
 	if err := raiseParallelism(); err != nil {
 		return 0, err
 	}
-	// What tests compile uses the packages that make build has compiled, and is linked in half the time without symbols.
-	if err := errors.Join(os.Setenv("CGO_ENABLED", "0"), os.Setenv("GOFLAGS", "-trimpath -tags=grpcnotrace -ldflags=-s")); err != nil {
-		return 0, err
+	var err error
+	if envoyPath, err = findTools(); err != nil {
+		// Every test would fail, so run only the test that reports what to install.
+		if err := flag.Set("test.run", "^TestEnvoyAndPythonAreInstalled$"); err != nil {
+			return 0, err
+		}
+		return m.Run(), nil
 	}
-	path, err := envoy.Find("")
-	if err != nil {
-		return 0, err
-	}
-	envoyPath = path
 	dir, err := os.MkdirTemp("", "rollcall-e2e-")
 	if err != nil {
 		return 0, err
@@ -67,13 +67,54 @@ func run(m *testing.M) (int, error) {
 	if err := quickPython(dir); err != nil {
 		return 0, err
 	}
-	binary, err = Build(context.Background(), dir)
+	binary, err = buildBinaries(dir)
 	if err != nil {
 		return 0, err
 	}
-	defer chromium.stop()
+	// Programs that the tests compile reuse the packages of make build, and link in half the time without symbols.
+	const flags = "-trimpath -tags=grpcnotrace -ldflags=-s"
+	if err := errors.Join(os.Setenv("CGO_ENABLED", "0"), os.Setenv("GOFLAGS", flags)); err != nil {
+		return 0, err
+	}
+	if isSmokeRun() {
+		if err := flag.Set("test.run", smokePattern()); err != nil {
+			return 0, err
+		}
+	}
+	defer chromium.Stop()
 	code := m.Run()
 	return code, dependOnSources("..")
+}
+
+// buildBinaries returns the path of rollcall, with rollcall-eds in the same directory.
+//
+// A plain go test has just compiled every dependency with Go's default flags. The flags of make build would compile them
+// all again, which takes a large part of go test's default timeout, so the smoke tests then use a default build.
+func buildBinaries(dir string) (string, error) {
+	_, source, _, _ := runtime.Caller(0)
+	hasDefaultFlags := filepath.IsAbs(source) // With -trimpath, the path begins with the module's name.
+	if !hasDefaultFlags || !isSmokeRun() || os.Getenv("ROLLCALL_E2E_BIN")+os.Getenv("ROLLCALL_E2E_RACE") != "" {
+		return Build(context.Background(), dir)
+	}
+	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "../cmd/rollcall", "../cmd/rollcall-eds")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build rollcall: %w\n%s", err, out)
+	}
+	return filepath.Join(dir, "rollcall"), nil
+}
+
+// findTools checks for the programs that the smoke tests need, and returns the path of Envoy.
+func findTools() (string, error) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		return "", fmt.Errorf("the end-to-end tests need Python; install python3: %w", err)
+	}
+	return envoy.Find("")
+}
+
+func TestEnvoyAndPythonAreInstalled(t *testing.T) {
+	if _, err := findTools(); err != nil {
+		prereq.Missing(t, "%v", err)
+	}
 }
 
 // quickPython puts a python3 first on PATH that starts the interpreter straight away, where the one of this machine is a
@@ -124,7 +165,7 @@ func dependOnSources(root string) error {
 	if err != nil {
 		return err
 	}
-	entries := "getenv ROLLCALL_E2E_BIN\ngetenv ROLLCALL_E2E_RACE\n"
+	entries := "getenv ROLLCALL_E2E_BIN\ngetenv ROLLCALL_E2E_RACE\ngetenv " + prereq.FullRunVariable + "\n"
 	if err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err

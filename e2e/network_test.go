@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // machines starts n upstreams, each on its own host.
@@ -24,6 +25,7 @@ func machinesOf(t *testing.T, opts faults.Options, n int) *faults.Machines {
 // machinesAlone is machinesOf for a test that runs beside no other.
 func machinesAlone(t *testing.T, opts faults.Options, n int) *faults.Machines {
 	t.Helper()
+	prereq.NetworkNamespaces(t)
 	opts.Binary, opts.Envoy, opts.Dir = binary, envoyPath, t.TempDir()
 	m, err := faults.NewMachines(within(t, patience), opts, n)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // inner returns the process id of process 1 in the namespace that p, an unshare, created.
@@ -49,6 +50,8 @@ func (h *harness) leavesNoZombie(name string, pid int) {
 // handler are ignored.
 func TestProcess1OfAContainer(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "ps", "procps")
+	prereq.Root(t, "create a PID namespace")
 	h := newHarness(t)
 	script := filepath.Join(t.TempDir(), "rollcall")
 	must(t, 0, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --pid --fork --mount-proc --kill-child %s \"$@\"\n", binary), 0o700))

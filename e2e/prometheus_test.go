@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // prometheusConfig is that of docs/metrics.md, with other addresses.
@@ -36,6 +37,7 @@ scrape_configs:
 // away.
 func TestPrometheusFollowsTheFleet(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "prometheus", "prometheus")
 	if doc := string(must2(os.ReadFile("../docs/metrics.md"))(t)); !strings.Contains(doc, strings.TrimSpace(prometheusConfig)) {
 		t.Error("docs/metrics.md has another configuration")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/netns"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // readmeHosts are the machines in the manual, each with the default ports for itself. Their
@@ -24,6 +25,7 @@ type readmeHosts struct {
 
 func newReadmeHosts(t *testing.T, addrs ...string) *readmeHosts {
 	t.Helper()
+	prereq.NetworkNamespaces(t)
 	network := must2(netns.New(within(t, patience), len(addrs)))(t)
 	t.Cleanup(func() {
 		if err := network.Close(); err != nil {

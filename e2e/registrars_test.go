@@ -15,6 +15,7 @@ import (
 
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // registrar registers a program on port, and waits until the EDS server has it.
@@ -117,6 +118,7 @@ func TestProgramStaysInServiceWhenItsOnlyRegistrarIsKilled(t *testing.T) {
 // Both programs listen at the port, so that no check sees it closed when the first one dies.
 func TestRegistrarThatIsGoneYieldsToOneOfAnotherService(t *testing.T) {
 	t.Parallel()
+	ss := prereq.Program(t, "ss", "iproute2")
 	h := newHarness(t)
 	h.eds()
 	h.envoy("grpc")
@@ -139,7 +141,7 @@ class H(`, 1)
 	h.answers(200, "python")
 	program("new")
 	h.eventually("both programs answer", func(context.Context) error {
-		out, err := exec.CommandContext(within(t, patience), "ss", "-Hltn", "sport", "= :"+port).Output()
+		out, err := exec.CommandContext(within(t, patience), ss, "-Hltn", "sport", "= :"+port).Output()
 		if n := strings.Count(string(out), "\n"); err == nil && n != 2 {
 			err = fmt.Errorf("%d listen", n)
 		}

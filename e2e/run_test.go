@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // A server without rollcall. It answers every path, with 500 at /health while the file sick exists.
@@ -116,6 +117,7 @@ for name in sys.argv[2:]:
 // A background process of the check inherits its output, which keeps the pipe open.
 func TestAHealthCheckThatLeavesAChildBehindPassesAndNoneIsLeft(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "pgrep", "procps")
 	h := newHarness(t)
 	h.eds()
 	h.envoy("grpc")

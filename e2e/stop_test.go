@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // replacing gives a machine a container engine that leaves nothing behind, on this machine's disk or in its network, with two
@@ -42,9 +43,7 @@ wait
 // TestContainersAreReplacedWithoutAFailedRequest has two Envoys, of which one reports no requests.
 func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("podman"); err != nil {
-		t.Skip("wants Podman (Debian: podman):", err)
-	}
+	prereq.Program(t, "podman", "podman")
 	const eds, machine, reports, silent = "10.0.0.5", "10.0.0.7", "10.0.0.8", "10.0.0.9"
 	m := newReadmeHosts(t, eds, machine, reports, silent)
 	for name, text := range map[string]string{

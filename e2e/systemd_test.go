@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // host is a machine with systemd, whose units run the fleet.
@@ -29,6 +30,8 @@ var systemds sync.Mutex
 // no other test has one.
 func newHost(t *testing.T, network bool) *host {
 	t.Helper()
+	prereq.Program(t, "systemctl", "systemd")
+	prereq.Root(t, "boot systemd in namespaces")
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
 	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), Network: network})

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // defaultPorts is held by the test that uses rollcall's default ports.
 var defaultPorts sync.Mutex
 
-// wellKnown waits until no other test uses rollcall's default ports, and fails the test if one is in
-// use anyway.
+// wellKnown waits until no other test uses rollcall's default ports, and requires that no other process does.
 func wellKnown(t *testing.T) localfleet.Addresses {
 	t.Helper()
 	t.Parallel()
@@ -32,7 +32,7 @@ func wellKnown(t *testing.T) localfleet.Addresses {
 		time.Sleep(50 * time.Millisecond) // This paces the poll while an earlier test's Envoy exits.
 	}
 	if err != nil {
-		t.Fatalf("this test needs rollcall's default ports: %v", err)
+		prereq.Missing(t, "this test needs rollcall's default ports; stop the process that uses them: %v", err)
 	}
 	return a
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 var agentCount = flag.Int("machines", 8, "with an agent and 100 endpoints each, 8 or more; make bench-gossip has 1000")
@@ -136,6 +137,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 
 // Each of two servers hears half of the machines. The network and the processors take no time.
 func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
+	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, one)
@@ -176,6 +178,7 @@ func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 
 // The network is back before a check of its programs has failed.
 func TestProgramsOfAMachineThatVanishedForAMomentAreServedAgainWithoutItsAgent(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
@@ -194,6 +197,7 @@ func TestProgramsOfAMachineThatVanishedForAMomentAreServedAgainWithoutItsAgent(t
 
 // Servers look at each in turns, and while its agent is heard a turn takes minutes.
 func TestProgramsOfAMachineThatIsBackAreServedSoonByEachServer(t *testing.T) {
+	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, one)

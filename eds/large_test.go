@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestFiftyUpstreamsJoinAndLeave(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
@@ -38,6 +40,7 @@ func TestFiftyUpstreamsJoinAndLeave(t *testing.T) {
 }
 
 func TestSilentEndpointIsRemovedAndReturns(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
@@ -58,6 +61,7 @@ func TestSilentEndpointIsRemovedAndReturns(t *testing.T) {
 }
 
 func TestMajorityThatFallsSilentIsHeld(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // isolate cuts the EDS server at an address off from all members and endpoints, until reconnect.
@@ -24,6 +25,7 @@ func (w *world) reconnect(server netip.AddrPort) {
 
 // A partitioned server receives nothing from any member. This does not prove that they are dead.
 func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, long := range []time.Duration{2 * time.Second, time.Minute, 11 * time.Minute} {
 		t.Run(long.String(), func(t *testing.T) {
 			db := openTestDB(t)
@@ -48,6 +50,7 @@ func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 }
 
 func TestRestartedPartitionedServerServesNothing(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, db)
@@ -71,6 +74,7 @@ func TestRestartedPartitionedServerServesNothing(t *testing.T) {
 
 // Its proofs are kept; without them no endpoint would be in service until all are challenged again.
 func TestPoolReturnsToServiceAfterALongPartition(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
@@ -91,6 +95,7 @@ func TestPoolReturnsToServiceAfterALongPartition(t *testing.T) {
 }
 
 func TestPartitionedServerEndsNoOverride(t *testing.T) {
+	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		a := w.eds(gossip.Options{}, db)
@@ -107,6 +112,7 @@ func TestPartitionedServerEndsNoOverride(t *testing.T) {
 }
 
 func TestOverrideOfAProcessEndsWhenItLeavesOrWasDeadForAnHour(t *testing.T) {
+	prereq.LongSimulation(t)
 	db1, db2 := openTestDB(t), openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		a := w.eds(gossip.Options{}, db1)

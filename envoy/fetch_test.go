@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // fetch runs the fetch script with nothing on its PATH but the programs named.
@@ -16,7 +18,7 @@ func fetch(t *testing.T, cache string, programs map[string]string) (string, erro
 	for name, real := range programs {
 		path, err := exec.LookPath(real)
 		if err != nil {
-			t.Fatal(err)
+			prereq.Missing(t, "this test needs %s: install it", real)
 		}
 		if err := os.Symlink(path, filepath.Join(bin, name)); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // asProgram makes the test binary play the program that a test runs.
@@ -37,7 +38,7 @@ func realEnvoy(t *testing.T) string {
 	t.Helper()
 	path, err := Find("")
 	if err != nil {
-		t.Fatal(err)
+		prereq.Missing(t, "%v", err)
 	}
 	return path
 }

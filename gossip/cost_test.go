@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // traffic is what all members send, without the headers of UDP, TCP and IP.
@@ -70,6 +71,7 @@ func (c meteredConn) Write(b []byte) (int, error) {
 // TestWhatAProfileCosts prints the figures of the profiles and holds them to about
 // twice what they were. Larger pools are measured by `make bench-gossip`.
 func TestWhatAProfileCosts(t *testing.T) {
+	prereq.LongSimulation(t)
 	const quiet = 30 * time.Second // two push/pulls at least
 	for _, c := range []struct {
 		profile        Profile

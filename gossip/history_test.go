@@ -13,9 +13,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestSurvivorsAgreeAfterAnyHistory(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 13)
 		rnd := rand.New(rand.NewPCG(13, 13))

@@ -14,10 +14,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
 func TestNineOfFiftyKilledAtOnceAreSeenDeadByAll(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		pools := w.fleet(50)
@@ -34,6 +36,7 @@ func TestNineOfFiftyKilledAtOnceAreSeenDeadByAll(t *testing.T) {
 }
 
 func TestWhoLeavesALargePoolHasLeftForAll(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
 		pools := w.fleet(25)
@@ -48,6 +51,7 @@ func TestWhoLeavesALargePoolHasLeftForAll(t *testing.T) {
 }
 
 func TestAMemberThatHasMissedTheGossipOfADrainKnowsALeaveFromADeath(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
 		pools := w.fleet(6)
@@ -61,6 +65,7 @@ func TestAMemberThatHasMissedTheGossipOfADrainKnowsALeaveFromADeath(t *testing.T
 }
 
 func TestAnUpstreamLeavesAtOnceAndAllKnowThatItHasLeft(t *testing.T) {
+	prereq.LongSimulation(t)
 	for name, keys := range map[string][][]byte{"plain": nil, "encrypted": {make([]byte, 32)}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -85,6 +90,7 @@ func TestAnUpstreamLeavesAtOnceAndAllKnowThatItHasLeft(t *testing.T) {
 
 // Whatever is lost: what others have agreed to finish, each EDS server knows.
 func TestALeaveThatIsAcknowledgedIsKnownToEachEDSServer(t *testing.T) {
+	prereq.LongSimulation(t)
 	acknowledged := 0
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -117,6 +123,7 @@ func TestALeaveThatIsAcknowledgedIsKnownToEachEDSServer(t *testing.T) {
 }
 
 func TestPingGetsThroughALossOfThirtyPercent(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 21)
 		p, q := w.open(Options{}), w.open(Options{})
@@ -136,6 +143,7 @@ func TestPingGetsThroughALossOfThirtyPercent(t *testing.T) {
 
 func TestTenThousandFakeMembersFindNoRoom(t *testing.T) {
 	t.Parallel()
+	prereq.LongSimulation(t)
 	const most = 50
 	p := open(t, Options{Bounds: Bounds{MaxMembers: most}})
 	q := open(t, Options{Seeds: seedOf(p)})

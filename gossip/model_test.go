@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/model"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // modelled is 10,100,300,1000 in `make bench-gossip`.
@@ -33,6 +34,7 @@ const (
 // TestTheModelSaysWhatRealMembersDo allows for what the median of few samples
 // strays by; what there is of error beside is printed.
 func TestTheModelSaysWhatRealMembersDo(t *testing.T) {
+	prereq.LongSimulation(t)
 	for text := range strings.SplitSeq(*modelled, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil {

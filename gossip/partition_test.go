@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // healLimit is how long after the end of a partition every member sees the full
@@ -16,6 +17,7 @@ import (
 const healLimit = 15 * time.Second
 
 func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
+	prereq.LongSimulation(t)
 	const n = 12
 	const short, long, longest = 2 * time.Second, time.Minute, 3 * time.Minute
 	for _, c := range []struct {
@@ -89,6 +91,7 @@ func span(from, to int) []int {
 }
 
 func TestAPartitionHealsWithoutSeeds(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, lasts := range []time.Duration{2 * time.Second, time.Minute, 10 * time.Minute} {
 		t.Run(lasts.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestProfilesAreReadByTheirNames(t *testing.T) {
@@ -26,6 +27,7 @@ func TestProfilesAreReadByTheirNames(t *testing.T) {
 }
 
 func TestNoProfileKillsAnybodyForABadNetwork(t *testing.T) {
+	prereq.LongSimulation(t)
 	const n = 8
 	for name, c := range map[string]struct {
 		profile Profile

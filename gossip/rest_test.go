@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // virtualAddress is an address at which no member gossips. Streams to it end at a member.
@@ -51,6 +52,7 @@ func (t throughVirtualAddress) DialTimeout(addr string, timeout time.Duration) (
 }
 
 func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 23)
 		server := w.open(Options{})
@@ -83,6 +85,7 @@ func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
 // An EDS server that knows no other member ends, and the next one is behind the same virtual
 // address. Nothing but the members' seeds leads to it.
 func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, c := range []struct {
 		upstreams int
 		crashes   bool
@@ -122,6 +125,7 @@ func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
 
 // A join exchanges all members: in a large pool they take turns.
 func TestSeedsOfALargePoolAreNotJoinedByAllAtOnce(t *testing.T) {
+	prereq.LongSimulation(t)
 	const members, each = 1000, 50 * time.Millisecond
 	seed, start := netip.MustParseAddrPort("10.9.9.9:7946"), time.Now()
 	joins := make([]int, 60) // in each second after a loss

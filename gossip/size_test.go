@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // size is 1,000 in `make bench-gossip`: that many real members take minutes, and
@@ -30,6 +31,7 @@ const (
 )
 
 func TestNoEventIsLostInAPoolThatChurns(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrowd(t, *size)
 		c.w.within(2*time.Minute, "all see each other", c.agree)

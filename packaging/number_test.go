@@ -4,10 +4,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // dpkg must take each package for newer than the one before it, or apt keeps the old one.
 func TestLaterCommitsMakeNewerPackages(t *testing.T) {
+	prereq.Program(t, "dpkg", "dpkg")
 	before := "0.0.0~ec04b0a1" // as packages without a tag were once named
 	for _, commit := range []struct{ described, epoch string }{
 		{"f304b0a1", "1700000000"}, {"0104b0a1", "1700000001"}, {"", "1700000002"},

@@ -11,7 +11,14 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
+
+func promtool(t *testing.T) string {
+	t.Helper()
+	return prereq.Program(t, "promtool", "prometheus")
+}
 
 func read(t *testing.T, path string) []byte {
 	t.Helper()
@@ -56,7 +63,7 @@ func TestEachAlertIsProvokedAndExplained(t *testing.T) {
 			t.Errorf("docs/alerts.md does not explain %s", rule.Alert)
 		}
 	}
-	cmd := exec.Command("promtool", "test", "rules", "rules_test.yaml")
+	cmd := exec.Command(promtool(t), "test", "rules", "rules_test.yaml")
 	cmd.Dir = "prometheus"
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v (Debian: prometheus)\n%s", err, out)
@@ -94,7 +101,7 @@ func TestDashboardIsOneOfGrafana(t *testing.T) {
 			t.Errorf("no panel shows %s", metric)
 		}
 	}
-	cmd := exec.Command("promtool", "check", "rules", "/dev/stdin")
+	cmd := exec.Command(promtool(t), "check", "rules", "/dev/stdin")
 	cmd.Stdin = strings.NewReader(expressions.String())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("an expression of the dashboard: %v\n%s", err, out)
@@ -102,7 +109,7 @@ func TestDashboardIsOneOfGrafana(t *testing.T) {
 }
 
 func TestExampleForPrometheusIsValid(t *testing.T) {
-	if out, err := exec.Command("promtool", "check", "config", "../examples/prometheus/prometheus.yaml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(promtool(t), "check", "config", "../examples/prometheus/prometheus.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -6,10 +6,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // The exposure is what systemd-analyze prints, times ten.
 func TestUnitsAreHardened(t *testing.T) {
+	prereq.Program(t, "systemd-analyze", "systemd")
 	dir := t.TempDir()
 	for from, to := range map[string]string{
 		"rollcall-eds.service":   "rollcall-eds.service",

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks what a change touches, in a minute: format, vet, staticcheck, and the tests of the packages with changed
 # files and of those that import them directly. The change is what is not committed, or else the last commit; with a
-# commit as argument, all that came after it. Of the end-to-end tests, those in changed files run: make test has all.
+# commit as argument, all that came after it. Of the end-to-end tests, those in changed files run: make test-all has all.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

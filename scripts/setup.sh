@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Checks what the tests need beyond Go, make and Python: a C compiler for the race
-# detector, Chromium for the console, certutil for the authorities that it trusts, procps, iproute2 and nftables for network faults, systemd, Prometheus, Alertmanager, dig, curl and Podman; with the
-# argument "long", HAProxy, Caddy, Ansible, Node.js, certbot, lego and Pebble; with "dns", dnsperf; with "clients", Node.js, a JDK and Maven for programs in these languages. As root on Debian or Ubuntu it installs what is missing; elsewhere it names it.
+# Checks for the system packages that make test-all needs. As root on Debian or Ubuntu it installs the missing ones, and
+# elsewhere it lists them. The argument "long", "dns" or "clients" adds those of make test-long, make bench-dns or
+# make test-clients.
 set -euo pipefail
 
 need() { command -v "$1" >/dev/null 2>&1 || missing+=("$2"); }
@@ -28,7 +28,7 @@ if [ "${1:-}" = long ]; then
 	need certbot certbot
 	need lego lego
 	need pebble pebble
-	command -v micromamba >/dev/null || echo "no micromamba: the tests with Traefik, and with a Prometheus that reads Consul, are skipped" >&2
+	command -v micromamba >/dev/null || echo "no micromamba: install it for the tests with Traefik and with a Prometheus that reads Consul" >&2
 fi
 if [ "${1:-}" = dns ]; then
 	need dnsperf dnsperf

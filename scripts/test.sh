@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Runs the tests of the packages given, by default of all but the end-to-end tests. Where goroutines meet, in packages
-# that use sync, they run with the race detector. It takes ten times as long for tests that play hours or large
-# fleets in virtual time: those are in files with the build tag "!race || long" and run without it, as do those that
-# drive a browser, with "!race". So does all else, built as make build does, so that the compiler's cache serves both.
-# ARGS are further arguments of go test.
+# Runs all tests of the given packages, by default of every package except e2e. A missing tool is a failure. ARGS holds
+# extra arguments for go test.
+#
+# Packages that use sync run with the race detector. It makes simulations in virtual time ten times slower, so those are
+# in files with the build tag "!race || long" and run without it, as do browser tests ("!race"). Everything that runs
+# without the race detector uses the flags of make build, so that both share the build cache.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export RAPID_SEED=${RAPID_SEED:-1} # property tests draw the same cases each time; 0: new ones
+. scripts/test-env.sh
+export ROLLCALL_TEST_ALL=1
 
 # As many packages at once as keep the machine busy although their tests wait, and the largest first: they take longest.
 plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 20m ${ARGS:-} "$@"; }

@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // invited starts a server that lets machines in, and returns where this one keeps what it gets.
@@ -193,7 +194,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 	}
 	path, err := envoy.Find("")
 	if err != nil {
-		t.Fatal(err)
+		prereq.Missing(t, "%v", err)
 	}
 	running.Go(func() { // without the command, which looks itself why the server is silent
 		if err := envoy.Run(ctx, envoy.RunOptions{Path: path, Bootstrap: []byte(bootstrap), LogLevel: "off"}); err != nil && ctx.Err() == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
@@ -206,9 +207,7 @@ func TestGroupOfTheFolderReadsWhatIsInIt(t *testing.T) {
 // as runs f with the rights of another user to files, if this is root.
 func as(t *testing.T, user int, f func()) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("it wants root")
-	}
+	prereq.Root(t, "act as another user")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	set := func(id int) {

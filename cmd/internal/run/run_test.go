@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -206,7 +207,7 @@ func TestAPythonProgramNeedsNoChange(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Fatal(err)
+		prereq.Missing(t, "this test needs Python: install python3")
 	}
 	o, addr := observe(t), unused(t)
 	r := start(t, "", run.Options{

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // proxied puts the API below /fleet/ of http://ops.example, which it returns. The proxy replaces the
@@ -55,6 +56,7 @@ const browserWithin = 5 * time.Minute
 
 // The console works, and so does the API's page: its "Try it out" and "Execute" with the example values.
 func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
+	prereq.Browser(t)
 	r := newRig(t)
 	r.runHub()
 	origin, statuses := r.proxied()

@@ -68,10 +68,7 @@ func writeForever(path string) error {
 // A process is killed thirty times while it writes. Every override that it had reported as
 // stored exists with its audit entry, and the next process can write.
 func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
-	rounds := 30
-	if testing.Short() {
-		rounds = 10
-	}
+	const rounds = 30
 	path := filepath.Join(t.TempDir(), "db")
 	answered := make(map[string][]string) // the stamps, by host
 	for range rounds {

@@ -9,9 +9,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestVanishedHostIsFoundWithinASecond(t *testing.T) {
+	prereq.LongSimulation(t)
 	const rounds = 40
 	for name, change := range map[string]func(*stage){"library": func(*stage) {}, "wrapper": wrapped} {
 		var out, back []time.Duration
@@ -51,6 +54,7 @@ func TestVanishedHostIsFoundWithinASecond(t *testing.T) {
 // A firewall that rejects does so with ICMP by default. Connections that stand ignore such messages
 // and fall silent, and the kernel sends so few of them that some ports are silent, too.
 func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
+	prereq.LongSimulation(t)
 	silent := func(h *host) { h.dropped = true }
 	refuses := func(h *host) { h.icmp = true }
 	for way, change := range map[string]func(*Target){"library": func(*Target) {}, "wrapper": behind, "tcp": tcp, "registered": func(t *Target) { t.Foreign = true }} {
@@ -84,6 +88,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 }
 
 func TestProbesAreSpreadEvenly(t *testing.T) {
+	prereq.LongSimulation(t)
 	const n, slots = 2000, 10
 	inVirtualTime(t, n, func(t *testing.T, s *stage) {
 		s.p.Watch(listOf(s.targets))
@@ -110,6 +115,7 @@ func TestProbesAreSpreadEvenly(t *testing.T) {
 // What brings caution back: each script plays before host 5 vanishes, which then takes as long
 // to be found as on any network.
 func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
+	prereq.LongSimulation(t)
 	const way = 55 * time.Millisecond
 	for range 50 {
 		calmly(t, 10, func(s *stage) {
@@ -125,6 +131,7 @@ func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
 }
 
 func TestNineOfFiftyDieAtOnce(t *testing.T) {
+	prereq.LongSimulation(t)
 	inVirtualTime(t, 50, func(t *testing.T, s *stage) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
@@ -155,6 +162,7 @@ func TestNineOfFiftyDieAtOnce(t *testing.T) {
 }
 
 func TestVanishedHostIsFoundLaterWhereNotAllIsCalm(t *testing.T) {
+	prereq.LongSimulation(t)
 	for name, before := range map[string]func(s *stage){
 		"another endpoint had a time-out 20 s ago": func(s *stage) {
 			s.do(0, "freeze")

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // retransmitted returns how long a TCP packet takes when each copy of it is lost
@@ -83,6 +85,7 @@ func imagined(t *testing.T, n int, loss float64, d time.Duration) int {
 }
 
 func TestLossyNetworkIsNotDeath(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, tt := range []struct {
 		hosts int
 		loss  float64
@@ -104,6 +107,7 @@ func TestLossyNetworkIsNotDeath(t *testing.T) {
 // Packets begin to get lost after a calm, in a fleet of any size: hardly ever is a live endpoint
 // taken out for it, where one in a hundred fleets lost one that took time-outs alone for a death.
 func TestFirstLossesAreNoDeath(t *testing.T) {
+	prereq.LongSimulation(t)
 	const fleets, most = 100, 1
 	lost := 0
 	for _, n := range []int{2, 3, 10} {
@@ -144,6 +148,7 @@ func lostAsPacketsAre(t *testing.T, n int, loss float64) (lost int) {
 // Processes stop for a moment, for garbage or processor time, alone or many at once; links
 // do, for a rack or for all. None of that is a death.
 func TestShortSilenceIsNoDeath(t *testing.T) {
+	prereq.LongSimulation(t)
 	for range 100 {
 		n := 2 + rand.N(20)
 		silent := 1 + rand.N(n)
@@ -178,6 +183,7 @@ func TestShortSilenceIsNoDeath(t *testing.T) {
 // Who has had a time-out makes the others patient, so that these have none yet when all are silent.
 // That is no reason to give up the first one.
 func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, change := range []func(*stage){func(*stage) {}, wrapped, foreign, inTurns} {
 		for range 100 {
 			calmly(t, 2, func(s *stage) {
@@ -213,6 +219,7 @@ func inTurns(s *stage) {
 // An endpoint that goes silent alone, while its host is there, is judged as fast as the interval and
 // the time-out allow, in spite of all that protects it when others are late too.
 func TestLonelySilenceIsJudgedSoon(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, how := range []string{"freeze", "hang"} {
 		var took []time.Duration
 		for range 50 {
@@ -241,6 +248,7 @@ func TestLonelySilenceIsJudgedSoon(t *testing.T) {
 }
 
 func TestCommonSilenceDelaysVerdicts(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, 10, 0)
 		defer s.stop()
@@ -268,6 +276,7 @@ func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 }
 
 func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, 10, 0)
 		defer s.stop()
@@ -287,6 +296,7 @@ func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
 
 // Silence that all endpoints share takes long to be believed, and is not remembered.
 func TestSilenceOfMostIsJudgedLate(t *testing.T) {
+	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(t, 10, 0)
 		defer s.stop()

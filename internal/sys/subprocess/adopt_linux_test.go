@@ -6,9 +6,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestOrphansAreThoseThatRunAndWereNotStartedHere(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	defer Adopt()()
 	if got := Orphans(); len(got) > 0 {
 		t.Fatalf("there are %v already", got)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // TestMain makes this process adopt the orphans of the tests, as process 1 does.
@@ -52,6 +53,7 @@ func await(t *testing.T, what string, done func() bool) {
 
 // Each of them has a child of its own code and many orphans that end before and after it.
 func TestOrphansAreReapedAndOwnChildrenKeepTheirExitStatus(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	stop := Reap()
 	defer stop()
 	for round := range 20 {
@@ -74,6 +76,7 @@ func TestOrphansAreReapedAndOwnChildrenKeepTheirExitStatus(t *testing.T) {
 }
 
 func TestZombiesThatAreThereAlreadyAreReaped(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	if err := Run(exec.Command("/bin/sh", "-c", "(sh -c 'exit 9' &)")); err != nil {
 		t.Fatal(err)
 	}
@@ -85,6 +88,7 @@ func TestZombiesThatAreThereAlreadyAreReaped(t *testing.T) {
 
 // The kernel lists it first; the orphan behind it must not have to wait.
 func TestAnOwnChildThatIsNotWaitedForYetHoldsUpNoOrphan(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	cmd := exec.Command("/bin/sh", "-c", "exit 7")
 	if err := Start(cmd); err != nil {
 		t.Fatal(err)

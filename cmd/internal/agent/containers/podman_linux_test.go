@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // inside prepares namespaces in which an engine leaves nothing behind, on this machine's disk or in its network, and runs
@@ -49,12 +50,8 @@ func TestPodman(t *testing.T) {
 		testPodman(t, dir)
 		return
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("containers in namespaces of their own want root")
-	}
-	if _, err := exec.LookPath("podman"); err != nil {
-		t.Skip("wants podman:", err)
-	}
+	prereq.Program(t, "podman", "podman")
+	prereq.Root(t, "run containers in namespaces of their own")
 	dir := t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-w", "-o", filepath.Join(dir, "program"), "./testdata/program")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

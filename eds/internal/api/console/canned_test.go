@@ -18,17 +18,12 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// chromium serves all tests of this package: it costs more to start than what they do with it.
-var chromium *browser.Browser
+var chromium browser.Shared
 
 func TestMain(m *testing.M) {
-	var err error
-	if chromium, err = browser.Start(context.Background()); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
 	code := m.Run()
 	chromium.Stop()
 	os.Exit(code)
@@ -50,6 +45,7 @@ type object = map[string]any
 
 func newCanned(t *testing.T, answers map[string]any) *canned {
 	t.Helper()
+	prereq.Browser(t)
 	c := &canned{t: t, answers: answers, changed: make(chan struct{})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) { _ = Page(w, r) })

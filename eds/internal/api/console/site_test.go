@@ -8,11 +8,13 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // The modules that decide what is shown are tested by modules in testdata, in the browser that runs
 // them.
 func TestModulesInABrowser(t *testing.T) {
+	prereq.Browser(t)
 	server := httptest.NewServer(http.FileServer(http.Dir(".")))
 	t.Cleanup(server.Close)
 	page, closeTab, err := chromium.Tab()

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# Runs the tests of make test: the unit tests with -short, and the end-to-end smoke tests. ARGS holds extra arguments for
+# go test.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. scripts/test-env.sh
+unset ROLLCALL_TEST_ALL
+
+# Many tests wait for timers and sockets, so twice as many packages as there are CPUs keep the machine busy.
+exec scripts/as-built.sh go test -short -p "$((2 * $(getconf _NPROCESSORS_ONLN)))" -vet=off -ldflags=-s ${ARGS:-} ./...
