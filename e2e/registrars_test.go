@@ -15,6 +15,7 @@ import (
 
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // registrar registers a program on port, and waits until the EDS server has it.
@@ -63,14 +64,15 @@ func TestEndpointOfTwoRegistrarsStaysInServiceWhenOneEnds(t *testing.T) {
 			h.envoy("grpc", "--no-retries")
 			h.serves(program)
 			load := h.load()
-			time.Sleep(500 * time.Millisecond)
+			h.isUnderWay(load)
 			ending := older
 			if tt.newer {
 				ending = newer
 			}
 			must(t, 0, ending.Signal(tt.end))
 			<-ending.Done()
-			time.Sleep(4 * time.Second) // gossip notices the death of a killed registrar
+			h.awaitDepartedMember()
+			awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
 			h.noneFailed(load)
 			h.serves(program)
 		})
@@ -107,7 +109,8 @@ func TestProgramStaysInServiceWhenItsOnlyRegistrarIsKilled(t *testing.T) {
 	load := h.load()
 	must(t, 0, registrar.Signal(syscall.SIGKILL))
 	<-registrar.Done()
-	time.Sleep(4 * time.Second) // gossip notices the death
+	h.awaitDepartedMember()
+	awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
 	h.noneFailed(load)
 	h.serves(program)
 }
@@ -115,6 +118,7 @@ func TestProgramStaysInServiceWhenItsOnlyRegistrarIsKilled(t *testing.T) {
 // Both programs listen at the port, so that no check sees it closed when the first one dies.
 func TestRegistrarThatIsGoneYieldsToOneOfAnotherService(t *testing.T) {
 	t.Parallel()
+	ss := prereq.Program(t, "ss", "iproute2")
 	h := newHarness(t)
 	h.eds()
 	h.envoy("grpc")
@@ -137,7 +141,7 @@ class H(`, 1)
 	h.answers(200, "python")
 	program("new")
 	h.eventually("both programs answer", func(context.Context) error {
-		out, err := exec.CommandContext(within(t, patience), "ss", "-Hltn", "sport", "= :"+port).Output()
+		out, err := exec.CommandContext(within(t, patience), ss, "-Hltn", "sport", "= :"+port).Output()
 		if n := strings.Count(string(out), "\n"); err == nil && n != 2 {
 			err = fmt.Errorf("%d listen", n)
 		}
@@ -180,6 +184,7 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 		return fmt.Errorf("no member is dead: %+v", got.Members)
 	})
 	must(t, 0, again.Stop(within(t, patience)))
+	// The endpoint must not come back for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if n, err := h.Admin.Usable(t.Context(), "service_backend"); err != nil || n != 0 {
 			t.Fatalf("Envoy has %d endpoints after the latest registrar has left: %v", n, err)

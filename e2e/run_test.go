@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // A server without rollcall. It answers every path, with 500 at /health while the file sick exists.
@@ -116,6 +117,7 @@ for name in sys.argv[2:]:
 // A background process of the check inherits its output, which keeps the pipe open.
 func TestAHealthCheckThatLeavesAChildBehindPassesAndNoneIsLeft(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "pgrep", "procps")
 	h := newHarness(t)
 	h.eds()
 	h.envoy("grpc")
@@ -158,7 +160,7 @@ func TestAnOrphanThatHasThePortIsNotTakenForTheProgramStartedAgain(t *testing.T)
 	h.logs(p, "level=WARN", "address is still in use: waiting to restart the program", "127.0.0.1:"+port+" is in use")
 	h.answers(503, "no healthy upstream")
 	load := h.load()
-	time.Sleep(3 * time.Second)
+	time.Sleep(3 * time.Second) // The orphan must get no request for three probe intervals.
 	for _, a := range load.Stop() {
 		if a.Status != http.StatusServiceUnavailable {
 			t.Fatalf("the orphan is served: status %d, body %q, error %v", a.Status, a.Body, a.Err)

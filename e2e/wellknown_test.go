@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // defaultPorts is held by the test that uses rollcall's default ports.
 var defaultPorts sync.Mutex
 
-// wellKnown waits until no other test uses rollcall's default ports, and fails the test if one is in
-// use anyway.
+// wellKnown waits until no other test uses rollcall's default ports, and requires that no other process does.
 func wellKnown(t *testing.T) localfleet.Addresses {
 	t.Helper()
 	t.Parallel()
@@ -29,10 +29,10 @@ func wellKnown(t *testing.T) localfleet.Addresses {
 	a := localfleet.WellKnown()
 	err := a.CheckFree()
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = a.CheckFree() {
-		time.Sleep(50 * time.Millisecond) // the Envoy of a test before takes a moment to end
+		time.Sleep(50 * time.Millisecond) // This paces the poll while an earlier test's Envoy exits.
 	}
 	if err != nil {
-		t.Fatalf("this test needs rollcall's default ports: %v", err)
+		prereq.Missing(t, "this test needs rollcall's default ports; stop the process that uses them: %v", err)
 	}
 	return a
 }

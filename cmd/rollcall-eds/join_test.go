@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // invited starts a server that lets machines in, and returns where this one keeps what it gets.
@@ -117,7 +118,7 @@ func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { defer close(ended); opts.Machines.Here(ctx, s.Addr, s.CA.Token()) }()
 	for end := time.Now().Add(20 * time.Second); !folder.Joined() && time.Now().Before(end); {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // This paces the poll.
 	}
 	select {
 	case <-ended:
@@ -193,7 +194,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 	}
 	path, err := envoy.Find("")
 	if err != nil {
-		t.Fatal(err)
+		prereq.Missing(t, "%v", err)
 	}
 	running.Go(func() { // without the command, which looks itself why the server is silent
 		if err := envoy.Run(ctx, envoy.RunOptions{Path: path, Bootstrap: []byte(bootstrap), LogLevel: "off"}); err != nil && ctx.Err() == nil {

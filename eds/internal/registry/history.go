@@ -14,9 +14,9 @@ type PriorStates map[uuid.UUID]PriorState
 
 // PriorState is the state of one endpoint before a restart, and when that state began.
 type PriorState struct {
-	State  string
-	Since  time.Time
-	Served bool
+	State  string    `json:"State"`
+	Since  time.Time `json:"Since"`
+	Served bool      `json:"Served"`
 }
 
 // history holds what the Registry knows about endpoints' earlier states. It is kept outside the index, which can be

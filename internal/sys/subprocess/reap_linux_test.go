@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // TestMain makes this process adopt the orphans of the tests, as process 1 does.
@@ -42,6 +43,7 @@ func children(t *testing.T) []string {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
+	// The sleep paces a bounded poll.
 	for end := time.Now().Add(20 * time.Second); !done(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s is still missing; children: %q", what, children(t))
@@ -51,6 +53,7 @@ func await(t *testing.T, what string, done func() bool) {
 
 // Each of them has a child of its own code and many orphans that end before and after it.
 func TestOrphansAreReapedAndOwnChildrenKeepTheirExitStatus(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	stop := Reap()
 	defer stop()
 	for round := range 20 {
@@ -73,6 +76,7 @@ func TestOrphansAreReapedAndOwnChildrenKeepTheirExitStatus(t *testing.T) {
 }
 
 func TestZombiesThatAreThereAlreadyAreReaped(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	if err := Run(exec.Command("/bin/sh", "-c", "(sh -c 'exit 9' &)")); err != nil {
 		t.Fatal(err)
 	}
@@ -84,6 +88,7 @@ func TestZombiesThatAreThereAlreadyAreReaped(t *testing.T) {
 
 // The kernel lists it first; the orphan behind it must not have to wait.
 func TestAnOwnChildThatIsNotWaitedForYetHoldsUpNoOrphan(t *testing.T) {
+	prereq.Program(t, "ps", "procps")
 	cmd := exec.Command("/bin/sh", "-c", "exit 7")
 	if err := Start(cmd); err != nil {
 		t.Fatal(err)
@@ -94,7 +99,7 @@ func TestAnOwnChildThatIsNotWaitedForYetHoldsUpNoOrphan(t *testing.T) {
 	if err := Run(exec.Command("/bin/sh", "-c", "(sh -c 'exit 9' &)")); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(5 * retryEvery)
+	time.Sleep(5 * retryEvery) // The reaper must leave the child's exit status alone for five retries.
 	if err := Wait(cmd); err == nil || cmd.ProcessState.ExitCode() != 7 {
 		t.Errorf("Wait = %v, exit code %d, want 7", err, cmd.ProcessState.ExitCode())
 	}
