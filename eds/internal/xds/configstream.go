@@ -104,7 +104,7 @@ func (s *stream) watchConfig(typeURL string, node *corev3.Node, sub cachev3.Subs
 	case routing.ListenerURL:
 		s.warnIfGRPCServer(sel.names)
 	case routing.ClusterURL:
-		s.client.All.Store(sel.all)
+		s.client.AllClusters.Store(sel.all)
 	case routing.RoutesURL:
 		s.warnUnknownRoutes(sel.names)
 	}

@@ -71,8 +71,8 @@ func (a *startupStreams) run(ctx context.Context, hasReadyPeer func() bool, visi
 
 // redirectIfWaiting closes the stream of an Envoy that this server cannot answer yet.
 func (s *Server) redirectIfWaiting(st *stream) {
-	if st.cancel != nil && !st.client.Program.Load() && s.cache.IsWithholding(st.watcher) {
-		st.client.SentAway.Store(true)
+	if st.cancel != nil && !st.client.Proxyless.Load() && s.cache.IsWithholding(st.watcher) {
+		st.client.Redirected.Store(true)
 		st.cancel(errRedirect)
 	}
 }

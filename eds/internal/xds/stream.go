@@ -153,7 +153,7 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	agent := node.GetUserAgentName()
 	s.java = s.java || agent == userAgentJava
 	s.grpc = s.grpc || s.java || agent == userAgentGRPC
-	s.client.Program.Store(s.grpc)
+	s.client.Proxyless.Store(s.grpc)
 	if !s.started && hasPanicDisabled(node) {
 		s.watcher.NoPanic = true
 		s.client.NoPanic.Store(true)

@@ -11,17 +11,17 @@ import (
 
 // Account is the ledger's record of one client, which is either a gRPC stream or a node that polls over REST.
 type Account struct {
-	Transport string     // Transport is one of the Transport constants.
-	from      netip.Addr // The address that the per-address limits apply to.
-	Acks      Acks
-	All       atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
-	Program   atomic.Bool // Proxyless is true for a proxyless gRPC application.
+	Transport   string     // Transport is one of the Transport constants.
+	from        netip.Addr // The address that the per-address limits apply to.
+	Acks        Acks
+	AllClusters atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
+	Proxyless   atomic.Bool // Proxyless is true for a proxyless gRPC application.
 	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
 	NoPanic atomic.Bool
 	// Barred is true if the client's polls are rejected, so that it cannot acknowledge anything.
 	Barred atomic.Bool
 	// Redirected is true if this server closed the stream to make the client use another server.
-	SentAway    atomic.Bool
+	Redirected  atomic.Bool
 	connectedAt time.Time // Immutable.
 
 	// The remaining fields are guarded by Ledger.mu.

@@ -175,7 +175,7 @@ type clientProgress struct {
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
 func (c *Account) progressAt(seq uint64, p *partState) clientProgress {
 	progress := clientProgress{seq: seq, node: c.node, parts: p}
-	if c.Program.Load() {
+	if c.Proxyless.Load() {
 		progress.proxyless = c
 	}
 	return progress

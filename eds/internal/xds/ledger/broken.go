@@ -74,7 +74,7 @@ func (l *Ledger) brokenClients(name string, connectTimes map[string][]time.Time,
 // isPastGrace reports whether the grace period of a broken stream is over.
 func (c *Account) isPastGrace(now time.Time) bool {
 	limit := reconnectGrace
-	if c.SentAway.Load() {
+	if c.Redirected.Load() {
 		limit = redirectGrace
 	}
 	return now.Sub(c.brokeAt) >= limit

@@ -65,7 +65,7 @@ func TestClientThatWasSentAwayCountsUntilItIsElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(10, someNames)
 		c := opened(t, cs, "a", 0)
-		c.SentAway.Store(true)
+		c.Redirected.Store(true)
 		cs.Close(c, true, time.Now())
 		time.Sleep(2 * time.Second) // the longest pause of our bootstrap
 		if n := cs.Subscribers("web"); n != 1 {

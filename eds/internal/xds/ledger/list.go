@@ -61,7 +61,7 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 	defer l.mu.Unlock()
 	l.sweep(now)
 	add := func(c *Account) {
-		list = append(list, Client{Node: c.node, Locality: c.locality(), Transport: c.Transport, Peer: c.peer, Connected: c.connectedAt, Seen: c.lastSeen, All: c.All.Load(), CertExpired: c.certExpiredAt})
+		list = append(list, Client{Node: c.node, Locality: c.locality(), Transport: c.Transport, Peer: c.peer, Connected: c.connectedAt, Seen: c.lastSeen, All: c.AllClusters.Load(), CertExpired: c.certExpiredAt})
 		acked = append(acked, &c.Acks)
 	}
 	list, acked = make([]Client, 0, len(l.streams)+len(l.pollers)), make([]*Acks, 0, len(l.streams)+len(l.pollers))
