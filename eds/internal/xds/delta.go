@@ -79,16 +79,16 @@ func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscri
 // client already has in their current version are not sent (see initial_resource_versions in DeltaDiscoveryRequest).
 func (s *stream) deltaWatchRequest() resources.WatchRequest {
 	s.subscribed.change(&s.server.names, s.staged.names, s.staged.dropped)
-	change := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.filter(s.staged.resend), Rest: s.staged.cooldown}
+	change := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.filter(s.staged.resend), Cooldown: s.staged.cooldown}
 	if !s.started {
 		// A warming cluster needs its endpoints even if the client already has them.
 		for _, name := range s.warming {
 			delete(s.staged.initial, name)
 		}
 		s.warming = nil
-		change.Initial, change.Priors = s.staged.initial, true
+		change.Initial, change.InitialIsPrior = s.staged.initial, true
 		// A wildcard client waits for a response even if there are no resources.
-		change.Due = change.All && len(change.Initial) == 0
+		change.MustRespond = change.All && len(change.Initial) == 0
 	}
 	change.Add = make([]string, 0, len(s.staged.names))
 	for _, name := range s.staged.names {

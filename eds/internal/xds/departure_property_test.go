@@ -80,9 +80,9 @@ func (v *visitor) enter() {
 	}
 	c, _ := v.server.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 	v.stream = v.server.newStream(c, assignment.TypeURL)
-	v.stream.watcher.At = v.server.clientZone(v.locality())
+	v.stream.watcher.Zone = v.server.clientZone(v.locality())
 	v.stream.subscribed.set([]string{"web"})
-	v.ask(resources.WatchRequest{Add: []string{"web"}, Due: true})
+	v.ask(resources.WatchRequest{Add: []string{"web"}, MustRespond: true})
 	time.AfterFunc(ms(v.Leaves), v.leave)
 }
 
@@ -139,7 +139,7 @@ func (v *visitor) reply() {
 	} else {
 		v.stream.client.Acks.Nack(fmt.Sprint(v.nonce), "no", time.Now())
 	}
-	v.ask(resources.WatchRequest{Fresh: !v.Delta, Resend: v.stream.staged.resend})
+	v.ask(resources.WatchRequest{DiscardsQueued: !v.Delta, Resend: v.stream.staged.resend})
 	v.stream.staged = stagedRequest{}
 }
 

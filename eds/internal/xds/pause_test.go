@@ -21,7 +21,7 @@ func paused(services ...registry.Service) *registry.Snapshot {
 func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		var slept atomic.Bool
-		s.cache.Slept = slept.Load
+		s.cache.WasPaused = slept.Load
 		s.Update(settled(service("web", hostA)))
 		unavailable := func(when string) {
 			t.Helper()

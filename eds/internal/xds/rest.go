@@ -114,9 +114,9 @@ func (s *Server) authorizePoll(c *ledger.Account, id string, req *discoveryv3.Di
 // up to maxWait for a change. It does not retain req while it waits, because an Envoy's request describes the whole
 // Envoy in 77 KB of JSON.
 func (s *Server) handlePoll(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, maxWait time.Duration) (current resources.Push, settled bool) {
-	q := pollQuery{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{At: s.clientZone(req.GetNode().GetLocality()), Uses: s.metadataFilters.forNode(req.GetNode())}}
+	q := pollQuery{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{Zone: s.clientZone(req.GetNode().GetLocality()), Filter: s.metadataFilters.forNode(req.GetNode())}}
 	c.Acks.Subscribe(q.names)
-	s.ledger.SetLocality(c, q.variant.At.Locality)
+	s.ledger.SetLocality(c, q.variant.Zone.Locality)
 	current, settled = s.pollResponse(c, q)
 	s.recordPoll(c, req, current)
 	if settled && q.version == current.Version && s.longPoll(ctx, c, q, maxWait) {
@@ -143,7 +143,7 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 	if !settled {
 		return current, false
 	}
-	if q.variant.Uses.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
+	if q.variant.Filter.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
 		current.Version = q.version
 	}
 	if c.Acks.AckPoll(q.version, current.Response("")) {

@@ -93,9 +93,9 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 	s.subscribed.set(s.staged.names)
 	names, before := s.subscribed.names, s.watcher.Names
 	change := resources.WatchRequest{
-		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.filter(s.staged.resend), All: s.subscribed.all, Fresh: true, Rest: s.staged.cooldown,
+		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.filter(s.staged.resend), All: s.subscribed.all, DiscardsQueued: true, Cooldown: s.staged.cooldown,
 	}
-	change.Due = (s.staged.mustRespond || !s.started) && !s.subscribed.isEmpty()
+	change.MustRespond = (s.staged.mustRespond || !s.started) && !s.subscribed.isEmpty()
 	s.staged = stagedRequest{}
 	if !s.started {
 		change.Prior = req.GetVersionInfo()

@@ -69,7 +69,7 @@ func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
 		server: s, client: c, defaultType: defaultType, unservedTypes: make(map[string]*unservedType),
 		watcher: resources.NewWatcher(&c.Acks),
 	}
-	st.watcher.Uses = s.metadataFilters.fallback
+	st.watcher.Filter = s.metadataFilters.fallback
 	return st
 }
 
@@ -100,7 +100,7 @@ func (s *stream) watchEndpoints(change resources.WatchRequest, notify func()) (c
 	}
 	if !s.started {
 		s.server.authorizer.addStream(s)
-		s.watcher.Who = aperture.ClientOf(s.node, s.client.From())
+		s.watcher.ApertureID = aperture.ClientOf(s.node, s.client.From())
 	}
 	s.started = true
 	s.reportDeniedNames(change.Add)
@@ -160,9 +160,9 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	}
 	switch {
 	case s.grpc: // Assignments for gRPC clients contain no metadata anyway.
-		s.watcher.Uses = assignment.MetadataFilter{}
+		s.watcher.Filter = assignment.MetadataFilter{}
 	case !s.started && nodeSetting(node, settingEndpointMetadata) != nil:
-		s.watcher.Uses = s.server.metadataFilters.forNode(node)
+		s.watcher.Filter = s.server.metadataFilters.forNode(node)
 	}
 	deleteNodeSettings(node, settingPanicThreshold, settingEndpointMetadata)
 	if !s.identified {
@@ -171,8 +171,8 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	}
 	if l := node.GetLocality(); l != nil {
 		if !s.started {
-			s.watcher.At = s.server.clientZone(l)
-			s.server.ledger.SetLocality(s.client, s.watcher.At.Locality)
+			s.watcher.Zone = s.server.clientZone(l)
+			s.server.ledger.SetLocality(s.client, s.watcher.Zone.Locality)
 		}
 		node.Locality = nil // Otherwise go-control-plane would retain it.
 	}

@@ -44,7 +44,7 @@ func subscribeFrom(c subscriber, host string, names ...string) {
 
 // versionFor is that of web for a client in the zone of a host.
 func (s *Server) versionFor(host string) string {
-	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{At: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
+	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{Zone: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
 	return p.Version
 }
 
@@ -139,7 +139,7 @@ func TestPlaceOfAClientIsKeptOnce(t *testing.T) {
 	if _, err := st.identifyNode(node); err != nil {
 		t.Fatal(err)
 	}
-	if node.Locality != nil || st.watcher.At.Locality != zones[hostA] {
-		t.Errorf("the node has %v, the watcher %v", node.GetLocality(), st.watcher.At)
+	if node.Locality != nil || st.watcher.Zone.Locality != zones[hostA] {
+		t.Errorf("the node has %v, the watcher %v", node.GetLocality(), st.watcher.Zone)
 	}
 }

@@ -30,7 +30,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 		a.Subscribe([]string{"a", "b"})
 		queued := false
 		notify := func() { queued = true }
-		c.Watch(w, WatchRequest{Add: []string{"a", "b"}, Due: full}, notify)
+		c.Watch(w, WatchRequest{Add: []string{"a", "b"}, MustRespond: full}, notify)
 
 		changed := map[string]uint64{}           // name → seq of its latest change
 		client := map[string]string{}            // what it holds
@@ -105,7 +105,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				} else {
 					a.Nack(s.Nonce, "no", time.Time{})
 				}
-				c.Watch(w, WatchRequest{Fresh: full}, notify)
+				c.Watch(w, WatchRequest{DiscardsQueued: full}, notify)
 			},
 			"": func(t *rapid.T) {
 				for _, name := range names {

@@ -20,7 +20,7 @@ import (
 // encode it again for each stream.
 type Cache struct {
 	// WasPaused reports whether this process has been paused since the latest snapshot. It may be nil.
-	Slept func() bool
+	WasPaused func() bool
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
 	mu       sync.Mutex
@@ -177,7 +177,7 @@ func (c *Cache) Watch(w *Watcher, change WatchRequest, notify func()) (cancel fu
 }
 
 // isReady reports whether the cache's content may be sent to clients.
-func (c *Cache) isReady() bool { return c.settled && (c.Slept == nil || !c.Slept()) }
+func (c *Cache) isReady() bool { return c.settled && (c.WasPaused == nil || !c.WasPaused()) }
 
 // IsWithholding reports whether w's client is waiting for a response because this server may still know less than other
 // servers do.

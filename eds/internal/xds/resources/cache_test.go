@@ -73,7 +73,7 @@ func TestStateOfTheWorldChannelIsNewWithEachWatch(t *testing.T) {
 	w, ask, notify, n := countingWatcher(false, "web")
 	announce(c, true, nil, nil)
 	c.Watch(w, ask, notify)
-	c.Watch(w, WatchRequest{Fresh: true}, notify)
+	c.Watch(w, WatchRequest{DiscardsQueued: true}, notify)
 	if *n != 2 {
 		t.Errorf("notified %d times, want again: the first response went with its channel", *n)
 	}

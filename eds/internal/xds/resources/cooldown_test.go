@@ -15,7 +15,7 @@ func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 		notify := func() { n.Add(1) }
 		acked := func(rest time.Duration) {
 			s.cache.Collect(w, false)
-			s.cache.Watch(w, WatchRequest{Rest: rest}, notify)
+			s.cache.Watch(w, WatchRequest{Cooldown: rest}, notify)
 		}
 		notified := func(when string, want int32) {
 			t.Helper()
@@ -41,7 +41,7 @@ func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 			t.Errorf("it receives %d endpoints, want all", len(got))
 		}
 
-		s.cache.Watch(w, WatchRequest{Rest: time.Second}, notify)
+		s.cache.Watch(w, WatchRequest{Cooldown: time.Second}, notify)
 		heavier := service("web", hostA, hostB, hostC)
 		heavier.Endpoints[0].Weight++
 		s.Update(settled(heavier))

@@ -39,7 +39,7 @@ func start(farewell time.Duration) *server {
 // startWithPriors is like start, but honours the priors of clients for the given time.
 func startWithPriors(farewell, priors time.Duration, logger *slog.Logger) *server {
 	s := &server{cache: NewCache(until(priors), logger), ledger: ledger.New(100, 100)}
-	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, Farewell: farewell})
+	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, DepartureTimeout: farewell})
 	return s
 }
 

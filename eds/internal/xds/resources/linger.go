@@ -34,7 +34,7 @@ func (p *Publisher) StopLingering(service string, addr netip.AddrPort) {
 	}
 	for i := range svc.leaving {
 		if d := &svc.leaving[i]; d.Addr == addr && d.lingers {
-			d.lingers, d.deadline = false, now.Add(p.Farewell)
+			d.lingers, d.deadline = false, now.Add(p.DepartureTimeout)
 		}
 	}
 	p.finishDepartures(now)

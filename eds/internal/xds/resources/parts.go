@@ -56,7 +56,7 @@ type compareQueue struct {
 // populationKey returns the key of the population that w belongs to. Clients that prefer their own zone are the only
 // users of that zone's endpoints, so they form a separate population.
 func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
-	key := zoneaware.Client{Scope: cmp.Or(a.Near, w.At.Scope), Locality: w.At.Locality}
+	key := zoneaware.Client{Scope: cmp.Or(a.Near, w.Zone.Scope), Locality: w.Zone.Locality}
 	switch {
 	case !key.Prefers():
 		return zoneaware.Client{}
@@ -87,7 +87,7 @@ func (e *entry) partSubscription(w *Watcher) *partSubscription {
 // service, because that client uses none of the endpoints. It also skips a client that selects on additional tags,
 // because its part might lack the values that it needs. The caller must hold Cache.mu and call resizeParts afterwards.
 func (e *entry) addPartSubscription(w *Watcher) {
-	if w.Who == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Uses.SelectsOnly(e.current.Aperture.Tags) {
+	if w.ApertureID == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Filter.SelectsOnly(e.current.Aperture.Tags) {
 		return
 	}
 	key := populationKey(w, e.current.Assignment)
@@ -97,7 +97,7 @@ func (e *entry) addPartSubscription(w *Watcher) {
 	if e.populations[key] == nil {
 		e.populations[key] = new(population)
 	}
-	e.populations[key].Join(w.Who)
+	e.populations[key].Join(w.ApertureID)
 	w.partSubscriptions.Store(e.current.Name, &partSubscription{watcher: w, name: e.current.Name, population: e.populations[key]})
 }
 
@@ -116,7 +116,7 @@ func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 		return
 	}
 	w.partSubscriptions.Delete(s.name)
-	if s.population.Leave(w.Who) {
+	if s.population.Leave(w.ApertureID) {
 		delete(e.populations, populationKey(w, e.current.Assignment))
 		return
 	}
@@ -246,7 +246,7 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	if size == 0 {
 		return assignment.Part{}, false
 	}
-	p, err := a.Part(w.Who, size)
+	p, err := a.Part(w.ApertureID, size)
 	return p, err == nil // On error, fall back to the whole assignment, which reports the same error.
 }
 

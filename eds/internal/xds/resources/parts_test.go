@@ -38,7 +38,7 @@ type partClient struct {
 }
 
 func share(t *testing.T, opts PublisherOptions, service registry.Service) *apertureServer {
-	opts.Logger, opts.Farewell = slog.New(slog.DiscardHandler), DefaultDepartureTimeout
+	opts.Logger, opts.DepartureTimeout = slog.New(slog.DiscardHandler), DefaultDepartureTimeout
 	opts.Cache, opts.Ledger = NewCache(until(0), opts.Logger), ledger.New(1000, 10)
 	s := &apertureServer{Publisher: NewPublisher(opts)}
 	t.Cleanup(s.Close)
@@ -54,7 +54,7 @@ func (s *apertureServer) join(n int, zone string, alter ...func(*partClient)) {
 		s.Ledger.RecordRequest(account, node, false, time.Now())
 		account.Acks.Subscribe([]string{"crowd"})
 		c := &partClient{Watcher: NewWatcher(&account.Acks), account: account}
-		c.Names, c.Who, c.At = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
+		c.Names, c.ApertureID, c.Zone = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
 		for _, f := range alter {
 			f(c)
 		}
@@ -244,8 +244,8 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 func TestClientThatChoosesByFurtherTagsHasAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, crowd(100, 1))
-		s.join(1, "", func(c *partClient) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "version"}) })
-		s.join(200, "", func(c *partClient) { c.Uses = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
+		s.join(1, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "version"}) })
+		s.join(200, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
 		if further, known := len(s.clients[0].has.Endpoints), len(s.clients[1].has.Endpoints); further != 100 || known != 25 {
 			t.Errorf("it has %d endpoints and the others %d, want 100 and 25", further, known)
 		}

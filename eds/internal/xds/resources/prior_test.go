@@ -51,8 +51,10 @@ func connectWithPrior(s *server, ch WatchRequest, names ...string) *atomic.Int32
 
 // priorsIn are the ways in which a stream says what it has of "web".
 var priorsIn = map[string]func(version string) WatchRequest{
-	"state of the world": func(v string) WatchRequest { return WatchRequest{Due: true, Prior: v} },
-	"delta":              func(v string) WatchRequest { return WatchRequest{Priors: true, Initial: map[string]string{"web": v}} },
+	"state of the world": func(v string) WatchRequest { return WatchRequest{MustRespond: true, Prior: v} },
+	"delta": func(v string) WatchRequest {
+		return WatchRequest{InitialIsPrior: true, Initial: map[string]string{"web": v}}
+	},
 }
 
 func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
@@ -148,7 +150,7 @@ func TestClientIsAnsweredAtOnce(t *testing.T) {
 func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Due: true, Prior: versionOfFive(5)}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, MustRespond: true, Prior: versionOfFive(5)}, notify)
 		other := five(5)
 		other.Name = "other"
 		w.Names = NamesOf([]string{"other", "web"})
@@ -172,7 +174,7 @@ func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
 func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, Priors: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, InitialIsPrior: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
 		s.cache.Watch(w, WatchRequest{Remove: []string{"web"}}, notify)
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}}, notify)
 		s.Update(settled(five(5)))
@@ -189,7 +191,7 @@ func TestDeltaClientIsAnsweredAboutItsOtherServices(t *testing.T) {
 		other.Name = "other"
 		s.Update(settled(other))
 		w, _, notify, answers := countingWatcher(false, "other", "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, Priors: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, InitialIsPrior: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
 		if *answers != 1 {
 			t.Fatal("not answered about a service that it holds nothing of")
 		}

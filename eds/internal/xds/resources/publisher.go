@@ -26,7 +26,7 @@ type PublisherOptions struct {
 
 	// DepartureTimeout is the longest time for which a leaving endpoint is served as unhealthy before it is removed.
 	// Zero removes it immediately.
-	Farewell time.Duration
+	DepartureTimeout time.Duration
 }
 
 // Publisher applies the changes in each Snapshot to the Cache, and records them in the ledger. Update must be called
@@ -76,7 +76,7 @@ func (p *Publisher) Update(snap *registry.Snapshot) {
 
 // applySnapshot updates the state of every service, and returns the services that changed.
 func (p *Publisher) applySnapshot(snap *registry.Snapshot, now time.Time) (touched []*serviceState) {
-	departureTimeout := p.Farewell
+	departureTimeout := p.DepartureTimeout
 	if !p.settled { // No client has received any endpoints yet, so removals need only one step.
 		departureTimeout = 0
 	}

@@ -16,7 +16,7 @@ import (
 func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 	logger := slog.New(slog.DiscardHandler)
 	l := ledger.New(10, 1000)
-	p := NewPublisher(PublisherOptions{Logger: logger, Cache: NewCache(until(0), logger), Ledger: l, Farewell: time.Hour})
+	p := NewPublisher(PublisherOptions{Logger: logger, Cache: NewCache(until(0), logger), Ledger: l, DepartureTimeout: time.Hour})
 	defer p.Close()
 	items := make([]ledger.Item, 1000)
 	names := make([]string, len(items))

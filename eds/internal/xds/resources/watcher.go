@@ -35,12 +35,12 @@ type ClientState interface {
 
 // Variant holds the properties of a client that determine which variant of an assignment it receives.
 type Variant struct {
-	At   zoneaware.Client
-	Uses assignment.MetadataFilter
+	Zone   zoneaware.Client
+	Filter assignment.MetadataFilter
 }
 
 func (v Variant) apply(a *assignment.Assignment) *assignment.Assignment {
-	return a.ZoneView(v.At).Lean(v.Uses)
+	return a.ZoneView(v.Zone).Lean(v.Filter)
 }
 
 // Watcher holds one stream's subscriptions, and tracks which of them have changed since they were last sent.
@@ -52,7 +52,7 @@ type Watcher struct {
 	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
 	NoPanic bool
 	// ApertureID determines the client's parts. If it is 0, the client receives all endpoints.
-	Who aperture.Client
+	ApertureID aperture.Client
 
 	partSubscriptions sync.Map // Maps service names to *partSubscription. Writes require Cache.mu.
 
@@ -90,19 +90,19 @@ type WatchRequest struct {
 	Add, Remove []string // An added name is sent even if its content has not changed.
 	Resend      []string // Resend lists already subscribed names that must be sent again.
 	All         bool     // All is true if the subscription is a wildcard from now on.
-	Due         bool     // MustRespond forces a response even if nothing is stale.
+	MustRespond bool     // MustRespond forces a response even if nothing is stale.
 
-	Rest time.Duration // Cooldown is how long to delay non-urgent changes.
+	Cooldown time.Duration // Cooldown is how long to delay non-urgent changes.
 
 	// Initial holds the versions that the client says it has, by name. The map is not retained.
 	Initial map[string]string
 
 	// These fields are set only for the first request of a stream.
-	Priors bool   // InitialIsPrior is true if Initial may describe more endpoints than this server knows.
-	Prior  string // Prior is the combined version that a state-of-the-world client connected with.
+	InitialIsPrior bool   // InitialIsPrior is true if Initial may describe more endpoints than this server knows.
+	Prior          string // Prior is the combined version that a state-of-the-world client connected with.
 
 	// DiscardsQueued is true if a response that was queued for the previous watch has been discarded with it.
-	Fresh bool
+	DiscardsQueued bool
 }
 
 // SetNames sets the names that a stream subscribes to. The caller must then call Watch with the difference.
@@ -163,14 +163,14 @@ func (w *Watcher) version(a *assignment.Assignment) string {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name).Version()
 	}
-	return w.Uses.Version(a.ZoneView(w.At).Version())
+	return w.Filter.Version(a.ZoneView(w.Zone).Version())
 }
 
 // isUpToDate reports whether a client with the given version already has the content that it would receive, possibly
 // with more metadata.
 func (w *Watcher) isUpToDate(version string, a *assignment.Assignment) bool {
 	current := w.version(a)
-	return version == current || w.Uses.Version(version) == current
+	return version == current || w.Filter.Version(version) == current
 }
 
 // isVisibleToWildcard reports whether a service is sent to w on account of a wildcard subscription. A service that the
@@ -188,12 +188,12 @@ func (c *Cache) subscribe(w *Watcher, change WatchRequest) {
 		w.id = c.lastID
 		c.watchers[w] = struct{}{}
 	}
-	w.mustRespond = w.mustRespond || change.Due
-	w.queued = w.queued && !change.Fresh
+	w.mustRespond = w.mustRespond || change.MustRespond
+	w.queued = w.queued && !change.DiscardsQueued
 	w.urgent = w.urgent || len(change.Add)+len(change.Resend) > 0 || change.All && !w.all
-	w.startCooldown(change.Rest)
+	w.startCooldown(change.Cooldown)
 	if change.Initial != nil {
-		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.Priors
+		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.InitialIsPrior
 	}
 	// Names that are subscribed later are not covered by that version.
 	if w.prior = cmp.Or(change.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 {
