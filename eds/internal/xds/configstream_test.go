@@ -264,7 +264,7 @@ func TestClusterOfAnUnknownServiceIsSentToAClientThatNamesIt(t *testing.T) {
 func TestClientThatKnowsMoreServicesIsNotAnswered(t *testing.T) {
 	const priors = 500 * time.Millisecond
 	began := time.Now()
-	s := start(t, Options{Priors: func() time.Time { return began.Add(priors) }})
+	s := start(t, Options{PriorsEnd: func() time.Time { return began.Add(priors) }})
 	s.Update(settled(service("a", hostA)))
 	versions := map[string]string{"a": "1-1-0000000000000000", "b": "1-1-0000000000000000"}
 	delta := deltaRouter{openDeltaADS(t, s.conn)}

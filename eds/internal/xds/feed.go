@@ -53,7 +53,7 @@ type configFeed struct {
 func newConfigFeed(opts Options, onProgress func()) *configFeed {
 	return &configFeed{
 		logger: opts.Logger, onProgress: onProgress, emptyTable: routing.New(routing.Options{Subsets: opts.Subsets, Near: opts.Near, Reserved: opts.Reserved}), snapshots: latest.New[*registry.Snapshot](),
-		subscribed: latest.NewSignal(), routeDelayOver: latest.NewSignal(), policyChanged: latest.NewSignal(), priorsEnd: opts.Priors, wasPaused: opts.Slept, policy: opts.Policy, streams: make(map[*configSubscriber]struct{}),
+		subscribed: latest.NewSignal(), routeDelayOver: latest.NewSignal(), policyChanged: latest.NewSignal(), priorsEnd: opts.PriorsEnd, wasPaused: opts.WasPaused, policy: opts.Policy, streams: make(map[*configSubscriber]struct{}),
 	}
 }
 

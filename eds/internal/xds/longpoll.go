@@ -35,7 +35,7 @@ func longPollDuration(h http.Header) time.Duration {
 // immediately for a poll with several names, because their individual versions are unknown, and if the client's address
 // already has MaxLongPolls polls waiting.
 func (s *Server) longPoll(ctx context.Context, c *ledger.Account, q pollQuery, maxWait time.Duration) bool {
-	if maxWait == 0 || len(q.names) != 1 || !s.ledger.BeginLongPoll(c, s.opts.MaxHeld) {
+	if maxWait == 0 || len(q.names) != 1 || !s.ledger.BeginLongPoll(c, s.opts.MaxLongPolls) {
 		return false
 	}
 	defer func() { s.ledger.EndLongPoll(c, time.Now()) }()

@@ -14,7 +14,7 @@ import (
 
 // More polls of one address would use up its connections.
 func TestHeldPollsOfAnAddressAreBounded(t *testing.T) {
-	holding(t, Options{MaxHeld: 2}, func(t *testing.T, s *Server, version string) {
+	holding(t, Options{MaxLongPolls: 2}, func(t *testing.T, s *Server, version string) {
 		first, second := startPoll(s, "1000", pollBody(version, "web")), startPoll(s, "1000", pollBody(version, "web"))
 		if !first.held() || !second.held() {
 			t.Error("two are not held")
@@ -31,7 +31,7 @@ func TestHeldPollsOfAnAddressAreBounded(t *testing.T) {
 
 // Its connections are those of one address, too.
 func TestHeldPollsOfAnIPv6NetworkAreBounded(t *testing.T) {
-	holding(t, Options{MaxHeld: 1}, func(t *testing.T, s *Server, version string) {
+	holding(t, Options{MaxLongPolls: 1}, func(t *testing.T, s *Server, version string) {
 		if !sendsFrom("[2001:db8::1]:5000", s, "1000", pollBody(version, "web")).held() {
 			t.Error("one is not held")
 		}

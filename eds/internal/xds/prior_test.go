@@ -28,7 +28,7 @@ func TestPollOfAClientWithMoreEndpointsIsRefusedUntilAsManyAreKnown(t *testing.T
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		end := time.Now().Add(priors)
-		s := newWithoutDepartures(Options{Priors: func() time.Time { return end }, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		s := newWithoutDepartures(Options{PriorsEnd: func() time.Time { return end }, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		defer s.close()
 		poll := func(version string) int {
 			w := httptest.NewRecorder()

@@ -35,7 +35,7 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	t.Parallel()
 	var others atomic.Bool
 	var rounds atomic.Int64
-	s := start(t, Options{Others: func() bool {
+	s := start(t, Options{HasReadyPeer: func() bool {
 		rounds.Add(1)
 		return others.Load()
 	}})
@@ -78,7 +78,7 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 // It may know no other one.
 func TestEnvoyThatComesBackAfterSomeSecondsWaits(t *testing.T) {
 	t.Parallel()
-	s := start(t, Options{Others: func() bool { return true }})
+	s := start(t, Options{HasReadyPeer: func() bool { return true }})
 	awaitCondition(t, "the end of the start-up period", func() bool { return !s.isRedirecting() })
 	c := openADS(t, s.conn)
 	c.subscribe("web")

@@ -69,8 +69,8 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 	defer cancel()
 	background.Go(func() { s.feed.run(ctx) })
 	background.Go(func() { s.authorizer.run(ctx, s.feed.policyChanged.Set) })
-	if s.opts.Others != nil {
-		background.Go(func() { s.startupStreams.run(ctx, s.opts.Others, s.redirectIfWaiting) })
+	if s.opts.HasReadyPeer != nil {
+		background.Go(func() { s.startupStreams.run(ctx, s.opts.HasReadyPeer, s.redirectIfWaiting) })
 	}
 	server := s.newGRPCServer(ctx)
 	done := make(chan error, 1)

@@ -58,7 +58,7 @@ type rollcall struct {
 
 // newRollcall lets all pollers wait, as if each had an address of its own: Envoys do, and a server
 // lets 500 of one address wait.
-func newRollcall() *rollcall { return newRoll(xds.Options{MaxHeld: 1_000}) }
+func newRollcall() *rollcall { return newRoll(xds.Options{MaxLongPolls: 1_000}) }
 
 // newZoned has endpoints in the zones of zoneOf.
 func newZoned(scope zoneaware.Scope) *rollcall {
