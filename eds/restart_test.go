@@ -53,8 +53,8 @@ func TestServiceWhoseOnlyEndpointDiedIsKnownForAnHourAndOverARestart(t *testing.
 		second := w.eds(gossip.Options{Bind: bind}, db)
 		w.within(11*time.Second, "it settles", func() bool { return second.Snapshot().Settled })
 		now, _ := second.only()
-		if now.Last == nil || now.Last.Addr != before.Last.Addr || now.Last.State != before.Last.State || !now.Out.Equal(before.Out) {
-			t.Errorf("after a restart the last endpoint is %+v since %v, before it was %+v since %v", now.Last, now.Out, before.Last, before.Out)
+		if now.Last == nil || now.Last.Addr != before.Last.Addr || now.Last.State != before.Last.State || !now.OutSince.Equal(before.OutSince) {
+			t.Errorf("after a restart the last endpoint is %+v since %v, before it was %+v since %v", now.Last, now.OutSince, before.Last, before.OutSince)
 		}
 		time.Sleep(time.Hour) // nothing else happens
 		if known := second.Snapshot().Services; len(known) != 0 {

@@ -160,7 +160,7 @@ func differs(was, will *registry.Service) bool {
 
 func splitOf(s *registry.Service) (by replica.Stamp) {
 	if s.Split != nil {
-		by = s.Split.By.Stamp
+		by = s.Split.Override.Stamp
 	}
 	return by
 }
@@ -177,7 +177,7 @@ func (a *api) previewOf(was, will registry.Service) *preview {
 	p.Served.After, p.Of = will.Count()
 	p.Version, p.Clients = a.Preview(will)
 	p.SettingsChange = settingsOf(&was).Change(settingsOf(&will))
-	if was.Split == nil || will.Split == nil || was.Split.By.Stamp != will.Split.By.Stamp || will.Dropped() > was.Dropped() {
+	if was.Split == nil || will.Split == nil || was.Split.Override.Stamp != will.Split.Override.Stamp || will.Dropped() > was.Dropped() {
 		p.Split = viewSplit(will.Split)
 	}
 	return p

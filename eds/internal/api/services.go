@@ -40,7 +40,7 @@ func (a *api) viewService(s registry.Service, refusals map[string]registry.Refus
 	}
 	v.Served, v.Of = s.Count()
 	if last := s.Last; last != nil {
-		v.Last = &client.Last{Host: last.Addr, ID: last.IDText(), State: last.State, Since: s.Out, Cause: s.Cause(last)}
+		v.Last = &client.Last{Host: last.Addr, ID: last.IDText(), State: last.State, Since: s.OutSince, Cause: s.Cause(last)}
 	}
 	if r := refusals[s.Name]; r.Members > 0 {
 		v.Refused = &client.Refused{Members: r.Members, Reason: r.Reason}
@@ -52,7 +52,7 @@ func (a *api) viewService(s registry.Service, refusals map[string]registry.Refus
 		v.Settings = new(viewOverride(*s.Settings))
 	}
 	if v.Split = viewSplit(s.Split); v.Split != nil {
-		v.Split.Override = new(viewOverride(*s.Split.By))
+		v.Split.Override = new(viewOverride(*s.Split.Override))
 		v.Split.Ramp = a.viewRamp(s.Name)
 	}
 	for _, h := range s.Endpoints {

@@ -30,8 +30,8 @@ func viewSplit(s *registry.Split) *client.Shared {
 		return nil
 	}
 	v := &client.Shared{Dropped: s.Dropped.Percent()}
-	for i, g := range s.By.Split.Groups {
-		v.Groups = append(v.Groups, client.Group{Name: s.By.Split.Name(i), Share: g.Share.Percent(), Reached: s.Shares[i].Percent(), Served: s.Served[i]})
+	for i, g := range s.Override.Split.Groups {
+		v.Groups = append(v.Groups, client.Group{Name: s.Override.Split.Name(i), Share: g.Share.Percent(), Reached: s.Shares[i].Percent(), Served: s.Served[i]})
 	}
 	return v
 }
@@ -92,11 +92,11 @@ func (a *api) deleteSplit(w http.ResponseWriter, r *http.Request) error {
 // unreachable says which share weights cannot give, and what they can.
 func unreachable(s *registry.Split) error {
 	most, by := 0, split.Share(0)
-	for i, g := range s.By.Split.Groups {
+	for i, g := range s.Override.Split.Groups {
 		if off := max(g.Share, s.Shares[i]) - min(g.Share, s.Shares[i]); s.Served[i] > 0 && off >= by {
 			most, by = i, off
 		}
 	}
 	return problemf(http.StatusConflict, "%s would get %s of the requests, not %s: weights go from 1 to 65535; use fewer endpoints in it, or another share",
-		s.By.Split.Name(most), s.Shares[most], s.By.Split.Groups[most].Share)
+		s.Override.Split.Name(most), s.Shares[most], s.Override.Split.Groups[most].Share)
 }

@@ -131,14 +131,14 @@ func (n *changeLogger) logSplit(prevProblem string, next registry.Service) {
 // logOutliers logs when a service gets its first outlier, and when it has none any more.
 func (n *changeLogger) logOutliers(prev, next registry.Service) {
 	switch {
-	case len(prev.Doubts) == 0 && len(next.Doubts) > 0:
-		first := next.Doubts[0]
+	case len(prev.Outliers) == 0 && len(next.Outliers) > 0:
+		first := next.Outliers[0]
 		where := slog.Attr{}
 		if first.Zone != (fleet.Locality{}) {
 			where = slog.String("from_zone", zoneaware.NameOf(first.Zone))
 		}
 		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status", "service", next.Name, "address", first.Addr, where)
-	case len(prev.Doubts) > 0 && len(next.Doubts) == 0:
+	case len(prev.Outliers) > 0 && len(next.Outliers) == 0:
 		n.logger.Info("requests to healthy endpoints no longer fail", "service", next.Name)
 	}
 }

@@ -134,7 +134,7 @@ func TestEndpointsThatFailRequestsAreLogged(t *testing.T) {
 		{[]registry.Outlier{doubt, {}}, ""},
 		{nil, `level=INFO msg="requests to healthy endpoints no longer fail" service=web` + "\n"},
 	} {
-		if log, _ := n.of(time.Unix(1e9, 0), registry.Service{Doubts: tt.doubts}); log != tt.want {
+		if log, _ := n.of(time.Unix(1e9, 0), registry.Service{Outliers: tt.doubts}); log != tt.want {
 			t.Errorf("%d doubts: %q, want %q", len(tt.doubts), log, tt.want)
 		}
 	}

@@ -77,7 +77,7 @@ func (s *protocolFleet) start(t *testing.T) {
 	}
 	s.evidence = nil
 	s.loop = newLoop(t, Options{Pool: s, Prober: s, Overrides: s.store,
-		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, Past: past}, Remembered: slices.Clone(s.members)}, s.all)
+		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, PriorStates: past}, Remembered: slices.Clone(s.members)}, s.all)
 }
 
 // join adds a member, which speaks a protocol and answers as truth says.

@@ -45,7 +45,7 @@ func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *te
 			evidence[probe.KeyOf(&lost)] = c.evidence
 		}
 		woke := now.Add(-gossipRecoveryTime / 2) // gossip may not have seen all members since
-		snap, _ := r.Decide(Input{Now: now, Settled: true, Members: members, Evidence: evidence, Woke: woke})
+		snap, _ := r.Decide(Input{Now: now, Settled: true, Members: members, Evidence: evidence, ResumedAt: woke})
 		if got := snap.InService()[lost.ID]; got != c.served {
 			t.Errorf("%s: it is served: %t", name, got)
 		}

@@ -27,19 +27,19 @@ func TestServiceWithoutEndpointInServiceNamesTheLastOne(t *testing.T) {
 	first, last := upstream(1), upstream(2)
 	first.Liveness, first.Since = fleet.Left, epoch.Add(time.Second)
 	last.Liveness, last.Since = fleet.Dead, epoch.Add(3*time.Second)
-	in := Input{Members: []*fleet.Member{first, last}, Ended: evidenceOf(last, probe.Dead, epoch.Add(2*time.Second))}
+	in := Input{Members: []*fleet.Member{first, last}, FinalEvidence: evidenceOf(last, probe.Dead, epoch.Add(2*time.Second))}
 	s := decideOnce(in)
 	if served, of := s.Count(); served != 0 || of != 1 {
 		t.Errorf("%d of %d, want 0 of 1: one has left as it should", served, of)
 	}
-	if s.Last == nil || s.Last.ID != last.ID || s.Last.State != StateDead || !s.Out.Equal(epoch.Add(2*time.Second)) {
-		t.Errorf("the last one is %+v since %v", s.Last, s.Out)
+	if s.Last == nil || s.Last.ID != last.ID || s.Last.State != StateDead || !s.OutSince.Equal(epoch.Add(2*time.Second)) {
+		t.Errorf("the last one is %+v since %v", s.Last, s.OutSince)
 	}
 	in.Members = append(in.Members, upstream(3))
 	if s := decideOnce(in); s.Last != nil || len(s.Endpoints) != 1 {
 		t.Errorf("%d endpoints and %+v, want the one that is served alone", len(s.Endpoints), s.Last)
 	}
-	in.Members, in.Ended = []*fleet.Member{first}, nil
+	in.Members, in.FinalEvidence = []*fleet.Member{first}, nil
 	if s := decideOnce(in); s.Last == nil || s.Last.State != StateLeft || len(s.Endpoints) != 0 {
 		t.Errorf("%d endpoints and %+v, want none and the one that left", len(s.Endpoints), s.Last)
 	}

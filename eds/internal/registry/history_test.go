@@ -22,7 +22,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			opts := defaults
-			opts.Past = make(PriorStates)
+			opts.PriorStates = make(PriorStates)
 			in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 			for n := range 4 {
 				m, e := upstream(byte(n+1)), probe.Evidence{Verdict: probe.Good, Tried: true, Since: epoch}
@@ -30,7 +30,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 					m.Liveness, e.Verdict = fleet.Dead, probe.Silent
 				}
 				in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), e
-				opts.Past[m.ID] = PriorState{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: tt.served}
+				opts.PriorStates[m.ID] = PriorState{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: tt.served}
 			}
 			r := New(opts)
 			r.Decide(in)

@@ -6,14 +6,14 @@ package registry
 func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	wasIsolated := r.isolated
 	r.isolated = isIsolated(in, services)
-	since := in.Woke
+	since := in.ResumedAt
 	if wasIsolated && !r.isolated {
 		since = in.Now
 	}
 	if since.IsZero() {
 		return
 	}
-	if t := since.Add(r.opts.Round); t.After(r.distrustSilenceUntil) {
+	if t := since.Add(r.opts.ProbeRound); t.After(r.distrustSilenceUntil) {
 		r.distrustSilenceUntil = t
 	}
 	if t := since.Add(gossipRecoveryTime); t.After(r.distrustGossipUntil) {

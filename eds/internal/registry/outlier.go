@@ -24,7 +24,7 @@ type Outlier struct {
 	Addr netip.AddrPort
 	Zone fleet.Locality // The zone whose clients cannot reach the endpoint. Zero if all clients are affected.
 	// The endpoint is ejected. If Zone is set, that zone's clients only use it as a last resort.
-	Out bool
+	Ejected bool
 }
 
 // outlierPhase is the stage that an endpoint has reached in outlier detection.
@@ -157,7 +157,7 @@ func (r *Registry) detectOutliers(in *Input, c *serviceCandidates, due *earliest
 	tooMany := out > min(int(r.maxExcludedShare()*float64(usable)), usable-1)
 	m.outliers = nil
 	for _, a := range list {
-		mayEject := r.opts.Believe && !tooMany && !a.forced && !a.isUnprobedManual()
+		mayEject := r.opts.EjectOutliers && !tooMany && !a.forced && !a.isUnprobedManual()
 		if a.zone != (fleet.Locality{}) {
 			mayEject = c.zoneScope(r.opts.Near).Ranks()
 		}
@@ -169,7 +169,7 @@ func (r *Registry) detectOutliers(in *Input, c *serviceCandidates, due *earliest
 			continue
 		}
 		due.add(d.until)
-		d.onTrial, d.keptByLimit = d.phase == phaseTrial && mayEject, r.opts.Believe && tooMany
+		d.onTrial, d.keptByLimit = d.phase == phaseTrial && mayEject, r.opts.EjectOutliers && tooMany
 		if m.outliers == nil {
 			m.outliers = make(map[probe.Key][]outlierState)
 		}
@@ -201,7 +201,7 @@ func (m *serviceState) findSuspects(now time.Time, c *serviceCandidates, reports
 // entered its state, because they may describe the previous process at the address, or requests that failed while the
 // endpoint was out of service.
 func (r *Registry) trustedReports(now time.Time, m *serviceState, cand *rankedCandidate, reports []loadstats.Verdict, due *earliestDeadline) []loadstats.Verdict {
-	matching, from := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.Reach)
+	matching, from := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
 	if len(matching) == 0 || len(m.outliers[cand.key]) > 0 || !now.Before(from) {
 		return matching
 	}
@@ -262,7 +262,7 @@ func (c *serviceCandidates) listOutliers(m *serviceState) (list []Outlier) {
 	for _, cand := range c.ranked {
 		for _, d := range m.outliers[cand.key] {
 			if d.phase != phaseCleared && !cand.excluded {
-				list = append(list, Outlier{Addr: cand.key.Addr, Zone: d.zone, Out: d.phase == phaseEjected})
+				list = append(list, Outlier{Addr: cand.key.Addr, Zone: d.zone, Ejected: d.phase == phaseEjected})
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-func believing(o *Options) { o.Believe = true }
+func believing(o *Options) { o.EjectOutliers = true }
 
 func TestLyingEndpointIsShownAndStaysInService(t *testing.T) {
 	play(t, `
@@ -80,7 +80,7 @@ func TestLyingEndpointIsTakenOutWhereClientsAreBelieved(t *testing.T) {
 
 // A process dies, and its requests fail. Another one starts at its address.
 func TestEndpointIsNotOutForRequestsThatItsPredecessorFailed(t *testing.T) {
-	reach := func(o *Options) { o.Believe, o.Reach = true, 12*time.Second }
+	reach := func(o *Options) { o.EjectOutliers, o.ReportWindow = true, 12*time.Second }
 	play(t, `
 		a-d join and a-d good
 		20s a dead
@@ -171,7 +171,7 @@ func TestBelievedClientsLeaveTheServiceEndpoints(t *testing.T) {
 	verbs := slices.Concat(reportVerbs, reportVerbs, []string{"fail", "fail", "dead", "good", "good", "failing", "nothing", "silent", "join", "drain", "release", "force"})
 	rapid.Check(t, func(t *rapid.T) {
 		opts := defaults
-		opts.Believe = true
+		opts.EjectOutliers = true
 		randomScript(t, opts, verbs, func(s *script) {
 			for _, svc := range s.snap.Services {
 				able, out, lying := 0, 0, 0

@@ -71,7 +71,7 @@ var (
 )
 
 // all has every option that makes a difference.
-var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultProbeRound, Near: zoneaware.Zone, Believe: true, Reach: 12 * time.Second}
+var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, ProbeRound: DefaultProbeRound, Near: zoneaware.Zone, EjectOutliers: true, ReportWindow: 12 * time.Second}
 
 // claims returns the endpoints of all services that may be served, by service.
 func (s *script) claims(svc Service) []*Endpoint {

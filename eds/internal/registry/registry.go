@@ -28,13 +28,13 @@ const gossipRecoveryTime = 15 * time.Second
 type Options struct {
 	// Guard is the share of a service's endpoints that may be removed for silence within 30 s. If more stop answering,
 	// the guard holds them in service. Zero turns the guard off.
-	Guard     float64
-	GuardHold time.Duration   // The longest time for which the guard holds endpoints.
-	Round     time.Duration   // The time within which every reachable endpoint answers a probe.
-	Past      PriorStates     // Endpoint states from before a restart. May be nil.
-	Near      zoneaware.Scope // The default scope of zone-aware routing. A service's settings can override it.
-	Believe   bool            // Whether to eject endpoints on which the requests of all clients fail.
-	Reach     time.Duration   // The maximum age of the requests that a load report covers.
+	Guard         float64
+	GuardHold     time.Duration   // The longest time for which the guard holds endpoints.
+	ProbeRound    time.Duration   // The time within which every reachable endpoint answers a probe.
+	PriorStates   PriorStates     // Endpoint states from before a restart. May be nil.
+	Near          zoneaware.Scope // The default scope of zone-aware routing. A service's settings can override it.
+	EjectOutliers bool            // Whether to eject endpoints on which the requests of all clients fail.
+	ReportWindow  time.Duration   // The maximum age of the requests that a load report covers.
 }
 
 // Input holds everything that a decision is based on. Decide retains Members and the values in the other fields, so
@@ -48,11 +48,11 @@ type Input struct {
 	Overrides []override.Override // Sorted by key, without duplicates.
 	Evidence  map[probe.Key]probe.Evidence
 	// FinalEvidence holds the last probe results of lost members that are no longer probed.
-	Ended map[probe.Key]probe.Evidence
+	FinalEvidence map[probe.Key]probe.Evidence
 	// EvidenceRevision changes whenever Evidence or FinalEvidence does. Zero means unknown, and forces a full
 	// comparison.
 	EvidenceRevision uint64
-	Woke             time.Time // When this process last resumed after a pause.
+	ResumedAt        time.Time // When this process last resumed after a pause.
 
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 
@@ -65,7 +65,7 @@ type Input struct {
 func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 	e, probed := in.Evidence[key]
 	if !probed && m.Liveness != fleet.Alive {
-		return in.Ended[key]
+		return in.FinalEvidence[key]
 	}
 	return e
 }
@@ -97,7 +97,7 @@ type Registry struct {
 
 // New returns an empty Registry.
 func New(opts Options) *Registry {
-	return &Registry{opts: opts, history: history{prior: opts.Past}, last: &Snapshot{}, index: newIndex(), states: make(map[string]*serviceState)}
+	return &Registry{opts: opts, history: history{prior: opts.PriorStates}, last: &Snapshot{}, index: newIndex(), states: make(map[string]*serviceState)}
 }
 
 // Confirm records that an operator knows the silent endpoints of a service to be dead. The next Decide removes the
@@ -263,11 +263,11 @@ func (c *serviceCandidates) evaluate(now time.Time, m *serviceState, due *earlie
 		served, c.anyOnTrial = served || cand.served, c.anyOnTrial || cand.onTrial
 	}
 	c.serving = served
-	s.Split, s.Doubts = c.assignWeights(now, cmp.Or(s.Near, scope)), c.listOutliers(m)
+	s.Split, s.Outliers = c.assignWeights(now, cmp.Or(s.Near, scope)), c.listOutliers(m)
 	withheld := false
 	if !served {
 		if last, out := c.lastToLeave(); last != nil {
-			s.Last, s.Out, withheld = last.endpoint, out, last.isWithheld()
+			s.Last, s.OutSince, withheld = last.endpoint, out, last.isWithheld()
 		}
 	}
 	s.Endpoints, s.Departed = c.partitionVisible(!served && !withheld)

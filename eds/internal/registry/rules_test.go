@@ -33,7 +33,7 @@ func TestRulesAreInTheOrderInWhichTheyCount(t *testing.T) {
 		{"requests that fail", Service{}, Endpoint{State: StateLying, Until: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), basis: basisEjected}, []string{
 			"evidence: it answers", "requests: all requests to it fail while its health check passes: out of service until the next trial at 2026-01-02 03:04:05 UTC",
 		}},
-		{"a zone that does not reach it", Service{Doubts: []Outlier{{Zone: fleet.Locality{Region: "eu", Zone: "b"}, Out: true}}}, Endpoint{State: StateHealthy}, []string{
+		{"a zone that does not reach it", Service{Outliers: []Outlier{{Zone: fleet.Locality{Region: "eu", Zone: "b"}, Ejected: true}}}, Endpoint{State: StateHealthy}, []string{
 			"evidence: it answers", "near: all requests from zone eu/b to it fail, but those from other zones succeed: clients in that zone only use it as a last resort",
 		}},
 		{"another process", Service{Endpoints: []*Endpoint{{Source: Manual}}}, Endpoint{State: StateHealthy, Source: Gossip}, []string{

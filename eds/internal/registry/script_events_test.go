@@ -93,7 +93,7 @@ func (s *script) event(words []string) {
 		s.registry.Confirm("s")
 		s.twin.Confirm("s")
 	case verb == "woke":
-		s.in.Woke = s.in.Now
+		s.in.ResumedAt = s.in.Now
 	case last > 0 && words[last-1] == "of":
 		s.gossip(s.names(words[:last-1]), verb, gossipEvents["join"])
 	case verb == "forgotten":

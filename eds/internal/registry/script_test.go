@@ -95,7 +95,7 @@ func play(t *testing.T, lines string, opts ...func(*Options)) *script {
 // fleetOfTen begins scripts in which the guard could mind.
 const fleetOfTen = "a-j join\nall good\n"
 
-var defaults = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, Round: DefaultProbeRound}
+var defaults = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, ProbeRound: DefaultProbeRound}
 
 func newScript(t tester, opts Options) *script {
 	return &script{
@@ -301,8 +301,8 @@ func (s *script) want(words []string) {
 		equal("tenths that "+words[1]+" has", h.Warmth, words[2])
 	case "cut":
 		cut := []string{}
-		for _, d := range svc.Doubts {
-			if d.Out && d.Zone == zoneB {
+		for _, d := range svc.Outliers {
+			if d.Ejected && d.Zone == zoneB {
 				cut = append(cut, string(rune(d.Addr.Addr().As4()[3])))
 			}
 		}

@@ -67,7 +67,7 @@ type Service struct {
 	Split     *Split             // The traffic split that an operator has set. May be nil.
 	Endpoints []*Endpoint        // Sorted by address. If several share an address, its owner comes first.
 	Guard     *Guard             // Nil unless endpoints are being held in service.
-	Doubts    []Outlier          // Endpoints on which clients' requests fail, sorted by address.
+	Outliers  []Outlier          // Endpoints on which clients' requests fail, sorted by address.
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one.
@@ -75,8 +75,8 @@ type Service struct {
 
 	// Last is the endpoint that was the last to leave service, and OutSince is when it did. They are only set while no
 	// endpoint is served. Last may be missing from Endpoints if its process has left.
-	Last *Endpoint
-	Out  time.Time
+	Last     *Endpoint
+	OutSince time.Time
 
 	// Departed lists the endpoints that are omitted from Endpoints because they left, died or were lost by gossip. It
 	// has one entry for each address that no other endpoint owns, and is sorted by address.

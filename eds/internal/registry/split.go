@@ -13,7 +13,7 @@ import (
 
 // Split is a traffic split that an operator has set for a service, together with the shares that it actually achieves.
 type Split struct {
-	By           *override.Override
+	Override     *override.Override
 	Served       []int // Number of served endpoints in each group.
 	Uneven       bool  // Zone-aware routing makes at least one group miss its share.
 	split.Result       // Result.Weights is nil, because the weights are stored in the endpoints.
@@ -24,7 +24,7 @@ func (s *Split) Problem() string {
 	if s == nil {
 		return ""
 	}
-	spec := s.By.Split
+	spec := s.Override.Split
 	var empty []string
 	off, served := "", 0
 	for i, g := range spec.Groups {
@@ -99,7 +99,7 @@ func (c *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) 
 	weights, tenths := c.warmupWeights(now, serving)
 	var s *Split
 	if splitOverride != nil {
-		s = &Split{By: splitOverride, Served: make([]int, len(splitOverride.Split.Groups))}
+		s = &Split{Override: splitOverride, Served: make([]int, len(splitOverride.Split.Groups))}
 		endpoints := make([]split.Endpoint, len(serving))
 		for i, cand := range serving {
 			endpoints[i] = split.Endpoint{Group: cand.group, Weight: weights[i]}
@@ -138,19 +138,19 @@ func (s Service) isExcludedBySplit(h *Endpoint) bool {
 	if s.Split == nil || h.Served {
 		return false
 	}
-	spec := s.Split.By.Split
+	spec := s.Split.Override.Split
 	g := spec.Of(spec.Value(&h.Endpoint))
 	return g < 0 || spec.Groups[g].Share == 0
 }
 
 // describeShare describes h's group in the split, the group's share, and who set it. s must have a split.
 func (s Service) describeShare(h *Endpoint) string {
-	spec := s.Split.By.Split
+	spec := s.Split.Override.Split
 	text := spec.Name(noGroup) + " gets no requests"
 	if g := spec.Of(spec.Value(&h.Endpoint)); g >= 0 {
 		text = spec.Name(g) + " gets " + spec.Groups[g].Share.String() + " of the requests"
 	}
-	if set := attribution(s.Split.By); set != "" {
+	if set := attribution(s.Split.Override); set != "" {
 		text += ", as set" + set
 	}
 	return text

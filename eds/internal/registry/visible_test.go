@@ -17,7 +17,7 @@ func TestOutageByAnOperatorIsNotBlamedOnWhoLeft(t *testing.T) {
 	left.Liveness, left.Since = fleet.Left, epoch.Add(time.Second)
 	dead.Liveness, dead.Since = fleet.Dead, epoch.Add(3*time.Second)
 	later.Liveness, later.Since = fleet.Left, acted.Add(time.Second)
-	in := Input{Members: []*fleet.Member{left, serving, dead, later}, Ended: evidenceOf(dead, probe.Dead, epoch.Add(2*time.Second))}
+	in := Input{Members: []*fleet.Member{left, serving, dead, later}, FinalEvidence: evidenceOf(dead, probe.Dead, epoch.Add(2*time.Second))}
 	key := override.Key{Service: "myservice"}
 	for name, overrides := range map[string][]override.Override{
 		"an empty pin": {{Key: key, Mode: override.Pin, Since: acted}},
@@ -32,8 +32,8 @@ func TestOutageByAnOperatorIsNotBlamedOnWhoLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in.Overrides = overrides
 			s := decideOnce(in)
-			if s.Last == nil || s.Last.ID != serving.ID || !s.Out.Equal(acted) {
-				t.Errorf("the last one is %+v since %v, want the one that served", s.Last, s.Out)
+			if s.Last == nil || s.Last.ID != serving.ID || !s.OutSince.Equal(acted) {
+				t.Errorf("the last one is %+v since %v, want the one that served", s.Last, s.OutSince)
 			}
 			if len(s.Endpoints) != 1 {
 				t.Errorf("%d endpoints are shown, want the one that was before", len(s.Endpoints))
@@ -46,10 +46,10 @@ func TestOutageIsNotBlamedOnAnOlderOverride(t *testing.T) {
 	drained, dead := upstream(1), upstream(2)
 	dead.Liveness, dead.Since = fleet.Dead, epoch.Add(20*time.Second)
 	s := decideOnce(Input{
-		Members: []*fleet.Member{drained, dead}, Ended: evidenceOf(dead, probe.Dead, dead.Since),
+		Members: []*fleet.Member{drained, dead}, FinalEvidence: evidenceOf(dead, probe.Dead, dead.Since),
 		Overrides: []override.Override{{Key: override.Key{Service: "myservice", Endpoint: drained.Endpoint.Addr.String()}, State: override.Drain, Since: epoch.Add(time.Second)}},
 	})
-	if s.Last == nil || s.Last.ID != dead.ID || !s.Out.Equal(dead.Since) || len(s.Endpoints) != 2 {
-		t.Errorf("the last of %d is %+v since %v, want the one that died", len(s.Endpoints), s.Last, s.Out)
+	if s.Last == nil || s.Last.ID != dead.ID || !s.OutSince.Equal(dead.Since) || len(s.Endpoints) != 2 {
+		t.Errorf("the last of %d is %+v since %v, want the one that died", len(s.Endpoints), s.Last, s.OutSince)
 	}
 }

@@ -51,12 +51,12 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 		}
 	}
 	allGroupsServed := true // Every group has endpoints, so no group receives another group's requests.
-	for g, group := range s.By.Split.Groups {
+	for g, group := range s.Override.Split.Groups {
 		allGroupsServed = allGroupsServed && (group.Share == 0 || s.Served[g] > 0)
 	}
 	for g, share := range shares {
 		s.Shares[g] = split.Share(share*float64(split.Whole-s.Dropped) + 0.5)
-		want := s.By.Split.Groups[g].Share
+		want := s.Override.Split.Groups[g].Share
 		off := max(s.Shares[g], want) - min(s.Shares[g], want)
 		s.Uneven = s.Uneven || allGroupsServed && !s.Off && off > want/10
 	}

@@ -82,7 +82,7 @@ func (d *Detector) withOutliers(about loadstats.About) loadstats.About {
 	all := make(loadstats.About)
 	maps.Copy(all, about)
 	for _, s := range d.Snapshot().Services {
-		for _, outlier := range s.Doubts {
+		for _, outlier := range s.Outliers {
 			all[s.Name] = append(slices.Clip(all[s.Name]), outlier.Addr)
 		}
 	}

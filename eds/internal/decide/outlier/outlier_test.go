@@ -91,7 +91,7 @@ func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
 	if looks(4); asked != 5 {
 		t.Errorf("they were asked %d times about what clients here say", asked)
 	}
-	said, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Doubts: []registry.Outlier{{Addr: endpoint}}}}}
+	said, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Outliers: []registry.Outlier{{Addr: endpoint}}}}}
 	if looks(4); asked != 9 {
 		t.Errorf("they were asked %d times about what is in doubt here", asked)
 	}

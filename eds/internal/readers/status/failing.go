@@ -19,7 +19,7 @@ import (
 func (s *finder) failing(in Input) {
 	from := make(map[fleet.Locality]int) // endpoints that clients there alone do not reach
 	for _, svc := range in.Snapshot.Services {
-		for _, d := range svc.Doubts {
+		for _, d := range svc.Outliers {
 			command := "rollcall why " + quoted(svc.Name) + " " + d.Addr.String()
 			if d.Zone == (fleet.Locality{}) {
 				s.problem(Lying, client.Finding{
@@ -67,7 +67,7 @@ func (in *Input) whose(service string, endpoint netip.AddrPort) string {
 
 // whenOut returns what is done about d, if anything is.
 func whenOut(d registry.Outlier, done string) string {
-	if d.Out {
+	if d.Ejected {
 		return done
 	}
 	return ""

@@ -123,7 +123,7 @@ func (s *finder) services(in Input, asked map[string]askers) {
 				Service: svc.Name,
 				Text:    said + "; no Envoy of this server asks for it",
 				Command: command,
-				Since:   svc.Out,
+				Since:   svc.OutSince,
 			})
 		case n.named == 0 && svc.IsRetired() && !routed(in.Overrides, svc.Name):
 			unused++
@@ -131,7 +131,7 @@ func (s *finder) services(in Input, asked map[string]askers) {
 				Service: svc.Name,
 				Text:    said + "; no Envoy of this server asks for it by name",
 				Command: command,
-				Since:   svc.Out,
+				Since:   svc.OutSince,
 			})
 		default:
 			missed++
@@ -139,7 +139,7 @@ func (s *finder) services(in Input, asked map[string]askers) {
 				Service: svc.Name,
 				Text:    fmt.Sprintf("%s; %s it", said, verb(n.all, "Envoy asks for", "Envoys ask for")),
 				Command: command,
-				Since:   svc.Out,
+				Since:   svc.OutSince,
 				Because: s.causes.ofService(svc.Name),
 			})
 		}
@@ -182,7 +182,7 @@ func empty(now time.Time, svc registry.Service, known int) string {
 	if svc.Last == nil {
 		return said
 	}
-	since := round(now.Sub(svc.Out))
+	since := round(now.Sub(svc.OutSince))
 	switch svc.Last.State {
 	case registry.StateLeft:
 		return said + fmt.Sprintf(", the last, %s, left %s ago", svc.Last.Addr, since)

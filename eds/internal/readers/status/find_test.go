@@ -31,7 +31,7 @@ func endpoint(addr, state string, served bool) *registry.Endpoint {
 func service(name string, endpoints ...*registry.Endpoint) registry.Service {
 	s := registry.Service{Name: name, Mode: override.Auto, Endpoints: endpoints}
 	if served, _ := s.Count(); served == 0 && len(endpoints) > 0 {
-		s.Last, s.Out = endpoints[0], endpoints[0].Since
+		s.Last, s.OutSince = endpoints[0], endpoints[0].Since
 	}
 	return s
 }
@@ -44,7 +44,7 @@ func settled(services ...registry.Service) *registry.Snapshot {
 func doubted(d registry.Outlier) registry.Service {
 	s := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))
 	d.Addr = s.Endpoints[0].Addr
-	s.Doubts = []registry.Outlier{d}
+	s.Outliers = []registry.Outlier{d}
 	return s
 }
 
@@ -88,8 +88,8 @@ func TestFindings(t *testing.T) {
 	guarded.Guard = &registry.Guard{Since: now.Add(-time.Minute), Held: 3}
 	shared := service("web", good)
 	shared.Split = &registry.Split{
-		By:     &override.Override{Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "1", Share: 95_000}, {Value: "2", Share: 5_000}}}},
-		Served: []int{1, 0}, Result: split.Result{Shares: []split.Share{95_000, 0}, Dropped: 5_000},
+		Override: &override.Override{Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "1", Share: 95_000}, {Value: "2", Share: 5_000}}}},
+		Served:   []int{1, 0}, Result: split.Result{Shares: []split.Share{95_000, 0}, Dropped: 5_000},
 	}
 	contested := settled()
 	contested.Routes = &route.Table{Conflicts: []route.Conflict{{Route: fleet.Route{Host: "shop.example.org", Prefix: "/"}, Service: "cart", Has: "shop", Reason: "shop has it"}}}
@@ -97,9 +97,9 @@ func TestFindings(t *testing.T) {
 	refused.Members = []*fleet.Member{{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Service: "pay", Liveness: fleet.Alive, Quarantine: "no service key"}}
 	follower := asks("edge-1", "web")
 	retired := service("web")
-	retired.Last, retired.Out = endpoint("10.0.0.2:80", registry.StateLeft, false), now.Add(-12*time.Second)
+	retired.Last, retired.OutSince = endpoint("10.0.0.2:80", registry.StateLeft, false), now.Add(-12*time.Second)
 	crashed := service("web", dead)
-	crashed.Last, crashed.Out = retired.Last, retired.Out
+	crashed.Last, crashed.OutSince = retired.Last, retired.OutSince
 	dynamic := asks("edge-2", "web")
 	dynamic.All = true
 	pinned := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, false))
@@ -134,9 +134,9 @@ func TestFindings(t *testing.T) {
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: 3 of 2 endpoints kept in service although they do not answer, for 1m0s", "lost: web: 10.0.0.2:80 down for 12s: its ports refuse connections"},
 		{"an endpoint that fails every request", Input{Snapshot: settled(doubted(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail, while its health check passes", ""},
 		{"one whose Envoys report here", Input{Snapshot: settled(doubted(registry.Outlier{})), Failing: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests of 12 Envoys to 10.0.0.1:80 fail", ""},
-		{"one that is out for it", Input{Snapshot: settled(doubted(registry.Outlier{Out: true}))}, "lying: passes; it is out of service", ""},
+		{"one that is out for it", Input{Snapshot: settled(doubted(registry.Outlier{Ejected: true}))}, "lying: passes; it is out of service", ""},
 		{"an endpoint that a zone does not reach", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, those from elsewhere do not", ""},
-		{"one that the zone uses last", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Out: true}))}, "partition: do not; clients there use it last", ""},
+		{"one that the zone uses last", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Ejected: true}))}, "partition: do not; clients there use it last", ""},
 		{"a group without endpoints", Input{Snapshot: settled(shared)}, "split: web: 5 % of the requests fail: version=2 has no endpoint in service", ""},
 		{"a refused member", Input{Snapshot: refused}, "refused: pay: 1 member refused: no service key", ""},
 		{"an Envoy that refuses", Input{Snapshot: settled(), Envoys: []ledger.Envoy{refuses("edge-1")}}, "refusing: Envoy edge-1 refuses an update and keeps what it had: bad port", ""},

@@ -39,7 +39,7 @@ func newPool(t *testing.T) *pool { return poolOf(t, "cart", "web") }
 
 func poolOf(t *testing.T, services ...string) *pool {
 	p := &pool{T: t, evidence: make(map[probe.Key]probe.Evidence), in: Input{Now: now, MaxFailed: DefaultMaxFailed}}
-	p.registry = registry.New(registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, Round: registry.DefaultProbeRound})
+	p.registry = registry.New(registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, ProbeRound: registry.DefaultProbeRound})
 	for i, service := range services {
 		for n := range byte(3) {
 			m := &fleet.Member{

@@ -43,8 +43,8 @@ func (r *row) notice(s registry.Service, last int, now time.Time) {
 	switch o := r.outage; {
 	case empty && o == nil && r.served:
 		since := now
-		if !s.Out.IsZero() {
-			since = s.Out
+		if !s.OutSince.IsZero() {
+			since = s.OutSince
 		}
 		if o := r.begin(s, last, since); r.state == Down || o.usual > 0 {
 			o.since, r.outage = since, o

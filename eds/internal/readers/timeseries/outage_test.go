@@ -77,12 +77,12 @@ func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := registrytest.Service("web", "10.0.0.1:80")
 		broken.Endpoints[0].State, broken.Endpoints[0].Served = registry.StateDead, false
-		broken.Last, broken.Out = broken.Endpoints[0], time.Now().Add(-time.Hour)
+		broken.Last, broken.OutSince = broken.Endpoints[0], time.Now().Add(-time.Hour)
 		p := &pool{servers: make(map[uuid.UUID]*server)}
 		s := p.start(t, loadstats.Requests{}, registrytest.Settled(broken)) // a server that starts in the middle of it
 		defer s.stop()
 		after(time.Minute)
-		if got := s.Outages("", time.Now()); len(got) != 1 || !got[0].End.IsZero() || !got[0].Begin.Equal(broken.Out) {
+		if got := s.Outages("", time.Now()); len(got) != 1 || !got[0].End.IsZero() || !got[0].Begin.Equal(broken.OutSince) {
 			t.Errorf("there are %+v", got)
 		}
 		s.Update(registrytest.Settled()) // gossip has forgotten it

@@ -82,8 +82,8 @@ type Unreached struct {
 
 // UnreachedOf returns the endpoints of a service that some zone cannot reach.
 func UnreachedOf(s registry.Service) (list []Unreached) {
-	for _, d := range s.Doubts {
-		if d.Out && d.Zone != (fleet.Locality{}) {
+	for _, d := range s.Outliers {
+		if d.Ejected && d.Zone != (fleet.Locality{}) {
 			list = append(list, Unreached{d.Addr, d.Zone})
 		}
 	}

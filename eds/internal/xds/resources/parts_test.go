@@ -270,7 +270,7 @@ func TestEachPartHasWhatRequestsChooseBy(t *testing.T) {
 		all.Endpoints[2].Tags = map[string]string{"stage": "test"}
 		all.Endpoints[3].Tags = map[string]string{"version": "2"}
 		all.Endpoints[4].Locality.Zone = "b"
-		all.Split = &registry.Split{By: &override.Override{Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}, {Rest: true}}}}}
+		all.Split = &registry.Split{Override: &override.Override{Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}, {Rest: true}}}}}
 		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, all)
 		s.join(200, "")
 		for _, e := range all.Endpoints[1:5] {

@@ -154,7 +154,7 @@ func (p *Publisher) settings(service registry.Service) assignment.Settings {
 	if size := service.PartSize(len(service.Endpoints), p.Aperture); size > 0 {
 		s.Aperture = &assignment.Aperture{Size: size, Tags: p.tags}
 		if service.Split != nil {
-			s.Aperture.Split = service.Split.By.Split
+			s.Aperture.Split = service.Split.Override.Split
 		}
 	}
 	return s
