@@ -42,7 +42,7 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 			}
 			old, other := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Alive, lost.Add(time.Second))
 			tt.change(old, other)
-			good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Tried: true, Since: start}, probe.KeyOf(other): {Verdict: probe.Good, Tried: true, Since: lost}}
+			good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}, probe.KeyOf(other): {Verdict: probe.Good, Probed: true, Since: lost}}
 			var kept targetSet
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
@@ -68,7 +68,7 @@ func TestLostRegistrarStaysWhereTheOtherOneOfItsProgramIsRestarted(t *testing.T)
 		}
 	}
 	old, before, after := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Left, start), member(3, "other", fleet.Alive, lost.Add(time.Hour))
-	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Tried: true, Since: start}, probe.KeyOf(after): {Verdict: probe.Good, Tried: true, Since: lost}}
+	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}, probe.KeyOf(after): {Verdict: probe.Good, Probed: true, Since: lost}}
 	var kept targetSet
 	kept.update(lost, []*fleet.Member{old, before}, nil, good)
 	kept.update(lost.Add(time.Hour), []*fleet.Member{old, before, after}, nil, good)

@@ -30,7 +30,7 @@ func newLargePool(n int) *largePool {
 			Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), 80), Weight: 1, Health: fleet.Healthy},
 			Probe:    fleet.Probe{Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath}}
 		c.members = append(c.members, new(m))
-		c.evidence[probe.KeyOf(&m)] = probe.Evidence{Verdict: probe.Good, Tried: true, Verified: true}
+		c.evidence[probe.KeyOf(&m)] = probe.Evidence{Verdict: probe.Good, Probed: true, Verified: true}
 	}
 	fleet.SortMembers(c.members)
 	return c

@@ -58,7 +58,7 @@ func (s *protocolFleet) pass() *registry.Snapshot {
 		s.loop.decide()
 		for key := range s.evidence {
 			if v := s.truth[key.ID]; s.evidence[key].Verdict != v {
-				s.evidence[key] = probe.Evidence{Verdict: v, Tried: true, Since: time.Now()}
+				s.evidence[key] = probe.Evidence{Verdict: v, Probed: true, Since: time.Now()}
 			}
 		}
 		time.Sleep(time.Second)

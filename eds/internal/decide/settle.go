@@ -97,10 +97,10 @@ func (l *Loop) isIsolated(evidence map[probe.Key]probe.Evidence) bool {
 	expected := false
 	for _, t := range l.targets.list {
 		e := evidence[t.Key]
-		if e.Tried && !e.Late && e.Verdict != probe.Silent {
+		if e.Probed && !e.TimedOut && e.Verdict != probe.Silent {
 			return false
 		}
-		expected = expected || !e.Unable
+		expected = expected || !e.NoStream
 	}
 	return expected
 }
@@ -125,7 +125,7 @@ func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.E
 
 // firstProbeWait returns how long the first probes may still take, or 0 if every endpoint has had one.
 func (l *Loop) firstProbeWait(evidence map[probe.Key]probe.Evidence) time.Duration {
-	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Tried && !e.Unable }) {
+	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Probed && !e.NoStream }) {
 		return 0
 	}
 	return firstProbeTimeout + probe.FirstRound(len(l.targets.list), l.Probes)

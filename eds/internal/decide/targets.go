@@ -162,7 +162,7 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 	case m.Probe.Kind == fleet.ProbeNone && !m.Gossip.IsValid():
 		return nil
 	case m.Probe.Kind != fleet.ProbeNone && m.Probe.OnBehalf:
-		t.Foreign, t.Registered = true, m.Registered != (fleet.Registered{})
+		t.ThirdParty, t.Registered = true, m.Registered != (fleet.Registered{})
 		// If its agent found it unhealthy, an open port proves nothing.
 		if m.Registered.Vanished && m.Endpoint.Health == fleet.Healthy {
 			t.Vanished = m.Since
@@ -184,7 +184,7 @@ func manualTargets(overrides []override.Override, turn healthcheck.Turn) (target
 	for i := range overrides {
 		for _, h := range overrides[i].Endpoints {
 			if h.Probe {
-				targets = append(targets, &probe.Target{Key: probe.Key{Addr: h.Addr}, Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath, Foreign: true, Turn: turn})
+				targets = append(targets, &probe.Target{Key: probe.Key{Addr: h.Addr}, Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath, ThirdParty: true, Turn: turn})
 			}
 		}
 	}

@@ -134,9 +134,9 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		want   *probe.Target // of how it is asked alone
 	}{
 		{fleet.Probe{Kind: fleet.ProbeHTTP}, gossips, &probe.Target{Gossip: gossips}},
-		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{Foreign: true, Gossip: gossips, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{Foreign: true, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{Foreign: true, Registered: true, Turn: healthcheck.Turn{Share: 1, Shares: 3}}},
+		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{ThirdParty: true, Gossip: gossips, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{ThirdParty: true, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{ThirdParty: true, Registered: true, Turn: healthcheck.Turn{Share: 1, Shares: 3}}},
 		{fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, gossips, &probe.Target{Gossip: gossips}},
 		{fleet.Probe{Kind: fleet.ProbeNone}, netip.AddrPort{}, nil},
 	} {
@@ -157,7 +157,7 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 func TestProcessThatWasProvenDeadStaysDeadOnceItIsNoLongerProbed(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{1}, Role: fleet.RoleUpstream, Liveness: fleet.Dead, Since: time.Unix(1, 0), Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 	other := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Liveness: fleet.Alive, Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: m.Gossip}
-	dead := probe.Evidence{Verdict: probe.Dead, Tried: true, Since: time.Unix(1, 0)}
+	dead := probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Unix(1, 0)}
 	var kept targetSet
 	kept.update(time.Unix(2, 0), []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
 	if len(kept.list) != 1 || len(kept.finalEvidence) != 0 {
@@ -166,7 +166,7 @@ func TestProcessThatWasProvenDeadStaysDeadOnceItIsNoLongerProbed(t *testing.T) {
 	later := m.Since.Add(2 * deadProbeTime)
 	kept.update(later, []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
 	for range 2 { // also after its evidence has ended, when another target appears
-		if e := kept.finalEvidence[probe.KeyOf(m)]; e.Verdict != probe.Dead || e.Tried || !e.Since.Equal(dead.Since) {
+		if e := kept.finalEvidence[probe.KeyOf(m)]; e.Verdict != probe.Dead || e.Probed || !e.Since.Equal(dead.Since) {
 			t.Fatalf("%+v is kept, want that it is dead", e)
 		}
 		kept.update(later, []*fleet.Member{m, other}, nil, nil)

@@ -37,7 +37,7 @@ const (
 // mode returns how w currently checks its endpoint.
 func (w *watcher) mode() checkMode {
 	switch {
-	case w.target.Kind == fleet.ProbeHTTP && !w.target.Foreign:
+	case w.target.Kind == fleet.ProbeHTTP && !w.target.ThirdParty:
 		return modeHTTPKeepAlive
 	case w.target.Kind == fleet.ProbeHTTP:
 		return modeHTTPOneShot
@@ -88,7 +88,7 @@ func (w *watcher) tickAfter(now time.Time) time.Time {
 // isNewlyOrphaned reports whether the registrar of a third-party application has just exited. The application may exit
 // a moment later, so it is checked again after 10 ms, and then at doubling intervals.
 func (w *watcher) isNewlyOrphaned() bool {
-	return w.target.Foreign && time.Since(w.orphanedAt) < w.interval()
+	return w.target.ThirdParty && time.Since(w.orphanedAt) < w.interval()
 }
 
 // nextTurn returns this server's next turn to check the endpoint.

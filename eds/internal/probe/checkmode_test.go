@@ -91,7 +91,7 @@ func TestRulesOfStreams(t *testing.T) {
 							t.Errorf("the program saw %d connections", n)
 						}
 					case word == "=alone" || word == "=watched":
-						if e.Verdict != Good || e.Alone != (word == "=alone") || e.Verified == e.Alone {
+						if e.Verdict != Good || e.WrapperGone != (word == "=alone") || e.Verified == e.WrapperGone {
 							t.Errorf("%s: %+v", word, e)
 						}
 					case isVerdict:
@@ -146,7 +146,7 @@ func TestMemberWithoutStreamsIsTrustedForItsHealth(t *testing.T) {
 		s.targets[0].Path = "old"
 		s.watch(s.targets...)
 		s.pass(10 * time.Minute)
-		if e := s.evidence(0); e.Verdict != Unknown || !e.Unable || e.Tried {
+		if e := s.evidence(0); e.Verdict != Unknown || !e.NoStream || e.Probed {
 			t.Errorf("%+v", e)
 		}
 		if n := len(s.port(0).get().dials) + len(s.gossip(0).get().dials); n != 0 {
@@ -182,7 +182,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 				s.p.opts.Dial = first.net.dial
 			}
 			target := first.targets[0]
-			target.Foreign, target.Gossip, target.Interval, target.Timeout = true, noPort, interval, 5*time.Second
+			target.ThirdParty, target.Gossip, target.Interval, target.Timeout = true, noPort, interval, 5*time.Second
 			target.Turn = healthcheck.Turn{Share: i, Shares: servers}
 			s.p.Watch(listOf([]Target{target}))
 		}
@@ -201,7 +201,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 			t.Errorf("%d checks in %v, want 30", len(dials), 30*interval)
 		}
 		for _, s := range stages {
-			if e := s.p.Evidence()[first.targets[0].Key]; e.Verdict != Good || e.Late {
+			if e := s.p.Evidence()[first.targets[0].Key]; e.Verdict != Good || e.TimedOut {
 				t.Errorf("it is %+v", e)
 			}
 		}
@@ -220,7 +220,7 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 	const servers, timeout = 3, 5 * time.Second
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		target := s.targets[0]
-		target.Foreign, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Shares: servers}
+		target.ThirdParty, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Shares: servers}
 		s.watch(target)
 		s.pass(10 * time.Second)
 		s.do(0, "hang")
@@ -241,7 +241,7 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		other := s.targets[0]
-		other.ID, other.Kind, other.Foreign, other.Gossip = another, fleet.ProbeTCP, true, noPort
+		other.ID, other.Kind, other.ThirdParty, other.Gossip = another, fleet.ProbeTCP, true, noPort
 		s.watch(s.targets[0], other)
 		s.pass(10 * time.Second)
 		verdict := func() Verdict { return s.p.Evidence()[other.Key].Verdict }
@@ -261,7 +261,7 @@ func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
 func TestProgramThatHangsUpIsNotAskedWithoutEnd(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		first := s.targets[0]
-		first.Foreign, first.Gossip = true, noPort
+		first.ThirdParty, first.Gossip = true, noPort
 		other := first
 		other.ID = another
 		s.watch(first, other)

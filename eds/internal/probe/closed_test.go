@@ -67,7 +67,7 @@ func betweenTwoProbes(t *testing.T, target Target) *Prober {
 	probed := make(chan struct{}, 2)
 	p := running(t, Options{
 		Challenge: func(context.Context, Target) bool { return true },
-		Probed: func(outcome string, _ time.Duration) {
+		OnProbe: func(outcome string, _ time.Duration) {
 			if outcome != outcomeGood {
 				return // it is repeated at once
 			}

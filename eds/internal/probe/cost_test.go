@@ -43,7 +43,7 @@ func BenchmarkCost(b *testing.B) {
 	before := resident(b)
 	p := onRealSockets(b, false)
 	var counts slots
-	p.opts.Probed = counts.add
+	p.opts.OnProbe = counts.add
 	p.Watch(listOf(targets))
 	began := time.Now()
 	// The sleep paces a bounded poll.

@@ -109,7 +109,7 @@ func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
 	w.endWait()
 	if waited {
 		w.lastAnswer.Took = now.Sub(w.sentAt)
-		w.loop.opts.Probed(outcome, w.lastAnswer.Took)
+		w.loop.opts.OnProbe(outcome, w.lastAnswer.Took)
 		if w.mode().isPersistent() {
 			w.recordLatency(now)
 		}
@@ -163,7 +163,7 @@ func (w *watcher) onRefused(pc *probeConn) {
 	}
 	w.dropAllConns()
 	if w.waiting {
-		w.loop.opts.Probed(outcomeRefused, time.Since(w.sentAt))
+		w.loop.opts.OnProbe(outcomeRefused, time.Since(w.sentAt))
 	}
 	w.endWait()
 	if w.inquiry == nil || w.inquiry.kind != eventRefusalWitness {

@@ -88,7 +88,9 @@ func (w *watcher) investigateTimeout() {
 		defer cancel()
 		port, elsewhere := make(chan witnessResult, 1), make(chan bool, 1)
 		w.loop.wg.Go(func() { port <- w.checkTCPPort(ctx, w.target.Gossip) })
-		w.loop.wg.Go(func() { elsewhere <- w.loop.opts.Elsewhere != nil && w.loop.opts.Elsewhere(ctx, *w.target) })
+		w.loop.wg.Go(func() {
+			elsewhere <- w.loop.opts.ChallengeIndirectly != nil && w.loop.opts.ChallengeIndirectly(ctx, *w.target)
+		})
 		if w.loop.opts.Ping(ctx, *w.target) {
 			if stream && w.acceptsConnections(ctx) {
 				return resultServing
@@ -98,7 +100,7 @@ func (w *watcher) investigateTimeout() {
 				return resultNetworkFault // A running member accepts connections on this port, so the network is at fault.
 			case result == resultJustClosed:
 				return resultUnknown // The process has exited since it answered the ping.
-			case result == resultAnswered && w.target.Foreign:
+			case result == resultAnswered && w.target.ThirdParty:
 				return resultNoWitness // A live registrar says nothing about the application.
 			default:
 				return result // With resultUnknown, it remains open whether the network works.
@@ -130,7 +132,7 @@ func (w *watcher) investigateRefusal() {
 		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout)
 		defer cancel()
 		switch {
-		case w.target.Foreign:
+		case w.target.ThirdParty:
 			return w.checkRegistrar(ctx)
 		case stream:
 			return w.checkServingPort(ctx, w.target.Addr)
@@ -139,7 +141,7 @@ func (w *watcher) investigateRefusal() {
 		}
 	})
 	w.askWitness(witnessChallenge, w.challenge)
-	if w.target.Foreign && w.orphanedAt.IsZero() {
+	if w.target.ThirdParty && w.orphanedAt.IsZero() {
 		return // Without a persistent connection, its death cannot be told from a firewall.
 	}
 	w.askWitness(witnessUDP, func(ctx context.Context) witnessResult { return w.checkUDPPort(ctx, port) })
@@ -171,7 +173,7 @@ func sleepUnlessStarved(ctx context.Context, d time.Duration) {
 func (w *watcher) challenge(ctx context.Context) witnessResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	paths := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.opts.Elsewhere}
+	paths := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.opts.ChallengeIndirectly}
 	answered := make(chan bool, len(paths))
 	for _, ask := range paths {
 		w.loop.wg.Go(func() { answered <- ask != nil && ask(ctx, *w.target) })

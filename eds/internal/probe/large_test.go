@@ -57,7 +57,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 	prereq.LongSimulation(t)
 	silent := func(h *host) { h.dropped = true }
 	refuses := func(h *host) { h.icmp = true }
-	for way, change := range map[string]func(*Target){"library": func(*Target) {}, "wrapper": behind, "tcp": tcp, "registered": func(t *Target) { t.Foreign = true }} {
+	for way, change := range map[string]func(*Target){"library": func(*Target) {}, "wrapper": behind, "tcp": tcp, "registered": func(t *Target) { t.ThirdParty = true }} {
 		for ports, reject := range map[string]struct{ port, gossip func(*host) }{
 			"both refuse": {refuses, refuses}, "the gossip port is silent": {refuses, silent}, "the endpoint's port is silent": {silent, refuses},
 		} {

@@ -204,7 +204,7 @@ func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
 // makeThirdParty has programs that know nothing of rollcall.
 func makeThirdParty(s *testbed) {
 	for i := range s.targets {
-		s.targets[i].Foreign, s.targets[i].Gossip = true, netip.AddrPort{}
+		s.targets[i].ThirdParty, s.targets[i].Gossip = true, netip.AddrPort{}
 	}
 }
 
@@ -308,7 +308,7 @@ func TestSilenceOfMostIsJudgedLate(t *testing.T) {
 		s.pass(4 * time.Second)
 		for i := range s.targets {
 			s.want(i, Good)
-			if late := s.evidence(i).Late; late != (i < 6) {
+			if late := s.evidence(i).TimedOut; late != (i < 6) {
 				t.Errorf("late: %v for host %d", late, i)
 			}
 		}

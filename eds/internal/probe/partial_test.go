@@ -14,7 +14,7 @@ func TestPageThatDoesNotEndInTimeIsGoneByItsStatus(t *testing.T) {
 		for status, want := range map[int]Verdict{200: Good, 503: Failing} {
 			t.Run(fmt.Sprintf("foreign %t, %d", foreign, status), func(t *testing.T) {
 				inVirtualTime(t, 2, func(t *testing.T, s *testbed) {
-					if s.targets[0].Foreign = foreign; foreign {
+					if s.targets[0].ThirdParty = foreign; foreign {
 						s.targets[0].Gossip, s.targets[0].ID = noPort, uuid.Nil
 					}
 					s.watch(s.targets...)

@@ -113,7 +113,7 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 		}
 		for i := range s.targets {
 			s.want(i, Good)
-			if s.evidence(i).Late {
+			if s.evidence(i).TimedOut {
 				t.Errorf("host %d is late", i)
 			}
 		}

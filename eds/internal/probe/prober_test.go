@@ -23,7 +23,7 @@ func TestFewEndpointsAreProbedAtOnce(t *testing.T) {
 		s.watch(s.targets...)
 		for i := range s.targets {
 			s.want(i, Good)
-			if e := s.evidence(i); !e.Tried || !e.Verified || e.Late || !e.Since.Equal(time.Now()) {
+			if e := s.evidence(i); !e.Probed || !e.Verified || e.TimedOut || !e.Since.Equal(time.Now()) {
 				t.Errorf("host %d: %+v", i, e)
 			}
 		}
@@ -279,7 +279,7 @@ func TestLateMeansNoAnswerYet(t *testing.T) {
 			for range 10 { // it does not flicker
 				s.pass(step.passes / 10)
 			}
-			if got := s.evidence(0).Late; got != step.want {
+			if got := s.evidence(0).TimedOut; got != step.want {
 				t.Errorf("after %s: late %v", step.word, got)
 			}
 		}

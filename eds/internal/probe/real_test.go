@@ -287,7 +287,7 @@ func TestAnotherPortIsAskedForTheHealthOfAProgram(t *testing.T) {
 			w.WriteHeader(code)
 		}))
 	}()
-	program := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: page.Port(), Foreign: true, Registered: true, Interval: 100 * time.Millisecond}
+	program := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: page.Port(), ThirdParty: true, Registered: true, Interval: 100 * time.Millisecond}
 	p := onRealSockets(t, false, program)
 	await(t, p, program.Key, Good, waitLimit)
 	<-status

@@ -52,7 +52,7 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 		defer s.net.mu.Unlock()
 		s.probes[outcome]++
 	}
-	s.p = New(Options{Probed: count, Interval: interval, Dial: s.net.dial, Stream: s.stream, Ping: s.ping, Challenge: s.challenge, Elsewhere: s.elsewhere})
+	s.p = New(Options{OnProbe: count, Interval: interval, Dial: s.net.dial, Stream: s.stream, Ping: s.ping, Challenge: s.challenge, ChallengeIndirectly: s.elsewhere})
 	for i := range n {
 		s.targets = append(s.targets, target(i))
 		s.port(i).set(func(h *host) { h.refusing, h.id = false, me.String() })

@@ -17,7 +17,7 @@ func TestForeignProgramHasOneConnectionAtATimeAndNoneIdle(t *testing.T) {
 	for _, kind := range []fleet.ProbeKind{fleet.ProbeHTTP, fleet.ProbeTCP} {
 		for _, script := range []string{"10m", "slow/300ms 10m", "slow/2s 10m", "hang 1m", "hangup 1m", "status/503 1m", "raw/junk 1m"} {
 			inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-				s.targets[0].Kind, s.targets[0].Foreign, s.targets[0].Gossip, s.targets[0].ID = kind, true, noPort, uuid.Nil
+				s.targets[0].Kind, s.targets[0].ThirdParty, s.targets[0].Gossip, s.targets[0].ID = kind, true, noPort, uuid.Nil
 				s.watch(s.targets...)
 				for word := range strings.FieldsSeq(script) {
 					d, err := time.ParseDuration(word)

@@ -96,8 +96,8 @@ func (w *watcher) hostChecks(isRetry bool) []func(context.Context, Target) bool 
 	if w.loop.opts.Ping != nil {
 		checks = append(checks, w.loop.opts.Ping)
 	}
-	if isRetry && w.loop.opts.Elsewhere != nil {
-		checks = append(checks, w.loop.opts.Elsewhere)
+	if isRetry && w.loop.opts.ChallengeIndirectly != nil {
+		checks = append(checks, w.loop.opts.ChallengeIndirectly)
 	}
 	return checks
 }

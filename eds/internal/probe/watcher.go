@@ -73,13 +73,13 @@ func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 		expect = uuid.Nil // The stream has already authenticated the process at its other end.
 	}
 	w := &watcher{
-		loop: l, target: t, wrapperGone: known.Alone, detector: detector{expectedID: expect, sendsID: known.Named, verdict: known.Verdict}, probed: known.Tried,
+		loop: l, target: t, wrapperGone: known.WrapperGone, detector: detector{expectedID: expect, sendsID: known.SendsID, verdict: known.Verdict}, probed: known.Probed,
 		verified: known.Verified, reported: known, nextTick: first, index: -1,
 	}
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
 	}
-	if known.Tried && w.takesTurns() && !w.isSuspect() {
+	if known.Probed && w.takesTurns() && !w.isSuspect() {
 		w.nextTick = w.nextTurn(time.Now())
 	}
 	return w
@@ -146,7 +146,7 @@ func (w *watcher) onTimeout(now time.Time) {
 		w.probe(now)
 		return
 	}
-	w.loop.opts.Probed(outcomeTimeout, now.Sub(w.sentAt))
+	w.loop.opts.OnProbe(outcomeTimeout, now.Sub(w.sentAt))
 	w.probed = true
 	if !w.detector.down {
 		w.lastTimeoutAt = now
@@ -266,8 +266,8 @@ func (w *watcher) publish(now time.Time) {
 		w.timeoutStatus = status
 	}
 	e := Evidence{
-		Verdict: w.detector.verdict, Tried: w.probed, Verified: w.verified, Named: w.detector.sendsID, Unable: w.streamBackoff > 0, Alone: w.wrapperGone && w.detector.verdict == Good,
-		Late: w.detector.timedOut && w.detector.verdict != Hanging, Early: w.detector.early, Since: w.reported.Since,
+		Verdict: w.detector.verdict, Probed: w.probed, Verified: w.verified, SendsID: w.detector.sendsID, NoStream: w.streamBackoff > 0, WrapperGone: w.wrapperGone && w.detector.verdict == Good,
+		TimedOut: w.detector.timedOut && w.detector.verdict != Hanging, Early: w.detector.early, Since: w.reported.Since,
 	}
 	if e.Verdict != w.reported.Verdict {
 		e.Since = now

@@ -13,7 +13,7 @@ import (
 // Beside it others of the service are served, so that the guard has nothing to say.
 func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
-	good := probe.Evidence{Verdict: probe.Good, Tried: true, Since: now.Add(-time.Hour)}
+	good := probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(-time.Hour)}
 	for name, c := range map[string]struct {
 		evidence   probe.Evidence
 		registered fleet.Registered
@@ -21,9 +21,9 @@ func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *te
 	}{
 		"nobody has looked at it yet":               {probe.Evidence{}, fleet.Registered{}, true},
 		"it answers":                                {good, fleet.Registered{}, true},
-		"its port is silent":                        {probe.Evidence{Verdict: probe.Silent, Tried: true, Late: true, Since: now}, fleet.Registered{}, false},
+		"its port is silent":                        {probe.Evidence{Verdict: probe.Silent, Probed: true, TimedOut: true, Since: now}, fleet.Registered{}, false},
 		"it answered, and its machine has vanished": {good, fleet.Registered{Vanished: true}, false},
-		"it answers again after that":               {probe.Evidence{Verdict: probe.Good, Tried: true, Since: now.Add(time.Second)}, fleet.Registered{Vanished: true}, true},
+		"it answers again after that":               {probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(time.Second)}, fleet.Registered{Vanished: true}, true},
 		"the agent said that its program has ended": {good, fleet.Registered{Refused: true}, false},
 	} {
 		c.registered.By, c.registered.Watched = "10.0.0.7", true
@@ -58,7 +58,7 @@ func TestContainerRecoversWithoutItsAgent(t *testing.T) {
 	m.Liveness, m.Since, m.Endpoint.Health, m.Probe.OnBehalf = fleet.Dead, now, fleet.Unhealthy, true
 	m.Registered = fleet.Registered{By: "10.0.0.7", Watched: true}
 	for since, want := range map[time.Duration]string{-time.Minute: StateUnhealthy, time.Second: StateHealthy} { // it may have been ill behind an open port
-		if got := proposalForMember(m, probe.Evidence{Verdict: probe.Good, Tried: true, Since: now.Add(since)}); got.state != want {
+		if got := proposalForMember(m, probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(since)}); got.state != want {
 			t.Errorf("it answers since %s after its agent was lost, and is %s", since, got.state)
 		}
 	}

@@ -23,7 +23,7 @@ func manyMembers(n int, service func(i int) string) Input {
 			m.Endpoint.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), 8080)
 		})
 		in.Members = append(in.Members, m)
-		in.Evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Tried: true, Verified: true, Since: epoch}
+		in.Evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Probed: true, Verified: true, Since: epoch}
 	}
 	fleet.SortMembers(in.Members)
 	return in

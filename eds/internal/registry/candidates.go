@@ -99,7 +99,7 @@ func (c *serviceCandidates) reachability() (r reachability) {
 		p := &cand.proposal
 		switch {
 		case p.reason != reasonNone || cand.excluded:
-		case p.answered || cand.isUnprobedManual() || cand.evidence.Unable:
+		case p.answered || cand.isUnprobedManual() || cand.evidence.NoStream:
 			return someAnswering
 		default:
 			r = noneAnswering

@@ -20,7 +20,7 @@ func decideOnce(in Input) Service {
 }
 
 func evidenceOf(m *fleet.Member, v probe.Verdict, since time.Time) map[probe.Key]probe.Evidence {
-	return map[probe.Key]probe.Evidence{probe.KeyOf(m): {Verdict: v, Tried: true, Since: since}}
+	return map[probe.Key]probe.Evidence{probe.KeyOf(m): {Verdict: v, Probed: true, Since: since}}
 }
 
 func TestServiceWithoutEndpointInServiceNamesTheLastOne(t *testing.T) {

@@ -25,7 +25,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 			opts.PriorStates = make(PriorStates)
 			in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 			for n := range 4 {
-				m, e := upstream(byte(n+1)), probe.Evidence{Verdict: probe.Good, Tried: true, Since: epoch}
+				m, e := upstream(byte(n+1)), probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}
 				if n < tt.silent {
 					m.Liveness, e.Verdict = fleet.Dead, probe.Silent
 				}
@@ -49,7 +49,7 @@ func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
 	states := make(PriorStates)
 	for n, was := range []string{StateHealthy, StateDead, StateHealthy} {
 		m := upstream(byte(n + 1))
-		in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), probe.Evidence{Verdict: probe.Good, Tried: true, Since: epoch}
+		in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}
 		states[m.ID] = PriorState{State: was, Since: before}
 	}
 	in.EvidenceRevision = 1
@@ -58,7 +58,7 @@ func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
 	r.Decide(in)
 	changed := epoch.Add(3 * time.Second)
 	in.Now, in.EvidenceRevision = changed, 2
-	in.Evidence[probe.KeyOf(in.Members[2])] = probe.Evidence{Verdict: probe.Good, Tried: true, Since: changed}
+	in.Evidence[probe.KeyOf(in.Members[2])] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: changed}
 	r.Decide(in)
 	r.AdoptPriorStates(states)
 	snap, _ := r.Decide(in)

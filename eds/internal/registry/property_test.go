@@ -148,7 +148,7 @@ func (s *script) proof(h *Endpoint, claims []*Endpoint) string {
 // hears reports whether an endpoint answers.
 func (s *script) hears(h *Endpoint) bool {
 	e := s.in.Evidence[probe.Key{ID: h.ID, Addr: h.Addr}]
-	return e.Tried && !e.Late && (h.State == StateHealthy || h.State == StateDamped) &&
+	return e.Probed && !e.TimedOut && (h.State == StateHealthy || h.State == StateDamped) &&
 		(h.Override == nil || h.Override.State != override.Drain && h.Override.State != override.Exclude)
 }
 

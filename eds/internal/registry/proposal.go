@@ -67,8 +67,8 @@ type proposal struct {
 
 // proposalFromProbes returns the proposal that follows from the probe results only.
 func proposalFromProbes(e probe.Evidence) proposal {
-	p := proposal{state: StateHealthy, since: e.Since, probed: e.Tried, timedOut: e.Late}
-	p.answered = e.Tried && !e.Late && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
+	p := proposal{state: StateHealthy, since: e.Since, probed: e.Probed, timedOut: e.TimedOut}
+	p.answered = e.Probed && !e.TimedOut && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
 	switch e.Verdict {
 	case probe.Replaced:
 		p.state, p.reason, p.hidden, p.basis = StateDead, reasonProven, true, basisReplaced
@@ -118,11 +118,11 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case reported == fleet.Hanging:
 		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging, reasonHanging, m.Since, lost, basisSelfReported, false
 	case p.reason != reasonNone:
-	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Tried:
+	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
 		// The endpoint has not been probed yet.
 	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):
 		// The last good probe may predate the loss of the machine.
-		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent, reasonSilent, m.Since, !m.Registered.Vanished, !e.Tried, basisLostByGossip
+		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent, reasonSilent, m.Since, !m.Registered.Vanished, !e.Probed, basisLostByGossip
 		switch {
 		case m.Registered.Vanished:
 			p.basis = basisObserved
@@ -141,6 +141,6 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 // endpoint that was registered over HTTP is trusted whenever it answers, because its port has not refused a connection.
 func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
 	checked := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
-	unbroken := (e.Alone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})
+	unbroken := (e.WrapperGone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})
 	return e.Verdict == probe.Good && (e.Verified || unbroken)
 }

@@ -234,7 +234,7 @@ func TestPortThatRefusedAnotherServerIsOutHereToo(t *testing.T) {
 			m.Probe, m.Registered.By = fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, "alice"
 		}, tt.change)
 		snap := decide(Input{Members: []*fleet.Member{m}, Settled: true, Evidence: map[probe.Key]probe.Evidence{
-			probe.KeyOf(m): {Verdict: probe.Good, Tried: true, Since: epoch.Add(time.Minute)},
+			probe.KeyOf(m): {Verdict: probe.Good, Probed: true, Since: epoch.Add(time.Minute)},
 		}})
 		if svc, _ := snap.Find("myservice"); (len(svc.Served()) == 1) != tt.served {
 			t.Errorf("%s: in service are %d, want it to be served: %t", tt.name, len(svc.Served()), tt.served)

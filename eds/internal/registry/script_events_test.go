@@ -28,18 +28,18 @@ var gossipEvents = map[string]func(*fleet.Member){
 
 var probeEvents = map[string]func(*probe.Evidence){
 	"good":         func(e *probe.Evidence) { *e = probe.Evidence{Verdict: probe.Good, Verified: true} },
-	"answer":       func(e *probe.Evidence) { e.Verdict, e.Late = probe.Good, false },
-	"alone":        func(e *probe.Evidence) { *e = probe.Evidence{Verdict: probe.Good, Alone: true} },
-	"late":         func(e *probe.Evidence) { e.Late = true },
-	"failing":      func(e *probe.Evidence) { e.Verdict, e.Late = probe.Failing, false },
+	"answer":       func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Good, false },
+	"alone":        func(e *probe.Evidence) { *e = probe.Evidence{Verdict: probe.Good, WrapperGone: true} },
+	"late":         func(e *probe.Evidence) { e.TimedOut = true },
+	"failing":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Failing, false },
 	"silent":       func(e *probe.Evidence) { e.Verdict, e.Early = probe.Silent, false },
-	"vanished":     func(e *probe.Evidence) { e.Verdict, e.Early, e.Late = probe.Silent, true, true },
-	"hanging":      func(e *probe.Evidence) { e.Verdict, e.Late = probe.Hanging, false },
-	"refused":      func(e *probe.Evidence) { e.Verdict, e.Late = probe.Refused, false },
-	"dead":         func(e *probe.Evidence) { e.Verdict, e.Late = probe.Dead, false },
-	"contradicted": func(e *probe.Evidence) { e.Verdict, e.Late = probe.Contradicted, false },
-	"replaced":     func(e *probe.Evidence) { e.Verdict, e.Late = probe.Replaced, false },
-	"unable":       func(e *probe.Evidence) { *e = probe.Evidence{Unable: true} },
+	"vanished":     func(e *probe.Evidence) { e.Verdict, e.Early, e.TimedOut = probe.Silent, true, true },
+	"hanging":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Hanging, false },
+	"refused":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Refused, false },
+	"dead":         func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Dead, false },
+	"contradicted": func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Contradicted, false },
+	"replaced":     func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Replaced, false },
+	"unable":       func(e *probe.Evidence) { *e = probe.Evidence{NoStream: true} },
 }
 
 var zoneB = fleet.Locality{Zone: "b"}
@@ -204,7 +204,7 @@ func (s *script) probes(names []string, change func(*probe.Evidence)) {
 		e := s.in.Evidence[s.key(name)]
 		was := e.Verdict
 		change(&e)
-		e.Tried = true
+		e.Probed = true
 		if e.Verdict != was {
 			e.Since = s.in.Now
 		}

@@ -76,7 +76,7 @@ func TestKnownEndpointsAreThoseWithAClearState(t *testing.T) {
 func TestGossipThatLosesAnAnsweringEndpointLeavesItsStateAsOldAsItIs(t *testing.T) {
 	lost := upstream(1, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, epoch.Add(time.Minute) })
 	snap := decide(Input{Members: []*fleet.Member{lost}, Evidence: map[probe.Key]probe.Evidence{
-		probe.KeyOf(lost): {Verdict: probe.Good, Verified: true, Tried: true, Since: epoch},
+		probe.KeyOf(lost): {Verdict: probe.Good, Verified: true, Probed: true, Since: epoch},
 	}})
 	if h := snap.Services[0].Endpoints[0]; h.State != StateHealthy || !h.Since.Equal(epoch) {
 		t.Errorf("%s since %s, want healthy since %s", h.State, h.Since, epoch)
@@ -90,8 +90,8 @@ func TestDepartedEndpointsAreCountedUnlessAnotherProcessHasTheirAddress(t *testi
 	snap := decide(Input{
 		Members: []*fleet.Member{dead, replaced, left, upstream(4)},
 		Evidence: map[probe.Key]probe.Evidence{
-			probe.KeyOf(dead):     {Verdict: probe.Dead, Tried: true, Since: epoch},
-			probe.KeyOf(replaced): {Verdict: probe.Replaced, Tried: true, Since: epoch},
+			probe.KeyOf(dead):     {Verdict: probe.Dead, Probed: true, Since: epoch},
+			probe.KeyOf(replaced): {Verdict: probe.Replaced, Probed: true, Since: epoch},
 		},
 	})
 	if s := snap.Services[0]; len(s.Departed) != 3 || s.NumAccountedFor() != 3 {

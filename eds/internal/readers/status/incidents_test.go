@@ -50,7 +50,7 @@ func poolOf(t *testing.T, services ...string) *pool {
 				},
 			}
 			p.members = append(p.members, m)
-			p.evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Since: now, Tried: true}
+			p.evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Since: now, Probed: true}
 		}
 	}
 	e := asks("edge", services...)
@@ -65,7 +65,7 @@ func (p *pool) turns(service string, verdict probe.Verdict, endpoints ...byte) {
 	for _, m := range p.members {
 		for _, n := range endpoints {
 			if m.Service == service && m.ID[15] == n {
-				p.evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: verdict, Since: p.in.Now, Tried: true}
+				p.evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: verdict, Since: p.in.Now, Probed: true}
 			}
 		}
 	}
@@ -157,7 +157,7 @@ func TestWhatTakesThePlaceOfALostEndpointEndsTheProblem(t *testing.T) {
 	next := *p.members[4]
 	next.ID, next.Endpoint.Addr = uuid.UUID{9}, netip.MustParseAddrPort("10.0.0.9:80")
 	p.members = append(p.members, &next)
-	p.evidence[probe.KeyOf(&next)] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Tried: true}
+	p.evidence[probe.KeyOf(&next)] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Probed: true}
 	p.says(time.Second, "")
 }
 

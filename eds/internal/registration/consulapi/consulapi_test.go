@@ -95,7 +95,7 @@ func (r *rig) decide() *registry.Snapshot {
 		verdict = probe.Dead
 	}
 	for _, m := range r.store.Members() {
-		evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: verdict, Tried: true, Since: m.Since}
+		evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: verdict, Probed: true, Since: m.Since}
 	}
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: evidence})
 	return snap

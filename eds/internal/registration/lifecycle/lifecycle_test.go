@@ -92,7 +92,7 @@ func TestAProgramHearsWhatBecomesOfItsEndpoint(t *testing.T) {
 			r.t.Errorf("nothing has changed, and it hears %+v", said)
 		default:
 		}
-		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Tried: true, Since: time.Now()}
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Now()}
 		r.decide()
 		if said := <-w.Value; said.Served || said.Cause == "" {
 			r.t.Errorf("after its port has refused: %+v", said)
@@ -102,12 +102,12 @@ func TestAProgramHearsWhatBecomesOfItsEndpoint(t *testing.T) {
 
 func TestARefusalEndsTheRegistration(t *testing.T) {
 	play(t, func(r *rig) {
-		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Tried: true, Since: time.Now()}
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Now()}
 		r.decide()
 		if stands, _ := r.store.Known(r.key); stands {
 			r.t.Error("it stands although its port refuses")
 		}
-		r.evidence[r.key] = probe.Evidence{Verdict: probe.Good, Tried: true, Since: time.Now()} // of the next program at that port
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: time.Now()} // of the next program at that port
 		r.decide()
 		if s, _ := r.snap.Find("shop"); len(s.Served()) > 0 {
 			r.t.Error("another program at its port gets its requests")
@@ -284,15 +284,15 @@ func TestEndpointThatIsSilentForLongIsForgotten(t *testing.T) {
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			r.evidence[probe.Key{ID: id, Addr: netip.AddrPortFrom(r.key.Addr.Addr(), port+1)}] = probe.Evidence{Verdict: probe.Good, Tried: true, Since: time.Now()}
+			r.evidence[probe.Key{ID: id, Addr: netip.AddrPortFrom(r.key.Addr.Addr(), port+1)}] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: time.Now()}
 		}
 		time.Sleep(time.Minute) // it is late
-		r.evidence[r.key] = probe.Evidence{Verdict: probe.Good, Tried: true, Since: time.Now()}
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: time.Now()}
 		r.decide()
 		if time.Sleep(2 * time.Hour); !stands() {
 			r.t.Fatal("it answers, and its registration has ended")
 		}
-		r.evidence[r.key] = probe.Evidence{Verdict: probe.Silent, Tried: true, Since: time.Now()}
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Silent, Probed: true, Since: time.Now()}
 		for range 3 { // a guard may keep it at first
 			r.decide()
 			time.Sleep(10 * time.Minute)

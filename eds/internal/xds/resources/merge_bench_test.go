@@ -24,7 +24,7 @@ func fleetOf(n int) registry.Input {
 			Probe:    fleet.Probe{Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath},
 		}
 		in.Members = append(in.Members, new(m))
-		in.Evidence[probe.KeyOf(&m)] = probe.Evidence{Verdict: probe.Good, Tried: true, Verified: true}
+		in.Evidence[probe.KeyOf(&m)] = probe.Evidence{Verdict: probe.Good, Probed: true, Verified: true}
 	}
 	fleet.SortMembers(in.Members)
 	return in
