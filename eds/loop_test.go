@@ -163,9 +163,9 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		w.t.Fatal(err)
 	}
 	s.Loop = decide.New(decide.Options{
-		Pool: s.pool, Register: s.programs, Overrides: overrides, Behind: sharer.Behind, Compare: sharer.Again, Prober: prober, Witnesses: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
+		Pool: s.pool, Registrations: s.programs, Overrides: overrides, OverridesBehind: sharer.Behind, SyncOverrides: sharer.Again, Prober: prober, Outliers: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
 		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, ProbeRound: registry.DefaultProbeRound, PriorStates: past},
-		Seeds:    len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, Forget: gossip.DefaultForget,
+		HasSeeds: len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, ForgetAfter: gossip.DefaultForget,
 		Store: mem.Update,
 		Feed: decide.NewFeed(s.record, w.published, endings.Update, claims.Update, states.Update, programs.Update, func(snap *registry.Snapshot) {
 			sharer.Members(snap.Members)

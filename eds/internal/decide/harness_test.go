@@ -24,8 +24,8 @@ func newStore(t testing.TB, db *bbolt.DB) *override.Store {
 // newLoop returns a Loop that admits every member of the pool. known are those that are proven from the start.
 func newLoop(t testing.TB, opts Options, known []*fleet.Member) *Loop {
 	t.Helper()
-	opts.Logger, opts.Witnesses, opts.Behind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }
-	opts.Compare = func() {}
+	opts.Logger, opts.Outliers, opts.OverridesBehind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }
+	opts.SyncOverrides = func() {}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
 		Options: admit.Options{Local: true}, Ask: func(context.Context, *fleet.Member) bool { return true }, Known: known, Logger: opts.Logger,
 	})

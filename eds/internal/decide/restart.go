@@ -25,10 +25,10 @@ func (l *Loop) AdoptPriorStates(ctx context.Context, states registry.PriorStates
 // left or died before the restart are not probed, but keep their services known.
 func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
 	members := l.Pool.Members()
-	if l.settle.settled && now.Sub(l.started) >= l.Forget {
+	if l.settle.settled && now.Sub(l.started) >= l.ForgetAfter {
 		l.remembered = nil
 	}
-	l.departed = slices.DeleteFunc(l.departed, func(m *fleet.Member) bool { return now.Sub(m.Since) >= l.Forget })
+	l.departed = slices.DeleteFunc(l.departed, func(m *fleet.Member) bool { return now.Sub(m.Since) >= l.ForgetAfter })
 	if len(l.remembered)+len(l.departed) == 0 {
 		return members
 	}
@@ -45,10 +45,10 @@ func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
 // signals the expiry of its own members.
 func (l *Loop) nextForgetTime() (next time.Time) {
 	if l.settle.settled && len(l.remembered) > 0 {
-		next = l.started.Add(l.Forget)
+		next = l.started.Add(l.ForgetAfter)
 	}
 	for _, m := range l.departed {
-		next = sooner(next, m.Since.Add(l.Forget))
+		next = sooner(next, m.Since.Add(l.ForgetAfter))
 	}
 	return next
 }

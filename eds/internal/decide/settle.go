@@ -116,7 +116,7 @@ func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.E
 		return probeWait
 	case admitted.Fresh: // The newly admitted member is not a probe target yet.
 		return firstProbeTimeout
-	case l.Behind():
+	case l.OverridesBehind():
 		return overrideSyncTimeout
 	default:
 		return 0
@@ -128,5 +128,5 @@ func (l *Loop) firstProbeWait(evidence map[probe.Key]probe.Evidence) time.Durati
 	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Probed && !e.NoStream }) {
 		return 0
 	}
-	return firstProbeTimeout + probe.FirstRound(len(l.targets.list), l.Probes)
+	return firstProbeTimeout + probe.FirstRound(len(l.targets.list), l.ProbeInterval)
 }
