@@ -156,8 +156,8 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	})
 	files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
-		Options:     admit.Options{Fleet: cmp.Or(opts.Fleet, gossip.DefaultFleet), Allow: w.trust.AllowAddresses, Local: true, MaxServices: w.trust.MaxServices, MaxEndpoints: w.trust.MaxEndpoints},
-		ServiceKeys: w.trust.ServiceKeys, Files: files, Ask: s.pool.Vouch, Known: slices.Concat(remembered, departed), Logger: slog.New(slog.DiscardHandler),
+		Options:     admit.Options{Fleet: cmp.Or(opts.Fleet, gossip.DefaultFleet), Allow: w.trust.AllowAddresses, OnLoopback: true, MaxServices: w.trust.MaxServices, MaxEndpoints: w.trust.MaxEndpoints},
+		ServiceKeys: w.trust.ServiceKeys, Files: files, Challenge: s.pool.Vouch, Known: slices.Concat(remembered, departed), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		w.t.Fatal(err)

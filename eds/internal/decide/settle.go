@@ -114,7 +114,7 @@ func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.E
 		return max(probeWait, firstProbeTimeout+challenger.TimeToProve(admitted.Pending))
 	case probeWait > 0:
 		return probeWait
-	case admitted.Fresh: // The newly admitted member is not a probe target yet.
+	case admitted.NewlyAdmitted: // The newly admitted member is not a probe target yet.
 		return firstProbeTimeout
 	case l.OverridesBehind():
 		return overrideSyncTimeout

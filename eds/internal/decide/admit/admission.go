@@ -32,7 +32,7 @@ type AdmissionOptions struct {
 	RoutePolicy string
 	Files       *reload.Follower                          // Reloads ServiceKeys and RoutePolicy when they change.
 	Known       []*fleet.Member                           // Members whose addresses were proven before a restart.
-	Ask         func(context.Context, *fleet.Member) bool // Challenges a member, and reports whether it answered.
+	Challenge   func(context.Context, *fleet.Member) bool // Challenges a member, and reports whether it answered.
 	KeyRemoved  <-chan struct{}                           // Signalled after a gossip key has been removed.
 	Logger      *slog.Logger
 }
@@ -74,7 +74,7 @@ func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Admission{challenger: challenger.New(o.Ask, o.Known), keyRemoved: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newRefusalCounter()}
+	a := &Admission{challenger: challenger.New(o.Challenge, o.Known), keyRemoved: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newRefusalCounter()}
 	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.challenger
 	a.gate = newGate(o.Options)
 	a.refused.Store(&map[Cause]int{})
@@ -114,13 +114,13 @@ func (a *Admission) renewOnKeyRemoval(ctx context.Context) {
 // Admit quarantines the members that may not have an endpoint. It must only be called from one goroutine.
 func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []override.Override, observed Observations) Result {
 	r := a.gate.Admit(members)
-	if r.Moved { // Members that are in service keep their proofs.
-		a.challenger.Watch(r.Prove, func() map[uuid.UUID]bool { return observed.Snapshot.InService() })
+	if r.ToProveChanged { // Members that are in service keep their proofs.
+		a.challenger.Watch(r.ToProve, func() map[uuid.UUID]bool { return observed.Snapshot.InService() })
 	}
 	a.protocols.apply(&r, overrides, observed)
 	a.refused.Store(&r.Refused)
 	r.Rights = a.currentRights()
-	for _, n := range r.News {
+	for _, n := range r.NewRefusals {
 		a.total.WithLabelValues(string(n.Cause)).Inc()
 		a.logger.Log(context.Background(), a.refusalLogLevel(now), "member refused", "id", n.Member.ID, "service", n.Member.Service,
 			"gossip", n.Member.Gossip, "address", n.Member.Endpoint.Addr, "cause", n.Cause, "reason", n.Member.Quarantine)
@@ -135,8 +135,8 @@ func (a *Admission) RefusalReason(service string, by fleet.Registered) string {
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
-	if _, owned := a.keys.Get().Owned(service); owned && !(by.Named && opts.Sealed) {
-		return registeredReason(&fleet.Member{Service: service, Registered: by}, opts.Sealed)
+	if _, owned := a.keys.Get().Owned(service); owned && !(by.Named && opts.ServersSign) {
+		return registeredReason(&fleet.Member{Service: service, Registered: by}, opts.ServersSign)
 	}
 	return ""
 }

@@ -54,11 +54,11 @@ type Owners interface {
 
 // Options configures which members are admitted.
 type Options struct {
-	Fleet    string         // The fleet's name, which is part of what members sign.
-	Allow    []netip.Prefix // Networks in which an endpoint may differ from its member's gossip address.
-	Reserved reserved.Names // Names that no service may use.
-	Sealed   bool           // EDS servers sign the messages that they send each other.
-	Local    bool           // This server gossips on a loopback address, so other members may too.
+	Fleet       string         // The fleet's name, which is part of what members sign.
+	Allow       []netip.Prefix // Networks in which an endpoint may differ from its member's gossip address.
+	Reserved    reserved.Names // Names that no service may use.
+	ServersSign bool           // EDS servers sign the messages that they send each other.
+	OnLoopback  bool           // This server gossips on a loopback address, so other members may too.
 	// Returns the current owners, as a new value after each change. Called once per Admit.
 	Owners       func() Owners
 	Proofs       Proofs
@@ -109,13 +109,13 @@ func newGate(opts Options) *gate {
 
 // Result is the outcome of Admit. Callers must not modify it.
 type Result struct {
-	Members []*fleet.Member // All members, with the rejected ones quarantined.
-	Prove   []*fleet.Member // The members that need an address proof.
-	Moved   bool            // ToProve differs from the previous result.
-	Pending int             // Number of live members that are still waiting for a proof.
-	Fresh   bool            // At least one member was newly admitted.
-	News    []Refusal
-	Refused map[Cause]int // Number of currently rejected members, by cause.
+	Members        []*fleet.Member // All members, with the rejected ones quarantined.
+	ToProve        []*fleet.Member // The members that need an address proof.
+	ToProveChanged bool            // ToProve differs from the previous result.
+	Pending        int             // Number of live members that are still waiting for a proof.
+	NewlyAdmitted  bool            // At least one member was newly admitted.
+	NewRefusals    []Refusal
+	Refused        map[Cause]int // Number of currently rejected members, by cause.
 
 	h2 int // Number of members that use HTTP/2.
 
@@ -130,7 +130,7 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 	owners, proofs := g.opts.Owners(), g.opts.Proofs.Revision()
 	recheckAll := g.result.Refused == nil || owners != g.owners || proofs != g.proofRevision
 	if !recheckAll && slicediff.Same(g.members, members) {
-		g.result.News, g.result.Moved, g.result.Fresh = nil, false, false
+		g.result.NewRefusals, g.result.ToProveChanged, g.result.NewlyAdmitted = nil, false, false
 		return g.result
 	}
 	g.owners, g.proofRevision = owners, proofs
@@ -177,19 +177,19 @@ func (g *gate) findEntry(i int, m *fleet.Member) *entry {
 
 // buildResult assembles g.result from the entries. proveChanged says that the set of members to challenge has changed.
 func (g *gate) buildResult(proveChanged bool) {
-	r := Result{Members: g.members, Prove: g.result.Prove, Moved: proveChanged, Refused: make(map[Cause]int), h2: g.h2}
+	r := Result{Members: g.members, ToProve: g.result.ToProve, ToProveChanged: proveChanged, Refused: make(map[Cause]int), h2: g.h2}
 	if proveChanged {
-		r.Prove = nil
+		r.ToProve = nil
 	}
 	for i, e := range g.entries {
 		e.seen = false
 		if proveChanged && e.needsProof {
-			r.Prove = append(r.Prove, e.m)
+			r.ToProve = append(r.ToProve, e.m)
 		}
 		if e.cause == Unproven && e.m.Liveness == fleet.Alive {
 			r.Pending++
 		}
-		r.Fresh = r.Fresh || e.slotService != "" && !e.hadSlot
+		r.NewlyAdmitted = r.NewlyAdmitted || e.slotService != "" && !e.hadSlot
 		e.hadSlot = e.slotService != ""
 		if e.cause != "" {
 			if len(r.Refused) == 0 {
@@ -200,7 +200,7 @@ func (g *gate) buildResult(proveChanged bool) {
 			refused.Quarantine = e.reason
 			r.Members[i] = &refused
 			if e.reportedCause != e.cause && !e.unchallenged {
-				r.News = append(r.News, Refusal{&refused, e.cause})
+				r.NewRefusals = append(r.NewRefusals, Refusal{&refused, e.cause})
 			}
 		}
 		if !e.unchallenged {

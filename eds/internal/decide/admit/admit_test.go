@@ -95,8 +95,8 @@ func TestMemberRegistersItsOwnAddressOnly(t *testing.T) {
 		if c.cause != "" && r.Refused[c.cause] != 1 {
 			t.Errorf("%s: refused are %v", c.name, r.Refused)
 		}
-		if news := len(r.News) == 1; news != (c.cause != "" && c.state != challenger.Unchallenged) {
-			t.Errorf("%s: news are %v", c.name, r.News)
+		if news := len(r.NewRefusals) == 1; news != (c.cause != "" && c.state != challenger.Unchallenged) {
+			t.Errorf("%s: news are %v", c.name, r.NewRefusals)
 		}
 		if pending := r.Pending == 1; pending != (c.cause == Unproven) {
 			t.Errorf("%s: pending are %d", c.name, r.Pending)
@@ -124,7 +124,7 @@ func TestWhoHasNoKeyAnyMoreIsRefusedOnceGossipHasLostIt(t *testing.T) {
 			if refused := r.Refused[Unproven] == 1; refused != c.refused {
 				t.Errorf("state %d, %s, endpoint %s: refused is %t", c.state, c.liveness, endpoint, refused)
 			}
-			if len(r.Prove) != 1 {
+			if len(r.ToProve) != 1 {
 				t.Errorf("state %d, endpoint %s: it is not challenged", c.state, endpoint)
 			}
 		}
@@ -200,8 +200,8 @@ func TestAdmissionIsBoundedAndAdmittedMembersStay(t *testing.T) {
 			t.Errorf("member %d is refused for %q", i, got)
 		}
 	}
-	if len(r.News) != 3 {
-		t.Errorf("news are %v", r.News)
+	if len(r.NewRefusals) != 3 {
+		t.Errorf("news are %v", r.NewRefusals)
 	}
 	again := []*fleet.Member{new(of(1, "b")), new(of(6, "b")), new(of(7, "b"))}
 	again[1].Liveness = fleet.Dead
@@ -215,8 +215,8 @@ func TestRefusalIsNewsOnce(t *testing.T) {
 	g := gateOf(Options{})
 	for i := range 3 {
 		r := g.Admit([]*fleet.Member{new(member(1, at("10.0.0.7:7946", "10.0.9.9:5432")))})
-		if want := i == 0; (len(r.News) == 1) != want {
-			t.Errorf("turn %d: news are %v", i, r.News)
+		if want := i == 0; (len(r.NewRefusals) == 1) != want {
+			t.Errorf("turn %d: news are %v", i, r.NewRefusals)
 		}
 	}
 }
@@ -249,9 +249,9 @@ func TestRegistrationNeedsANameForAServiceWithAKey(t *testing.T) {
 		{fleet.Registered{By: "alice"}, false, "shop", ""},
 	} {
 		m := member(1, func(m *fleet.Member) { m.Registered, m.Gossip, m.Service = c.by, netip.AddrPort{}, c.service })
-		r := gateOf(Options{Sealed: c.sealed, Owners: func() Owners { return owners }}).Admit([]*fleet.Member{&m})
-		if r.Refused[Signature] > 0 != (c.cause == Signature) || len(r.Prove) > 0 {
-			t.Errorf("%+v: refused %v, to be proven %d", c, r.Refused, len(r.Prove))
+		r := gateOf(Options{ServersSign: c.sealed, Owners: func() Owners { return owners }}).Admit([]*fleet.Member{&m})
+		if r.Refused[Signature] > 0 != (c.cause == Signature) || len(r.ToProve) > 0 {
+			t.Errorf("%+v: refused %v, to be proven %d", c, r.Refused, len(r.ToProve))
 		}
 	}
 }

@@ -66,8 +66,8 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	}
 	keys, owned := g.owners.Owned(m.Service)
 	if m.Registered != (fleet.Registered{}) { // Its address was checked when it was registered.
-		if owned && !(m.Registered.Named && g.opts.Sealed) && !g.isSigned(e, m, keys) {
-			return verdict{Signature, registeredReason(m, g.opts.Sealed)}
+		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.isSigned(e, m, keys) {
+			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
 		return verdict{}
 	}
@@ -75,7 +75,7 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 		return verdict{Signature, signatureReason(m, keys)}
 	}
 	endpoint := m.Endpoint.Addr.Addr()
-	if gossipAddr := m.Gossip.Addr(); gossipAddr.IsLoopback() && !endpoint.IsLoopback() && !g.opts.Local {
+	if gossipAddr := m.Gossip.Addr(); gossipAddr.IsLoopback() && !endpoint.IsLoopback() && !g.opts.OnLoopback {
 		return verdict{Address, fmt.Sprintf("it gossips at %s, which is a loopback address: "+
 			"set --gossip to an address that other machines can reach", gossipAddr)}
 	}
@@ -112,11 +112,11 @@ func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 }
 
 // registeredReason explains what a registration lacks for a service that is protected by a key.
-func registeredReason(m *fleet.Member, sealed bool) string {
+func registeredReason(m *fleet.Member, serversSign bool) string {
 	if m.Registered.Watched {
 		return fmt.Sprintf("service %q requires its key: pass --service-key to the agent of the machine %s", m.Service, m.Registered.By)
 	}
-	if !sealed {
+	if !serversSign {
 		return fmt.Sprintf("service %q has a key, but any member could forge registrations from an EDS server: "+
 			"pass --eds-key to the EDS servers", m.Service)
 	}

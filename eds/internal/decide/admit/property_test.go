@@ -40,7 +40,7 @@ func TestGateThatRemembersDecidesLikeOneThatDoesNot(t *testing.T) {
 				t.Fatalf("%v was written to", members[i])
 			}
 			again := g.Admit(members)
-			if again.Moved || len(again.News) > 0 || !maps.Equal(again.Refused, r.Refused) {
+			if again.ToProveChanged || len(again.NewRefusals) > 0 || !maps.Equal(again.Refused, r.Refused) {
 				t.Fatalf("the same list gives %+v after %+v", again, r)
 			}
 			had = places(t, opts, r, had)
@@ -83,7 +83,7 @@ func places(t *rapid.T, opts Options, r Result, had map[uuid.UUID]string) map[uu
 		if want := own.Members[0].Quarantine; want != "" && m.Quarantine != want {
 			t.Fatalf("%v is refused for %q, want %q", m.ID, m.Quarantine, want)
 		}
-		if len(own.Prove) > 0 {
+		if len(own.ToProve) > 0 {
 			prove = append(prove, m.ID)
 		}
 		if m.Liveness == fleet.Alive && m.Quarantine == "" {
@@ -100,8 +100,8 @@ func places(t *rapid.T, opts Options, r Result, had map[uuid.UUID]string) map[uu
 			t.Fatalf("%v is refused for %q, and there is room: %v", m.ID, m.Quarantine, taken)
 		}
 	}
-	if !slices.EqualFunc(r.Prove, prove, func(m *fleet.Member, id uuid.UUID) bool { return m.ID == id }) {
-		t.Fatalf("to be proven are %v, want %v", r.Prove, prove)
+	if !slices.EqualFunc(r.ToProve, prove, func(m *fleet.Member, id uuid.UUID) bool { return m.ID == id }) {
+		t.Fatalf("to be proven are %v, want %v", r.ToProve, prove)
 	}
 	return has
 }

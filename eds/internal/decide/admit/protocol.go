@@ -17,9 +17,9 @@ import (
 
 // Observations is what this server knows about the health of members' endpoints.
 type Observations struct {
-	Snapshot *registry.Snapshot   // The latest Snapshot.
-	Past     registry.PriorStates // The endpoints' states before this server restarted.
-	Evidence map[probe.Key]probe.Evidence
+	Snapshot    *registry.Snapshot   // The latest Snapshot.
+	PriorStates registry.PriorStates // The endpoints' states before this server restarted.
+	Evidence    map[probe.Key]probe.Evidence
 }
 
 // ResolveProtocols quarantines copies of the members whose protocol differs from their service's, because Envoy uses
@@ -54,13 +54,13 @@ func (a *protocolResolver) apply(r *Result, overrides []override.Override, obser
 		return
 	}
 	a.reported = make(map[uuid.UUID]bool)
-	r.News, r.Refused = slices.Clone(r.News), maps.Clone(r.Refused) // The gate still owns the originals.
+	r.NewRefusals, r.Refused = slices.Clone(r.NewRefusals), maps.Clone(r.Refused) // The gate still owns the originals.
 	for i, m := range r.Members {
 		if m == r.Proposed[i] || m.Liveness != fleet.Alive {
 			continue
 		}
 		if a.reported[m.ID] = true; !reported[m.ID] {
-			r.News = append(r.News, Refusal{m, Protocol})
+			r.NewRefusals = append(r.NewRefusals, Refusal{m, Protocol})
 		}
 		r.Refused[Protocol]++
 	}
@@ -193,7 +193,7 @@ func resolveProtocols(members []*fleet.Member, mixed map[string]bool, overrides 
 	for _, m := range members {
 		if p := groups[m.Service]; p != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
 			own := &p[protocolIndex(m)]
-			own.incumbent = own.incumbent || !observed.Snapshot.Settled && observed.Past[m.ID].Served
+			own.incumbent = own.incumbent || !observed.Snapshot.Settled && observed.PriorStates[m.ID].Served
 			own.add(m, observed.rank(m, endpoints[m.ID]))
 		}
 	}

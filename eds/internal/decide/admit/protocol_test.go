@@ -119,14 +119,14 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 	members := []*fleet.Member{speaker(1, "2"), speaker(2, "2"), speaker(3, "")}
 	seen := seenOf(members, []string{"a", "a", "a"}, "")
-	seen.Past = registry.PriorStates{members[2].ID: {Served: true}}
+	seen.PriorStates = registry.PriorStates{members[2].ID: {Served: true}}
 	if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, []int{1, 2}) {
 		t.Errorf("refused are %v, want those that were not in service before", got)
 	}
 }
 
 func TestRefusedForItsProtocolIsCountedAndNewsOnce(t *testing.T) {
-	a, err := NewAdmission(AdmissionOptions{Options: Options{Local: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, Logger: slog.New(slog.DiscardHandler)})
+	a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestRefusedForItsProtocolIsCountedAndNewsOnce(t *testing.T) {
 	members := []*fleet.Member{speaker(1, ""), speaker(2, "2")}
 	for turn := range 3 {
 		r := a.Admit(time.Now(), members, nil, none)
-		if news := fmt.Sprint(len(r.News)); news != map[bool]string{true: "1", false: "0"}[turn == 0] || a.Refused()[Protocol] != 1 {
+		if news := fmt.Sprint(len(r.NewRefusals)); news != map[bool]string{true: "1", false: "0"}[turn == 0] || a.Refused()[Protocol] != 1 {
 			t.Errorf("turn %d: %s news, refused are %v", turn, news, a.Refused())
 		}
 	}
