@@ -33,17 +33,17 @@ const (
 
 // Options holds the data sources of a Detector.
 type Options struct {
-	Testimonies func(about loadstats.About) map[string][]loadstats.Testimony
-	Snapshot    func() *registry.Snapshot
+	Reports  func(about loadstats.About) map[string][]loadstats.Testimony
+	Snapshot func() *registry.Snapshot
 	// Returns the machines of this server's clients. Two are enough if there are more.
 	Machines func() []netip.Addr
 
 	// IsSoleMachine reports whether machine runs all of this server's clients in the zone.
-	Alone func(zone fleet.Locality, machine netip.Addr) bool
+	IsSoleMachine func(zone fleet.Locality, machine netip.Addr) bool
 
 	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. all
 	// reports whether every server answered.
-	Others func(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool)
+	QueryPeers func(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool)
 }
 
 // Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
@@ -74,7 +74,7 @@ func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
 func (d *Detector) LocalReports(about loadstats.About) loadstats.Heard {
-	return loadstats.Heard{Said: d.Testimonies(d.withOutliers(about)), Machines: d.Machines()}
+	return loadstats.Heard{Said: d.Reports(d.withOutliers(about)), Machines: d.Machines()}
 }
 
 // withOutliers returns the given endpoints plus this server's current outliers.
@@ -110,7 +110,7 @@ func (d *Detector) update(ctx context.Context, now time.Time) {
 	about := d.withOutliers(perServer[0].Sent().About())
 	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
 		var others []loadstats.Heard
-		others, all = d.Others(ctx, about)
+		others, all = d.QueryPeers(ctx, about)
 		perServer, d.lastPeerQuery = append(perServer, others...), now
 	}
 	reports, machines := make(map[string][]loadstats.Testimony), []netip.Addr(nil)
@@ -151,7 +151,7 @@ func (d *Detector) updateVerdicts(reports map[string][]loadstats.Testimony, sole
 			case v.Zone == (fleet.Locality{}):
 				v.Firm = soleMachine.IsValid() && v.From == soleMachine
 			default:
-				v.Firm = d.Alone(v.Zone, v.From)
+				v.Firm = d.IsSoleMachine(v.Zone, v.From)
 			}
 		}
 		verdicts[service] = all

@@ -44,12 +44,12 @@ func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 		{"not the one of the zone", cut(b, one), []netip.Addr{one, two}, nil, true, 0, false},
 	} {
 		w := New(Options{
-			Testimonies: func(loadstats.About) map[string][]loadstats.Testimony {
+			Reports: func(loadstats.About) map[string][]loadstats.Testimony {
 				return map[string][]loadstats.Testimony{"web": {tt.said}}
 			},
 			Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
-			Machines: func() []netip.Addr { return tt.machines }, Alone: alone,
-			Others: func(context.Context, loadstats.About) ([]loadstats.Heard, bool) {
+			Machines: func() []netip.Addr { return tt.machines }, IsSoleMachine: alone,
+			QueryPeers: func(context.Context, loadstats.About) ([]loadstats.Heard, bool) {
 				return []loadstats.Heard{{Machines: tt.elsewhere}}, !tt.silent
 			},
 		})
@@ -68,10 +68,10 @@ func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
 	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
 	asked, said, snap := 0, map[string][]loadstats.Testimony(nil), &registry.Snapshot{}
 	w := New(Options{
-		Testimonies: func(loadstats.About) map[string][]loadstats.Testimony { return said },
-		Snapshot:    func() *registry.Snapshot { return snap },
-		Machines:    func() []netip.Addr { return nil },
-		Others: func(_ context.Context, about loadstats.About) ([]loadstats.Heard, bool) {
+		Reports:  func(loadstats.About) map[string][]loadstats.Testimony { return said },
+		Snapshot: func() *registry.Snapshot { return snap },
+		Machines: func() []netip.Addr { return nil },
+		QueryPeers: func(_ context.Context, about loadstats.About) ([]loadstats.Heard, bool) {
 			asked++
 			if asked > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
 				t.Errorf("asked about %v", about)
