@@ -135,8 +135,7 @@ func TestProofHoldsAlsoAfterSleep(t *testing.T) {
 	})
 }
 
-// The witness of a silence must not be believed to be noAnswer by a judge that slept
-// while it could have spoken.
+// A witness's missing answer must not count if the prober was paused while the answer could have arrived.
 func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now())

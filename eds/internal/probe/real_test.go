@@ -227,7 +227,7 @@ func TestStoppedProberGivesNoVerdict(t *testing.T) {
 			}
 			time.Sleep(time.Duration(i) * DefaultInterval / 3) // This sets where in the interval the pause begins.
 			prober.suspend(t)
-			time.Sleep(1500 * time.Millisecond) // The pause must outlast beatLate and the server's idle timeout.
+			time.Sleep(1500 * time.Millisecond) // The pause must outlast pauseThreshold and the server's idle timeout.
 			prober.signal(t, syscall.SIGCONT)
 			if got := prober.line(t); got != "woke" {
 				t.Fatalf("after the pause the prober wrote %q, want \"woke\"", got)

@@ -14,7 +14,7 @@ import (
 // Each script begins after a first good answer, at a random place between two
 // probes. A duration lets time pass, =verdict says what is wanted then, and
 // =steady that nothing but good was ever the verdict, =one that there was but one
-// connection. The other words are stage's.
+// connection. The other words are defined by testbed.do.
 func TestRules(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
