@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// logRecorder are the lines that a narrator writes, without time.
+// logRecorder captures the lines that a changeLogger writes, without timestamps.
 type logRecorder struct {
 	changeLogger
 	log    bytes.Buffer
