@@ -104,7 +104,7 @@ func (w *world) drain(p *gossip.Pool) {
 	}
 }
 
-// server is the part of an EDS server that runs in virtual time: pool and registry.
+// node is the part of an EDS server that runs in virtual time: the gossip pool and the registry.
 type node struct {
 	*decide.Loop
 	pool     *gossip.Pool
