@@ -17,30 +17,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// common is what endpoints may have in common: a zone, a machine, or with a service the version.
+// causeKey identifies something that down endpoints can have in common: a zone, a machine, or one version of a service.
 type common struct {
 	kind          Kind
 	service, name string
 }
 
-// causes are the zones, machines and versions of which all endpoints are down, while others are up.
+// causeIndex holds the likely root causes of an outage. A cause is a zone, machine or version whose endpoints are all
+// down while endpoints elsewhere are up. Findings refer to their cause by its key, so that one incident is shown as one
+// problem.
 type causes struct {
 	found []*cause
 	of    map[*registry.Endpoint]*cause
-	downs map[string][]down // by service
-	n     int               // of them
+	downs map[string][]down // Down endpoints by service name.
+	n     int               // Total number of endpoints in downByService.
 }
 
+// cause is a zone, machine or version together with the down endpoints that it explains.
 type cause struct {
 	common
 	downs    []down
-	services []string // that have endpoints there, sorted
+	services []string // Sorted names of the services that those endpoints belong to.
 }
 
-// causesOf looks for what those endpoints have in common that are down: the widest that fits.
+// findCauses groups the down endpoints by what they have in common. It tries zones, then machines, then versions, so
+// that each endpoint is attributed to the broadest cause that fits.
 func causesOf(snap *registry.Snapshot) causes {
 	c := causes{of: make(map[*registry.Endpoint]*cause), downs: make(map[string][]down)}
-	ups := make(map[string]int) // by service; "" for all together
+	ups := make(map[string]int) // Keyed by service. The key "" holds the total.
 	for i := range snap.Services {
 		svc := &snap.Services[i]
 		list, up := downs(svc)
@@ -48,7 +52,7 @@ func causesOf(snap *registry.Snapshot) causes {
 			c.downs[svc.Name], ups[svc.Name], c.n = list, up, c.n+len(list)
 		}
 	}
-	if c.n < 2 { // one endpoint has nothing in common with others
+	if c.n < 2 { // A shared cause needs at least two down endpoints.
 		return c
 	}
 	look(&c, snap, ups, func(_ string, e *registry.Endpoint) fleet.Locality { return e.Locality }, func(at fleet.Locality) common { return common{Zone, "", zoneaware.NameOf(at)} })
@@ -62,7 +66,7 @@ func causesOf(snap *registry.Snapshot) causes {
 	return c
 }
 
-// place is a machine: its name, or its address where it has none.
+// machineID identifies a machine by the name that its agent reports, or by its IP address if it has no name.
 type place struct {
 	name string
 	ip   netip.Addr
@@ -82,8 +86,10 @@ func placeOf(_ string, e *registry.Endpoint) place {
 	return place{ip: e.Addr.Addr()}
 }
 
-// look adds the causes of one kind for endpoints that have none yet. What an endpoint has that is up is no cause; nor is what no
-// other one can be compared with: all of a service in one zone may be down for another reason. The zero value of K is nothing.
+// addCauses groups the down endpoints that have no cause yet by the value of groupBy, and records the groups that
+// qualify as causes. A group does not qualify if an endpoint with the same value is up, or if there is no healthy
+// endpoint to compare it with: a service that runs in only one zone may be down for a reason unrelated to the zone. The
+// zero value of K means that the endpoint belongs to no group.
 func look[K comparable](c *causes, snap *registry.Snapshot, ups map[string]int, of func(service string, e *registry.Endpoint) K, name func(K) common) {
 	if len(c.of) == c.n {
 		return
@@ -128,12 +134,14 @@ func look[K comparable](c *causes, snap *registry.Snapshot, ups map[string]int, 
 	}
 }
 
-// compares reports whether others are up: of one of its services, or, if it has several, any.
+// hasHealthyBaseline reports whether endpoints outside the cause are up. They must belong to the affected service,
+// unless the cause affects several services, in which case any service will do.
 func (c *cause) compares(ups map[string]int) bool {
 	return slices.ContainsFunc(c.services, func(name string) bool { return ups[name] > 0 }) || len(c.services) > 1 && ups[""] > 0
 }
 
-// ofService returns the key of what has taken all endpoints of a service that are down; "" for none.
+// keyForService returns the key of the cause that explains all of a service's down endpoints, or "" if no single cause
+// does.
 func (c *causes) ofService(name string) string {
 	list := c.downs[name]
 	if len(list) == 0 {
@@ -146,7 +154,7 @@ func (c *causes) ofService(name string) string {
 	return first.key()
 }
 
-// at returns the key of what has taken an endpoint of a service, or all endpoints at an IP address; "" for none.
+// keyForEndpoint returns the key of the cause that explains why an endpoint is down, or "" if there is none.
 func (c *causes) at(service string, addr netip.AddrPort) string {
 	for _, d := range c.downs[service] {
 		if d.Addr == addr {
@@ -156,8 +164,8 @@ func (c *causes) at(service string, addr netip.AddrPort) string {
 	return ""
 }
 
-// beside returns the key of what has taken the endpoints on the machine of a client or an EDS server, given where that one is;
-// "" for none.
+// keyForMachineAt takes the ip:port of a client or an EDS server, and returns the key of the zone or machine outage
+// that includes endpoints at the same IP address. It returns "" if there is none.
 func (c *causes) beside(address string) string {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -171,7 +179,7 @@ func (c *causes) beside(address string) string {
 	return ""
 }
 
-// key names c; c may be nil.
+// key returns the value for Finding.Because that refers to c, or "" if c is nil.
 func (c *cause) key() string {
 	if c == nil {
 		return ""
@@ -179,12 +187,13 @@ func (c *cause) key() string {
 	return key(string(c.kind), c.service, c.name)
 }
 
-// common adds what endpoints that are down have in common. It is a note once it has lasted, unless it causes something else
-// that is a problem, and where other endpoints have taken their place.
+// reportSharedCauses adds a finding for each cause. The finding is a problem if it causes another problem, or if it is
+// recent and the lost endpoints have not been replaced. Otherwise it is only a note.
 func (s *finder) common(in Input) {
 	lasts := make(map[string]bool)
 	for _, p := range s.Problems {
-		lasts[p.Because] = lasts[p.Because] || p.Kind != string(Failing) // requests may fail for another reason
+		// Requests may be failing for an unrelated reason.
+		lasts[p.Because] = lasts[p.Because] || p.Kind != string(Failing)
 	}
 	for _, c := range s.causes.found {
 		since := lastOf(c.downs)
@@ -215,7 +224,8 @@ func (s *finder) common(in Input) {
 	}
 }
 
-// missing reports whether a service has fewer endpoints than before some went, as far as is known.
+// isStillMissing reports whether a service may still have fewer endpoints than it had before downSince. If tracking had
+// not started by then, it assumes so.
 func (l Losses) missing(service string, went time.Time) bool {
 	_, some := l.Of[service]
 	return some || went.Before(l.Began) || l.Began.IsZero()

@@ -9,10 +9,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// renewMost is how long before its end a certificate is a problem; a tenth of its life if that is less.
+// maxExpiryWarning is how long before its expiry a certificate is reported as a problem. For a short-lived certificate,
+// 10% of its lifetime is used if that is shorter.
 const renewMost = 14 * 24 * time.Hour
 
-// Kind returns Expiring once the certificate should have been renewed, Expired once it has ended, and "" before.
+// Kind returns KindCertExpiring once the certificate is due for renewal, KindCertExpired once it has expired, and ""
+// otherwise.
 func (c Certificate) Kind(now time.Time) Kind {
 	switch left := c.Until.Sub(now); {
 	case left <= 0:
@@ -24,7 +26,7 @@ func (c Certificate) Kind(now time.Time) Kind {
 	}
 }
 
-// certificates finds those of this server that have ended, or that soon will.
+// checkCertificates reports this server's certificates that are in the given state, either expired or expiring.
 func (s *finder) certificates(in Input, kind Kind) {
 	for _, c := range in.Shown {
 		if c.Kind(in.Now) != kind {
@@ -38,7 +40,7 @@ func (s *finder) certificates(in Input, kind Kind) {
 	}
 }
 
-// edges finds what is wrong with the certificates that Envoys show to their callers.
+// checkEdgeCertificates reports problems with the certificates that Envoys present to their callers.
 func (s *finder) edges(problems []certreports.Problem) {
 	for _, p := range problems {
 		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
@@ -46,7 +48,7 @@ func (s *finder) edges(problems []certreports.Problem) {
 	}
 }
 
-// succession notes that the fleet's CA ends. Machines that have joined need nothing for that.
+// checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
 func (s *finder) succession(ca Succession) {
 	if !ca.Ends.IsZero() {
 		s.note(1, CAEnds, client.Finding{Text: fmt.Sprintf("the fleet's CA ends on %s, and a new one signs from %s on: machines get it as they renew; replace copies of ca.pem before",
@@ -54,14 +56,14 @@ func (s *finder) succession(ca Succession) {
 	}
 }
 
-// revoking notes that a revocation has not come to its end.
+// checkRevocation adds a note if a machine was revoked but the gossip key has not been rotated yet.
 func (s *finder) revoking(unfinished bool) {
 	if unfinished {
 		s.note(1, Revoking, client.Finding{Text: "a revoked machine still has the gossip key, so its endpoints can be in service: revoke it again", Command: "rollcall machines"})
 	}
 }
 
-// days is round for what may last for days.
+// formatDays formats a duration like roundDuration, but in whole days from 48 hours up.
 func days(d time.Duration) string {
 	if d < 48*time.Hour {
 		return round(d).String()

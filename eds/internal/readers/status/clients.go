@@ -12,10 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// askers are how many clients ask for a service, and how many of them by its name: the others
-// have all services that there are.
+// subscriberCount counts the clients that subscribe to a service, and how many of them request it by name. The others
+// have a wildcard subscription to all services.
 type askers struct{ all, named int }
 
+// countSubscribers returns the number of subscribed clients for each service name.
 func askersOf(envoys []ledger.Envoy) map[string]askers {
 	asked := make(map[string]askers)
 	for _, e := range envoys {
@@ -30,7 +31,8 @@ func askersOf(envoys []ledger.Envoy) map[string]askers {
 	return asked
 }
 
-// clients finds those that refuse an update, and those that do not acknowledge one, the longest first.
+// checkClients reports clients that rejected (NACKed) an update, and clients that are slow to acknowledge one, longest
+// wait first.
 func (s *finder) clients(in Input) {
 	s.Clients.Connected = len(in.Envoys)
 	var behind []late
@@ -61,10 +63,10 @@ func (s *finder) clients(in Input) {
 	}
 }
 
-// denied finds clients that ask for services of which they may not have the endpoints.
+// checkDeniedClients reports clients that subscribe to services that they are not allowed to read.
 func (s *finder) denied(envoys []ledger.Envoy) {
 	for _, e := range envoys {
-		names := make(map[string][]string) // by why they are denied
+		names := make(map[string][]string) // Service names by the reason for the denial.
 		for _, p := range e.Services {
 			if p.Denied != "" {
 				names[p.Denied] = append(names[p.Denied], p.Name)
@@ -84,7 +86,7 @@ func (s *finder) denied(envoys []ledger.Envoy) {
 	}
 }
 
-// late is an Envoy that has not acknowledged something.
+// laggingClient is a client that has not acknowledged an update in time.
 type late struct {
 	name, because string
 	since         time.Time

@@ -8,13 +8,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// down is an endpoint that should serve, and does not answer or fails all requests.
+// downEndpoint is an endpoint that should be serving, but does not respond or fails every request.
 type down struct {
 	service string
 	*registry.Endpoint
 }
 
-// downs returns those of a service, and counts the others that serve.
+// downEndpoints returns a service's down endpoints, and the number of other endpoints that are in service. Endpoints
+// that an operator took out are in neither group.
 func downs(s *registry.Service) (list []down, up int) {
 	for i, e := range s.Endpoints {
 		switch {
@@ -33,12 +34,13 @@ func downs(s *registry.Service) (list []down, up int) {
 	return list, up
 }
 
-// lastOf returns when the last of them went.
+// latestDownTime returns the time at which the last of the endpoints went down.
 func lastOf(list []down) time.Time {
 	return slices.MaxFunc(list, func(a, b down) int { return a.Since.Compare(b.Since) }).Since
 }
 
-// withheld reports whether an operator keeps an endpoint of s out of service.
+// isExcludedByOperator reports whether e is out of service because an operator drained or excluded it, or pinned the
+// service to a list that does not include it.
 func withheld(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false

@@ -14,10 +14,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// failing finds endpoints that pass their health checks, and on which the requests of clients fail: of
-// all that send any, or of those of one zone.
+// checkOutliers reports the results of outlier detection: endpoints that pass their health checks but fail real
+// requests, either from all clients or only from the clients in one zone.
 func (s *finder) failing(in Input) {
-	from := make(map[fleet.Locality]int) // endpoints that clients there alone do not reach
+	// For each zone, the number of endpoints that only its clients cannot reach.
+	from := make(map[fleet.Locality]int)
 	for _, svc := range in.Snapshot.Services {
 		for _, d := range svc.Outliers {
 			command := "rollcall why " + quoted(svc.Name) + " " + d.Addr.String()
@@ -55,7 +56,8 @@ func (s *finder) failing(in Input) {
 	}
 }
 
-// whose says how many Envoys fail on an endpoint, if any report to this server.
+// describeFailingClients returns a phrase such as " from 12 Envoys" for the clients whose requests to an endpoint all
+// fail. It returns "" if none of them reports to this server.
 func (in *Input) whose(service string, endpoint netip.AddrPort) string {
 	if in.Failing != nil {
 		if n := in.Failing(service, endpoint); n > 0 {
@@ -65,7 +67,7 @@ func (in *Input) whose(service string, endpoint netip.AddrPort) string {
 	return ""
 }
 
-// whenOut returns what is done about d, if anything is.
+// ifEjected returns text if the outlier has been ejected, and "" otherwise.
 func whenOut(d registry.Outlier, done string) string {
 	if d.Ejected {
 		return done

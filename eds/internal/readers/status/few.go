@@ -6,10 +6,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// maxCaused is how many problems of one kind are named behind one cause.
+// maxListedPerCause is the number of problems of one kind that are listed individually under one cause.
 const maxCaused = 20
 
-// many says for each kind what those problems are that are counted, and what lists them.
+// overflowSummaries holds, for each kind, the text that follows "N more" when there are too many problems to list, and
+// the command that shows them all.
 var many = map[Kind]struct{ what, command string }{
 	Zone:      {"zones are down or cut off", "rollcall hosts"},
 	Machine:   {"machines have no endpoint that is up", "rollcall hosts"},
@@ -37,7 +38,7 @@ var many = map[Kind]struct{ what, command string }{
 	Clock:     {"EDS servers have clocks that are off", "rollcall status -o json"},
 }
 
-// group is the problems of one kind that have one cause, or none.
+// problemGroup identifies the problems that have the same kind and the same cause, which may be empty.
 type group struct{ kind, because string }
 
 func (g group) most() int {
@@ -47,8 +48,8 @@ func (g group) most() int {
 	return maxNamed
 }
 
-// few returns the first problems of each group, and for the others one that counts them. What those others cause is left out.
-// list has been arranged.
+// truncateProblems keeps the first few problems of each group and replaces the rest with one summary that counts them.
+// Problems caused by an omitted problem are omitted too. The list must already be in sortByCause order.
 func few(list []client.Finding) (named []client.Finding) {
 	var long []group
 	counted, unnamed := make(map[group]int), make(map[string]bool)
@@ -72,5 +73,5 @@ func few(list []client.Finding) (named []client.Finding) {
 	return named
 }
 
-// isRest reports whether f counts problems that are not named.
+// isOverflowSummary reports whether f is an "N more" summary made by truncateProblems.
 func isRest(f *client.Finding) bool { return f.Service == "" && f.Name == "" }

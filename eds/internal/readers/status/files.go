@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// files finds those that this server does not follow.
+// checkFiles reports changed files that this server could not reload.
 func (s *finder) files(changed []reload.Problem) {
 	for _, f := range changed {
 		s.problem(File, client.Finding{

@@ -14,17 +14,18 @@ import (
 )
 
 const (
-	behindAfter = 2 * time.Second        // a healthy client acknowledges within milliseconds
-	offsetMost  = 500 * time.Millisecond // between clocks
-	soon        = time.Hour              // before the end of an override
-	joining     = 5 * time.Second        // in which a member that has joined is asked whether it is what it says
-	maxAsked    = 1000                   // names in AskedOnly
-	maxNamed    = 5                      // findings of one kind that are named one by one; the others are counted
+	behindAfter = 2 * time.Second        // A healthy client acknowledges an update within milliseconds.
+	offsetMost  = 500 * time.Millisecond // Largest tolerated difference between two servers' clocks.
+	soon        = time.Hour              // An override gets a note this long before it expires.
+	joining     = 5 * time.Second        // Time allowed for verifying a new member's identity.
+	maxAsked    = 1000                   // Maximum number of names in Status.AskedOnly.
+	maxNamed    = 5                      // Further findings of the same kind are only counted.
 )
 
-// Of returns the status at one moment, but for who asks.
+// Evaluate returns this server's status at in.Now. The caller fills in Status.You.
 func Of(in Input) client.Status { return findAll(in).Status }
 
+// findAll runs every check, then orders the problems by root cause and links each note to the problem behind it.
 func findAll(in Input) finder {
 	s := finder{causes: causesOf(in.Snapshot)}
 	s.Server, s.Version = in.Server, in.Version
@@ -69,7 +70,7 @@ func findAll(in Input) finder {
 	return s
 }
 
-// itself finds what is wrong with this server.
+// checkSelf reports problems with this EDS server itself.
 func (s *finder) itself(in Input) {
 	if !s.Settled {
 		s.problem(Unsettled, client.Finding{
@@ -97,14 +98,16 @@ func (s *finder) problem(kind Kind, f client.Finding) {
 	s.Problems = append(s.Problems, f)
 }
 
-// note adds the n-th note of a kind, unless there are many of it: those are in the counts.
+// addNote adds the nth note of a kind, counting from 1. Notes beyond maxListedPerKind are dropped, because the totals
+// in the status cover them.
 func (s *finder) note(n int, kind Kind, f client.Finding) {
 	if f.Kind = string(kind); n <= maxNamed {
 		s.Notes = append(s.Notes, f)
 	}
 }
 
-// services finds services without endpoints.
+// checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. Such a service is
+// a problem if a client depends on it, and a note otherwise.
 func (s *finder) services(in Input, asked map[string]askers) {
 	missed, unused := 0, 0
 	for _, svc := range in.Snapshot.Services {
@@ -147,7 +150,8 @@ func (s *finder) services(in Input, asked map[string]askers) {
 	s.Services.Empty = missed + unused
 }
 
-// guards finds services of which the guard keeps endpoints in service.
+// checkGuards reports services whose guard is active. The guard keeps unresponsive endpoints in service when so many
+// fail at once that a network fault is the likelier explanation.
 func (s *finder) guards(in Input) {
 	for _, svc := range in.Snapshot.Services {
 		if svc.Guard == nil {
@@ -166,14 +170,15 @@ func (s *finder) guards(in Input) {
 	}
 }
 
-// routed reports whether an operator's route leads to a service.
+// isRouteTarget reports whether a route set by an operator sends traffic to the service.
 func routed(overrides []override.Override, service string) bool {
 	return slices.ContainsFunc(overrides, func(o override.Override) bool {
 		return slices.ContainsFunc(o.To, func(t override.Target) bool { return t.Service == service })
 	})
 }
 
-// empty says what is left of a service without an endpoint in service.
+// describeEmptyService describes a service that has no endpoint in service, including what happened to its last
+// endpoint.
 func empty(now time.Time, svc registry.Service, known int) string {
 	said := svc.Name + ": no endpoint in service"
 	if known > 0 {
@@ -186,13 +191,14 @@ func empty(now time.Time, svc registry.Service, known int) string {
 	switch svc.Last.State {
 	case registry.StateLeft:
 		return said + fmt.Sprintf(", the last, %s, left %s ago", svc.Last.Addr, since)
-	case registry.StateHealthy, registry.StateUnprobed: // an operator took it out
+	case registry.StateHealthy, registry.StateUnprobed:
+		// The endpoint works, so an operator must have taken it out.
 		return said + fmt.Sprintf(", last %s, out of service for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
 	}
 	return said + fmt.Sprintf(", last %s, down for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
 }
 
-// splits finds the groups that do not get the share that an operator gave them.
+// checkSplits reports traffic splits in which a group does not get the share that an operator configured.
 func (s *finder) splits(snap *registry.Snapshot) {
 	for _, svc := range snap.Services {
 		if said := svc.Split.Problem(); said != "" {
@@ -201,7 +207,7 @@ func (s *finder) splits(snap *registry.Snapshot) {
 	}
 }
 
-// refused finds the members that may have no endpoint, by the service that they name.
+// checkRejectedMembers reports, for each service, the members whose registration was rejected.
 func (s *finder) refused(now time.Time, refusals map[string]registry.Refusal) {
 	for _, name := range slices.Sorted(maps.Keys(refusals)) {
 		r := refusals[name]
@@ -216,7 +222,7 @@ func (s *finder) refused(now time.Time, refusals map[string]registry.Refusal) {
 	}
 }
 
-// conflicts finds the claims of routes that are not followed.
+// checkRouteConflicts reports routes that a service claims but was not granted.
 func (s *finder) conflicts(snap *registry.Snapshot) {
 	if snap.Routes == nil {
 		return
@@ -231,7 +237,8 @@ func (s *finder) conflicts(snap *registry.Snapshot) {
 	}
 }
 
-// askedOnly lists services that have no member, not even a refused one.
+// listUnknownServices fills in AskedOnly with the services that clients subscribe to but that have no members, not even
+// rejected ones.
 func (s *finder) askedOnly(snap *registry.Snapshot, asked map[string]askers, refusals map[string]registry.Refusal) {
 	for name := range asked {
 		name = sanitize.Shorten(name, ledger.MaxNode)

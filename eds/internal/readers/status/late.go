@@ -8,8 +8,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// late notes endpoints that are served since they answer, although their registration is not renewed: one note for each
-// machine whose agent is silent, then one for each program.
+// checkOverdueRenewals adds notes about endpoints that stay in service because they pass their health checks, although
+// their registrations are no longer renewed. It adds one note for each machine whose agent is unreachable, and then one
+// for each application that registered directly.
 func (s *finder) late(snap *registry.Snapshot) {
 	var (
 		programs []*fleet.Member

@@ -12,15 +12,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// casualty is an endpoint that went down without being asked to.
+// lostEndpoint is an endpoint that went down unexpectedly.
 type casualty struct {
 	service, cause string
 	addr           netip.AddrPort
 	since          time.Time
 }
 
-// lost notes the endpoints that went down within the last hour, which gossip remembers, and whose
-// address no other process has. Those of a service without any endpoint are with that service.
+// checkLostEndpoints adds notes about endpoints that went down within the last hour, which is how long gossip remembers
+// them, unless another process has taken over the address. Services with no endpoint in service are skipped, because
+// checkEmptyServices reports them.
 func (s *finder) lost(in Input) {
 	all := casualties(in)
 	slices.SortFunc(all, func(a, b casualty) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
@@ -63,7 +64,8 @@ func casualties(in Input) (all []casualty) {
 			continue
 		}
 		c := casualty{m.Service, "gossip has lost it", m.Endpoint.Addr, m.Since}
-		if e := find(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() { // it was down before gossip had lost it
+		// Health checks noticed the failure before gossip did.
+		if e := find(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() {
 			c.cause, c.since = whyDown(&svc, e), e.Since
 		}
 		all = append(all, c)
@@ -71,7 +73,8 @@ func casualties(in Input) (all []casualty) {
 	return all
 }
 
-// whyDown says what is wrong with e. That an operator would keep it out anyway is not that.
+// downReason explains why e is down. If an operator has also taken e out, it gives the failure rather than the
+// override.
 func whyDown(svc *registry.Service, e *registry.Endpoint) string {
 	if withheld(svc, e) {
 		return "it does not answer"

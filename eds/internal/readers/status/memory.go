@@ -11,36 +11,40 @@ import (
 )
 
 const (
-	together = time.Minute      // between endpoints that go at once
-	fresh    = 10 * time.Minute // a loss is a problem for so long, and a note from then on
-	noted    = time.Hour
+	together = time.Minute      // Endpoints that go down within this time count as one loss.
+	fresh    = 10 * time.Minute // A loss is a problem for this long, and then becomes a note.
+	// A loss is no longer shown after this long.
+	noted = time.Hour
 )
 
-// Memory knows who was in service a minute ago. It is fed with Snapshots, and has no clock; one goroutine owns it.
+// LossTracker compares successive Snapshots to find out which endpoints each service has lost. It has no clock of its
+// own, and is not safe for concurrent use.
 type Memory struct {
-	last *registry.Snapshot // that could be believed
+	last *registry.Snapshot // The latest Snapshot that was ready and not isolated.
 	seen Losses
 }
 
-// NewMemory returns a Memory that knows what services had lost before a restart. It owns past, which may be nil.
+// NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of past,
+// which may be nil.
 func NewMemory(past map[string]*Loss) Memory { return Memory{seen: Losses{Of: past}} }
 
-// Losses are what services have lost without an order, while nothing has taken its place.
+// Losses records the endpoints that services have lost unexpectedly and that have not been replaced.
 type Losses struct {
-	Began time.Time        // of the Memory: what went before is unknown
-	Of    map[string]*Loss // by service; neither it nor a Loss ever changes
+	Began time.Time        // When tracking began. Earlier losses are unknown.
+	Of    map[string]*Loss // Neither the map nor its values are ever modified.
 }
 
-// Loss is what a service has lost at once.
+// Loss describes the endpoints that one service lost at about the same time.
 type Loss struct {
-	Since  time.Time        `json:"Since"`  // when the first endpoint went
-	Before int              `json:"Before"` // in service until then, without those in Out
-	Gone   []netip.AddrPort `json:"Gone"`   // that have not returned
-	Out    []netip.AddrPort `json:"Out"`    // that were taken out since, and count again once they are back
-	Part   bool             `json:"Part"`   // a third or more went within a minute
+	Since  time.Time        `json:"Since"`  // When the first endpoint went down.
+	Before int              `json:"Before"` // Number of endpoints in service before the loss, excluding Out.
+	Gone   []netip.AddrPort `json:"Gone"`   // Lost endpoints that have not returned.
+	// Endpoints removed on purpose since the loss. They are added back to Before when they return.
+	Out  []netip.AddrPort `json:"Out"`
+	Part bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
 }
 
-// Departed returns the endpoints that s has lost and that it no longer shows, while nothing has taken their place.
+// Departed returns the lost endpoints of s that are no longer in s.Endpoints and have not been replaced.
 func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.Endpoint) {
 	lost := l.Of[s.Name]
 	if lost == nil || now.Sub(lost.Since) > noted {
@@ -54,12 +58,12 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 	return list
 }
 
-// See compares snap with the one before, and returns what is lost now.
+// Observe compares snap with the previous Snapshot and returns the current losses.
 func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
 	if !snap.Ready() || snap.Isolated {
 		return m.seen
 	}
-	lost := maps.Clone(m.seen.Of) // who reads the one before goes on
+	lost := maps.Clone(m.seen.Of) // Copy on write, because readers may still hold the previous map.
 	if m.last == nil {
 		m.last, m.seen.Began = new(registry.Snapshot), now
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
@@ -88,7 +92,8 @@ func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
 	return m.seen
 }
 
-// next returns l after endpoints that were in service have gone, or others have come; false once nothing is missing.
+// update returns the loss after the service's working endpoints changed from previous to those of current. The argument
+// known says whether l is an existing loss. The second result is false if no endpoint is missing any more.
 func (l Loss) next(now time.Time, known bool, were []*registry.Endpoint, is *registry.Service) (Loss, bool) {
 	serve := working(is)
 	var ordered []netip.AddrPort
@@ -115,7 +120,7 @@ func (l Loss) next(now time.Time, known bool, were []*registry.Endpoint, is *reg
 	return l, known && missing > 0
 }
 
-// working returns the endpoints of a service that are in service and answer, by address; s may be nil.
+// workingEndpoints returns the endpoints of s that are in service and not down, sorted by address. s may be nil.
 func working(s *registry.Service) (list []*registry.Endpoint) {
 	if s == nil {
 		return nil
@@ -136,8 +141,8 @@ func find(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
 	return sorted[i]
 }
 
-// askedOut reports whether e, which was in service, is out since an operator or its own process wants that, or another process
-// has its address.
+// wasRemovedOnPurpose reports whether e, which used to be in service, was removed by an operator, shut down normally,
+// or was replaced by another process at the same address.
 func askedOut(s *registry.Service, e *registry.Endpoint) bool {
 	if is := s.FindCurrent(e); is != nil {
 		return !is.IsDown() || withheld(s, is)

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 )
 
-// taken finds the services whose name in DNS another one has.
+// checkDNSCollisions reports services that are missing from DNS because another service's name differs only in case.
 func (s *finder) taken(taken []dns.Taken) {
 	for _, t := range taken {
 		s.problem(NameTaken, client.Finding{
@@ -18,7 +18,8 @@ func (s *finder) taken(taken []dns.Taken) {
 	}
 }
 
-// leftOut notes what else resolvers do not find.
+// checkDNSGaps adds notes about services that have no valid DNS name, and about DNS responses that cannot hold all
+// endpoints.
 func (s *finder) leftOut(gaps dns.Gaps) {
 	for i, name := range gaps.Unnamed {
 		s.note(i+1, NoName, client.Finding{

@@ -14,8 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// pins finds services of which an operator's list has no endpoint that answers, or keeps some in service that do not. Nothing
-// takes those out that are not probed.
+// checkPins reports pinned services whose endpoints are all down, or that keep down endpoints in service. A pin
+// replaces a service's endpoints with a fixed list from an operator, and listed endpoints without a health check are
+// never removed automatically.
 func (s *finder) pins(in Input) {
 	for i := range in.Snapshot.Services {
 		svc := &in.Snapshot.Services[i]
@@ -46,12 +47,13 @@ func (s *finder) pins(in Input) {
 	}
 }
 
-// nearlyAll is the share of failed requests from which endpoints count as gone that nothing checks: gossip forgets those that were.
+// unprobedFailureRatio is the share of failed requests at which pinned endpoints without a health check are presumed
+// down. Once gossip has forgotten their processes, failed requests are the only evidence left.
 const nearlyAll = 0.9
 
 func isChecked(e *registry.Endpoint) bool { return e.State != registry.StateUnprobed }
 
-// standby counts the endpoints that would serve if their service had no list.
+// countStandby counts the healthy endpoints that would get traffic if the service were not pinned.
 func standby(svc *registry.Service) (n int) {
 	for i, e := range svc.Endpoints {
 		first := i == 0 || svc.Endpoints[i-1].Addr != e.Addr
@@ -62,7 +64,7 @@ func standby(svc *registry.Service) (n int) {
 	return n
 }
 
-// reasonOf is why an override was made, for the middle of a sentence.
+// reasonSuffix returns the override's reason in parentheses after a space, or "" if it has no reason.
 func reasonOf(o *override.Override) string {
 	if o.Reason == "" {
 		return ""
@@ -70,7 +72,8 @@ func reasonOf(o *override.Override) string {
 	return " (" + sanitize.Clean(o.Reason) + ")"
 }
 
-// drains finds drains of endpoints with something in common that leave several services without any.
+// checkDrains reports drains by selector (a zone or a tag, for example) that leave several services with no endpoints,
+// and marks each drain as the cause of those services' problems.
 func (s *finder) drains(in Input, asked map[string]askers) {
 	left := make(map[*override.Override][]string)
 	for _, svc := range in.Snapshot.Services {
@@ -104,8 +107,8 @@ func (s *finder) drains(in Input, asked map[string]askers) {
 	}
 }
 
-// ramps finds groups of endpoints whose share was taken back by the EDS servers. It is a note once the group was
-// stopped, or has been dead for a while.
+// checkRamps reports ramps (gradual traffic shifts) that the EDS servers rolled back or paused automatically. A
+// rollback becomes a note once the new group's endpoints have been stopped, or have been dead for a while.
 func (s *finder) ramps(in Input) {
 	over := 0
 	for _, r := range in.Ramps {
@@ -146,8 +149,9 @@ func (s *finder) ramps(in Input) {
 	}
 }
 
-// parts finds services that have lost a third of their endpoints or more at once. A smaller part is a note, and so is one that
-// went a while ago, and all of it: clients may ask for the service, which is another problem.
+// checkLosses reports services that recently lost at least a third of their endpoints at once. A smaller or older loss
+// is a note. So is the loss of all endpoints, because checkEmptyServices reports that as a problem if clients depend on
+// the service.
 func (s *finder) parts(in Input) {
 	notes := 0
 	for _, svc := range in.Snapshot.Services {
@@ -173,15 +177,16 @@ func (s *finder) parts(in Input) {
 	}
 }
 
-// requests finds services of which many requests fail, as the clients of this server report.
+// checkErrorRates reports services with a high error rate, according to the load reports of this server's clients.
 func (s *finder) requests(in Input) {
 	s.Problems = append(s.Problems, failing(traffic(in), in.MaxFailed, s.causes)...)
 }
 
-// DefaultMaxFailed is the share of a service's requests that may fail, unless an operator gives another one.
+// DefaultMaxFailed is the default share of failed requests at which a service is reported as failing.
 const DefaultMaxFailed = 0.1
 
-// failing returns the services of which this share of the requests fails or more, the worst first.
+// findFailingServices returns a finding for each service in which at least the given share of requests fails. The
+// service with the most failures comes first.
 func failing(traffic map[string]loadstats.Requests, share float64, causes causes) (found []client.Finding) {
 	names := slices.Collect(maps.Keys(traffic))
 	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].Fail(share) })

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// ranks has the kinds of problems as they are listed: what several services have in common first, then what operators have
-// changed, services, single endpoints, clients, and EDS servers.
+// kindOrder is the order in which problems are listed: causes shared by several services, then operators' changes,
+// services, single endpoints, clients, and finally EDS servers.
 var ranks = []Kind{
 	Isolated, Zone, Machine, Version, Pinned, Drained, TakenBack, Split,
 	Empty, Guarded, Part, Failing, Refused, Conflict, NameTaken,
@@ -19,7 +19,7 @@ var ranks = []Kind{
 	Expired, Silent, Unsettled, Disagrees, Disk, File, Clock, Expiring, Unsent,
 }
 
-// rankOf returns the place of a kind; one of a later release comes last.
+// rankOf returns the position of a kind in kindOrder. Unknown kinds, which come from newer releases, sort last.
 func rankOf(kind Kind) int {
 	if i := slices.Index(ranks, kind); i >= 0 {
 		return i
@@ -27,24 +27,26 @@ func rankOf(kind Kind) int {
 	return len(ranks)
 }
 
-// effects are the kinds of problems that another one of the same service causes, with those kinds, the first of which counts.
+// causedByKinds maps a kind of problem to the kinds that can cause it within the same service. The first one present is
+// taken as the cause.
 var effects = map[Kind][]Kind{
 	Empty:   {Pinned},
 	Part:    {Pinned, Guarded, Lying},
 	Failing: {Pinned, Empty, Guarded, Part, Lying, Partition, Split},
 }
 
-// whole are the kinds of notes about a part of what another finding about the same service says, with the kinds of those.
+// coveredByKinds maps a kind of note to the kinds of broader findings that already cover it within the same service.
 var whole = map[Kind][]Kind{Part: {Empty}, Lost: {Part, Empty}, Unused: {Part}}
 
-// key names a finding in Finding.Because.
+// findingKey returns the string by which Finding.Because refers to a finding.
 func key(kind, service, name string) string {
 	return strings.Join(slices.DeleteFunc([]string{kind, service, name}, func(s string) bool { return s == "" }), " ")
 }
 
 func keyOf(f *client.Finding) string { return key(f.Kind, f.Service, f.Name) }
 
-// problems are findings with what has put them together: a client.Finding or a client.Seen.
+// problemList orders problems by root cause. T is client.Finding for one server's problems, or client.Seen for the
+// merged problems of all servers.
 type problems[T any] struct {
 	list []T
 	of   func(*T) *client.Finding
@@ -52,7 +54,8 @@ type problems[T any] struct {
 
 func (p problems[T]) at(i int) *client.Finding { return p.of(&p.list[i]) }
 
-// arrange says of each problem which other one causes it, and puts it behind that.
+// sortByCause sets each problem's Because to its root cause, and returns the problems ordered so that each root cause
+// is followed by its effects.
 func (p problems[T]) arrange() []T {
 	causes := p.causes()
 	rank := func(i int) int { return rankOf(Kind(p.at(i).Kind)) }
@@ -77,9 +80,10 @@ func (p problems[T]) arrange() []T {
 	return arranged
 }
 
-// explain says of each note which problem, or other note, is behind it. p has been arranged.
+// linkNotes sets each note's Because to the problem or note that is its root cause. p must already be in sortByCause
+// order.
 func (p problems[T]) explain(notes []T) {
-	causes := make(map[string]string) // of problems, by key
+	causes := make(map[string]string) // Maps a finding's key to the key of its root cause.
 	for i := range p.list {
 		f := p.at(i)
 		causes[keyOf(f)] = cmp.Or(f.Because, keyOf(f))
@@ -102,7 +106,7 @@ func (p problems[T]) explain(notes []T) {
 	}
 }
 
-// causes returns for each problem the place of the one that is behind it in the end: its own if none is.
+// rootCauses returns, for each problem, the index of its root cause. A problem without a cause is its own root.
 func (p problems[T]) causes() []int {
 	byKey, ofService := make(map[string]int, len(p.list)), make(map[[2]string]int, len(p.list))
 	for i := range p.list {

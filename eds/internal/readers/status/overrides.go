@@ -11,11 +11,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
+// checkOverrides counts the active overrides (operators' instructions, such as drains and pins), and adds notes about
+// those that expire soon or never.
 func (s *finder) overrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
 	for _, o := range in.Overrides {
 		switch end := o.EndsAt(in.Now); {
-		case end.IsZero() && o.Declared(): // a file has it
+		case end.IsZero() && o.Declared(): // Overrides declared in a file are meant to be permanent.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
 			end := "has no end"
@@ -42,7 +44,7 @@ func (s *finder) overrides(in Input) {
 	}
 }
 
-// beside is what an override is about beside its service.
+// overrideTarget returns the route, selector or endpoint that an override applies to.
 func beside(o override.Override) string {
 	switch o.Kind() {
 	case override.OfRoute:

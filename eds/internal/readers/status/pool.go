@@ -15,24 +15,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Report is what one EDS server sees, as the others need it for the verdict on the pool.
+// Report is one EDS server's view of the fleet. Servers exchange reports, and MergeReports combines them into a
+// fleet-wide verdict.
 type Report struct {
 	client.Status
-	Gossips  string                        `json:"gossips,omitempty"`  // where it does
-	Requests float64                       `json:"requests,omitempty"` // of its clients that ended each second
-	Traffic  map[string]loadstats.Requests `json:"traffic,omitempty"`  // of its clients within the last 5 to 10 seconds, by service
-	Envoys   []uint32                      `json:"envoys,omitempty"`   // its clients, by what tells them apart from those of other servers
-	Asked    []string                      `json:"asked,omitempty"`    // services that its clients ask for, sorted
-	AskedAll bool                          `json:"asked_all,omitempty"`
+	Gossips string `json:"gossips,omitempty"` // The server's gossip address.
+	// Requests completed per second by the server's clients.
+	Requests float64 `json:"requests,omitempty"`
+	// Its clients' requests in the last 5 to 10 seconds, by service.
+	Traffic map[string]loadstats.Requests `json:"traffic,omitempty"`
+	// A hash of each client's node ID and IP address, used to deduplicate clients across servers.
+	Envoys []uint32 `json:"envoys,omitempty"`
+	// Sorted names of the services that its clients subscribe to.
+	Asked []string `json:"asked,omitempty"`
+	// Whether any of its clients subscribes to all services.
+	AskedAll bool `json:"asked_all,omitempty"`
 
-	// Of the server that answers alone.
+	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now       time.Time
-	maxFailed float64  // see Input
-	served    []string // services with an endpoint in service
+	maxFailed float64  // Copied from Input.MaxFailed.
+	served    []string // Services that have an endpoint in service.
 	causes    causes
 }
 
-// ReportOf returns what this server tells others.
+// ReportOf returns the report that this server sends to its peers.
 func ReportOf(in Input) Report {
 	found := findAll(in)
 	r := Report{Status: found.Status, Gossips: in.Gossips, Traffic: traffic(in), now: in.Now, maxFailed: in.MaxFailed, causes: found.causes}
@@ -61,20 +67,23 @@ func traffic(in Input) map[string]loadstats.Requests {
 	return all
 }
 
-// starting is how long a server may take to know the fleet, beside another one that does.
+// startupGracePeriod is how long a new server may take to discover the fleet before that is a problem, provided that
+// another server has already settled.
 const starting = 15 * time.Second
 
-// Together makes one verdict of what the servers of a pool see, the one that answers first. unheard are those that did not
-// answer.
+// MergeReports combines the reports of all EDS servers into one verdict. reports[0] must be the local server's report,
+// and unreachable lists the servers that did not respond.
 func Together(reports []Report, unheard []client.Server) client.Verdict {
 	own, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unheard}
-	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Server.ID, b.Server.ID) }) // each server says the same
+	// A fixed order makes every server give the same verdict.
+	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Server.ID, b.Server.ID) })
 	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !own.Settled {
 		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services, reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
 	}
 	fail := ofClients(&v, reports, own)
 	found, notes := findings(reports, own.now)
-	found.list = slices.DeleteFunc(found.list, func(s client.Seen) bool { return s.Kind == string(Failing) }) // by clients of one server alone
+	// These cover one server's clients only, so the fleet-wide results replace them.
+	found.list = slices.DeleteFunc(found.list, func(s client.Seen) bool { return s.Kind == string(Failing) })
 	found.list = append(found.list, fail...)
 	for _, s := range unheard {
 		found.unheard(s, own.Server.ID)
@@ -90,7 +99,8 @@ func Together(reports []Report, unheard []client.Server) client.Verdict {
 	v.Status.Problems, v.Status.Notes = nil, nil
 	v.Problems = problems[client.Seen]{found.list, findingOf}.arrange()
 	problems[client.Seen]{v.Problems, findingOf}.explain(notes.list)
-	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool { // a problem for another server
+	// Drop notes that another server reports as problems.
+	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool {
 		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool {
 			return p.Service == n.Service && (n.Kind == string(Unused) || n.Kind == p.Kind && n.Name == p.Name)
 		})
@@ -101,11 +111,12 @@ func Together(reports []Report, unheard []client.Server) client.Verdict {
 	return v
 }
 
-// ofClients puts into v what the clients of all servers are, ask for and report, and returns the services that fail many of
-// their requests.
+// mergeClientStats fills in v with the client counts, subscriptions and request totals of all servers. It returns a
+// finding for each service whose fleet-wide error rate is too high.
 func ofClients(v *client.Verdict, reports []Report, own Report) (fail []client.Seen) {
 	v.Clients, v.AskedOnly = client.Followers{}, nil
-	sum, by := make(map[string]loadstats.Requests), make(map[string][]string) // by service: requests, and who reports some that failed
+	// Request totals, and the servers that saw failures, by service.
+	sum, by := make(map[string]loadstats.Requests), make(map[string][]string)
 	for _, r := range reports {
 		v.Clients.Behind += r.Clients.Behind
 		v.Clients.Refusing += r.Clients.Refusing
@@ -127,7 +138,8 @@ func ofClients(v *client.Verdict, reports []Report, own Report) (fail []client.S
 	return fail
 }
 
-// findings puts together what the servers have found. One that does not know the fleet yet says that alone, unless none does.
+// mergeFindings merges the problems and notes of all servers. A server that is still discovering the fleet contributes
+// only that fact, unless no server has settled yet.
 func findings(reports []Report, now time.Time) (found, notes pile) {
 	gossips, settled := make(map[string]string, len(reports)), false
 	for _, r := range reports {
@@ -144,7 +156,7 @@ func findings(reports []Report, now time.Time) (found, notes pile) {
 			switch {
 			case f.Kind != string(Unsettled):
 			case now.Sub(f.Since) < starting:
-				notes.add(r, []client.Finding{f}) // clients have another server until then
+				notes.add(r, []client.Finding{f}) // Clients can use another server in the meantime.
 			default:
 				found.add(r, []client.Finding{f})
 			}
@@ -153,7 +165,8 @@ func findings(reports []Report, now time.Time) (found, notes pile) {
 	return found, notes
 }
 
-// direct has the commands about what servers know for themselves ask those that see it.
+// targetCommands adds --at to a problem's suggested commands where necessary. Clients and guards are local to each
+// server, so the commands must go to the servers that see the problem.
 func direct(p *client.Seen, asked string) {
 	switch Kind(p.Kind) {
 	case Refusing, Behind, Denied:
@@ -175,12 +188,12 @@ func direct(p *client.Seen, asked string) {
 	}
 }
 
-// connected counts the clients of all servers. Without ADS an Envoy has a stream for each service, and these may be at several
-// servers: it counts once.
+// countClients counts the clients of all servers. An Envoy without ADS opens one stream per service, possibly to
+// different servers, and is counted only once.
 func connected(reports []Report) (n int) {
 	most := make(map[uint32]int)
 	for _, r := range reports {
-		if len(r.Envoys) == 0 { // or it is of an earlier release
+		if len(r.Envoys) == 0 { // The server has no clients, or is an older release that sends only a count.
 			n += r.Clients.Connected
 		}
 		here := make(map[uint32]int)
@@ -197,7 +210,7 @@ func connected(reports []Report) (n int) {
 
 func findingOf(s *client.Seen) *client.Finding { return &s.Finding }
 
-// shareOf returns the share of all requests that failed; nil without any.
+// failureRatio returns the share of all requests that failed, or nil if there were no requests.
 func shareOf(traffic map[string]loadstats.Requests) *float64 {
 	var all loadstats.Requests
 	for _, n := range traffic {
@@ -209,8 +222,9 @@ func shareOf(traffic map[string]loadstats.Requests) *float64 {
 	return new(float64(all.Failed) / float64(all.Done))
 }
 
-// unasked returns services that are in service and that no client asks for, while clients ask for others. An EDS server of an
-// earlier release does not say what its clients ask for.
+// findUnrequestedServices returns up to maxListedPerKind served services that no client subscribes to. It returns nil
+// if there are no subscriptions at all, or if a server is an older release that does not report its clients'
+// subscriptions.
 func unasked(served []string, reports []Report) (names []string) {
 	asked := make(map[string]bool)
 	for _, r := range reports {
@@ -232,19 +246,21 @@ func unasked(served []string, reports []Report) (names []string) {
 	return names
 }
 
-// pile has the findings of several servers, each once.
+// findingSet collects the findings of several servers and merges duplicates.
 type pile struct {
 	list    []client.Seen
-	gossips map[string]string // where servers do, by id
+	gossips map[string]string // Gossip addresses by server ID.
 }
 
-// asking is how the text of an Empty ends.
+// subscriberSuffix matches the end of the text of a KindEmpty finding. Servers of different releases match each other's
+// texts, so this wording must not change.
 var asking = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 
-// own are the kinds of problems that a server has itself: another one may have the same.
+// perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
+// servers can have the same problem independently.
 var own = []Kind{Unsettled, Isolated, Disk, File, Expired, Expiring, Unsent}
 
-// add adds what a server has found.
+// add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.
 func (p *pile) add(r Report, found []client.Finding) {
 	for _, f := range found {
 		switch kind := Kind(f.Kind); {
@@ -255,16 +271,16 @@ func (p *pile) add(r Report, found []client.Finding) {
 			f.Text = "EDS server " + r.Gossips + ": " + f.Text
 		case kind == Silent:
 			f.Text = silent(f.Name)
-		case kind == Empty: // those of several servers
+		case kind == Empty: // Each server counts only its own clients, so drop the number.
 			f.Text = asking.ReplaceAllString(f.Text, "; Envoys ask for it")
 		case kind == Unused:
 			f.Text = strings.Replace(f.Text, " of this server", "", 1)
 		}
 		if i := slices.IndexFunc(p.list, func(s client.Seen) bool { return alike(s.Finding, f) || p.mutual(s, r, f) }); i >= 0 {
 			known := &p.list[i]
-			because := cmp.Or(known.Because, f.Because) // one server may know the cause before the other
+			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
 			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) {
-				known.Finding = f // the other one has started later
+				known.Finding = f // Keep the earliest time. The other server may have started later.
 			}
 			known.Because = because
 			continue
@@ -273,12 +289,13 @@ func (p *pile) add(r Report, found []client.Finding) {
 	}
 }
 
-// mutual reports whether s is what another server says of r, and f what r says of that one: they differ from each other.
+// isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
+// another server says about r, and f is what r says about that server.
 func (p *pile) mutual(s client.Seen, r Report, f client.Finding) bool {
 	return (f.Kind == string(Disagrees) || f.Kind == string(Clock)) && s.Kind == f.Kind && s.Name == r.Gossips && p.gossips[s.SeenBy[0]] == f.Name
 }
 
-// unheard adds a server that did not answer, unless it is known to be silent.
+// addUnreachable adds a problem for a server that did not send its report, unless the set already has one.
 func (p *pile) unheard(server client.Server, by string) {
 	f := client.Finding{
 		Kind:    string(Silent),
@@ -295,7 +312,8 @@ func silent(address string) string {
 	return "EDS server " + address + " does not answer: it is down or cut off"
 }
 
-// alike reports whether two findings are about the same. Those of earlier releases have no name: their text has it.
+// isSameFinding reports whether two findings are about the same thing. Findings from older releases have no Name, so
+// their text is searched for it.
 func alike(a, b client.Finding) bool {
 	if isRest(&a) && isRest(&b) && a.Because != b.Because {
 		return false

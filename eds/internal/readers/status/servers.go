@@ -9,6 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
+// checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
+// clock skew.
 func (s *finder) servers(snap *registry.Snapshot, servers []Server) {
 	for _, o := range servers {
 		s.Servers = append(s.Servers, client.Peer{

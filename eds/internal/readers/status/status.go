@@ -1,6 +1,9 @@
-// Package status says what an operator should look at first: from a Snapshot, the overrides, the
-// xds clients and the other EDS servers to problems, notes and counts. It is pure: no clock, no
-// I/O.
+// Package status works out what an operator should look at first. It turns a Snapshot, the overrides, the xDS clients
+// and the state of the other EDS servers into problems, notes and counts, and groups the problems by root cause. A
+// problem needs attention now, while a note is only informational.
+//
+// The HTTP API calls this package for `rollcall status` and the console, and the notifier calls it for alerts. It has
+// no clock and does no I/O.
 package status
 
 import (
@@ -20,111 +23,121 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// Input is what a Status is made of.
+// Input is everything that Evaluate needs to know about this server and the fleet.
 type Input struct {
 	Now       time.Time
-	Server    client.Server // this one
-	Gossips   string        // where it does
-	Version   string        // of the program
-	Started   time.Time     // when this server did
+	Server    client.Server // The local EDS server.
+	Gossips   string        // The local server's gossip address.
+	Version   string        // The version of rollcall.
+	Started   time.Time     // When the local server started.
 	Snapshot  *registry.Snapshot
-	Overrides []override.Override // in force
+	Overrides []override.Override // The active overrides.
 	Envoys    []ledger.Envoy
 	Servers   []Server
-	Near      zoneaware.Scope                                   // which endpoints clients prefer
-	Unwritten bool                                              // the last write to this server's disk failed
-	Files     []reload.Problem                                  // that have changed and cannot be used
-	DNS       dns.Gaps                                          // what it leaves out
-	Shown     []Certificate                                     // by this server's ports
-	CA        Succession                                        // of the fleet's own one
-	Revoking  bool                                              // members still send with a gossip key that a revoked machine has
-	Edges     []certreports.Problem                             // of the certificates that Envoys show
-	Unsent    string                                            // why the last notification could not be sent; "": it was
-	Failing   func(service string, endpoint netip.AddrPort) int // how many clients fail with all requests to it; nil: unknown
-	Traffic   map[string]loadstats.Traffic                      // what clients report, by service
-	MaxFailed float64                                           // the share of a service's requests that may fail; 0: any
-	Losses    Losses                                            // as a Memory has them
-	Ramps     []override.Ramp                                   // in force
-	Unready   []UnreadyProgram                                  // that have asked this server to register them
-	Every     bool                                              // name each problem, however many there are of a kind
+	Near      zoneaware.Scope // The default scope of zone-aware routing.
+	// Whether the last write to the data directory failed.
+	Unwritten bool
+	Files     []reload.Problem // Changed files that could not be reloaded.
+	DNS       dns.Gaps         // Services and records that DNS omits.
+	// The certificates that this server's ports present.
+	Shown []Certificate
+	CA    Succession // The pending rotation of the fleet's built-in CA.
+	// Whether members still use a gossip key that a revoked machine has.
+	Revoking bool
+	// Problems with the certificates that Envoys present to callers.
+	Edges []certreports.Problem
+	// Why the last notification could not be sent. Empty if it was sent.
+	Unsent string
+	// FailingClients counts the clients whose requests to an endpoint all fail. It may be nil.
+	Failing func(service string, endpoint netip.AddrPort) int
+	Traffic map[string]loadstats.Traffic // The clients' load reports, by service.
+	// The share of failed requests that makes a service a problem. Zero disables the check.
+	MaxFailed float64
+	Losses    Losses          // The latest result of LossTracker.Observe.
+	Ramps     []override.Ramp // The active ramps.
+	// Endpoints that tried to register but fail their health check.
+	Unready []UnreadyProgram
+	// ListAll lists every problem instead of summarizing long lists.
+	Every bool
 }
 
-// Server is another EDS server of the pool, as it answered last.
+// Server is the last known state of another EDS server.
 type Server struct {
 	ID      uuid.UUID
-	Address string        // where it gossips
-	API     string        // where programs reach its API; "" where they cannot
-	Reached bool          // it answered
-	Agrees  bool          // it makes the same assignments
-	Earlier bool          // of a release that knows no programs that register by a request
-	Offset  time.Duration // of its clock to this server's
+	Address string        // Its gossip address.
+	API     string        // The address of its HTTP API. Empty if other machines cannot reach it.
+	Reached bool          // Whether it responds.
+	Agrees  bool          // Whether it serves the same endpoints as this server.
+	Earlier bool          // Whether it runs a release that predates HTTP registration.
+	Offset  time.Duration // How far its clock is ahead of this server's.
 }
 
-// Certificate is what clients of a port see.
+// Certificate describes a TLS certificate that one of this server's ports presents.
 type Certificate struct {
-	Flag, File  string // the flag names the file
+	Flag, File  string // The flag that configures the certificate, and the file that it points to.
 	From, Until time.Time
 }
 
-// Succession says when the fleet's CA ends, and from when on its successor signs. It is zero while there is none.
+// CARotation says when the fleet's CA expires and when its successor starts signing. It is zero if there is no
+// successor yet.
 type Succession struct{ Ends, Next time.Time }
 
-// Kind is that of a client.Finding.
+// Kind is the value of client.Finding.Kind. The strings are part of the API.
 type Kind string
 
-// The kinds of problems.
+// Kinds of problems.
 const (
-	Unsettled Kind = "unsettled"  // this server does not know the whole fleet yet
-	Isolated  Kind = "isolated"   // no endpoint answers this server
-	Disk      Kind = "disk"       // this server cannot write
-	File      Kind = "file"       // this server does not follow a file that has changed
-	Expired   Kind = "expired"    // no client can connect: a certificate of this server has ended
-	Empty     Kind = "empty"      // clients ask for a service without an endpoint in service
-	Guarded   Kind = "guard"      // endpoints are kept in service though they do not answer
-	Lying     Kind = "lying"      // an endpoint passes its health check, and fails every request
-	Partition Kind = "partition"  // an endpoint fails the requests of one zone alone
-	Split     Kind = "split"      // a group does not get its share of a service's requests
-	Refused   Kind = "refused"    // members may have no endpoint
-	Conflict  Kind = "conflict"   // a service does not get a route that it claims
-	Behind    Kind = "behind"     // a client does not acknowledge
-	Refusing  Kind = "refusing"   // a client refuses what it is sent
-	Denied    Kind = "denied"     // a client asks for services that it may not have
-	HTTPS     Kind = "https"      // an Envoy lacks a certificate for its callers, or has one that ends
-	Silent    Kind = "silent"     // an EDS server does not answer this one
-	Disagrees Kind = "disagrees"  // an EDS server makes other assignments
-	Clock     Kind = "clock"      // the clocks of two EDS servers differ
-	Expiring  Kind = "expiring"   // a certificate of this server ends soon
-	Unsent    Kind = "unsent"     // no notification of problems arrives
-	NameTaken Kind = "name_taken" // a service is not in DNS, where another one has its name
+	Unsettled Kind = "unsettled"  // This server is still discovering the fleet.
+	Isolated  Kind = "isolated"   // This server cannot reach any endpoint.
+	Disk      Kind = "disk"       // This server cannot write to its disk.
+	File      Kind = "file"       // This server cannot reload a changed file.
+	Expired   Kind = "expired"    // A certificate of this server has expired.
+	Empty     Kind = "empty"      // Clients subscribe to a service with no endpoint in service.
+	Guarded   Kind = "guard"      // The guard keeps unresponsive endpoints in service.
+	Lying     Kind = "lying"      // An endpoint passes its health check but fails every request.
+	Partition Kind = "partition"  // An endpoint fails requests from one zone only.
+	Split     Kind = "split"      // A group does not get its configured share of traffic.
+	Refused   Kind = "refused"    // Members' registrations were rejected.
+	Conflict  Kind = "conflict"   // A service was not granted a route that it claims.
+	Behind    Kind = "behind"     // A client has not acknowledged an update.
+	Refusing  Kind = "refusing"   // A client rejected an update.
+	Denied    Kind = "denied"     // A client subscribes to services that it may not read.
+	HTTPS     Kind = "https"      // An Envoy's certificate for callers is missing or expiring.
+	Silent    Kind = "silent"     // Another EDS server does not respond.
+	Disagrees Kind = "disagrees"  // Another EDS server serves different endpoints.
+	Clock     Kind = "clock"      // The clocks of two EDS servers differ.
+	Expiring  Kind = "expiring"   // A certificate of this server expires soon.
+	Unsent    Kind = "unsent"     // Notifications cannot be delivered.
+	NameTaken Kind = "name_taken" // A service's DNS name collides with another service's.
 
-	Zone      Kind = "zone"    // all endpoints of a zone are down
-	Machine   Kind = "machine" // all endpoints of a machine are down
-	Version   Kind = "version" // all endpoints of a service that have one version are down
-	Pinned    Kind = "pin"     // no endpoint of an operator's list answers
-	Drained   Kind = "drain"   // an operator's drain leaves several services without endpoints
-	TakenBack Kind = "ramp"    // a group of endpoints has lost its share of the requests, since something was wrong
-	Part      Kind = "part"    // a service has lost a third of its endpoints or more at once
-	Failing   Kind = "failing" // many requests to a service fail
+	Zone      Kind = "zone"    // All endpoints in a zone are down.
+	Machine   Kind = "machine" // All endpoints on a machine are down.
+	Version   Kind = "version" // All endpoints of one version of a service are down.
+	Pinned    Kind = "pin"     // A service is pinned to endpoints that are down.
+	Drained   Kind = "drain"   // An operator's drain leaves several services without endpoints.
+	TakenBack Kind = "ramp"    // A ramp was rolled back or paused automatically.
+	Part      Kind = "part"    // A service lost at least a third of its endpoints at once.
+	Failing   Kind = "failing" // A service has a high error rate.
 )
 
-// The kinds of notes, which are no problems.
+// Kinds of notes, which are informational.
 const (
-	Lost       Kind = "lost"        // an endpoint that went down, of a service that has others
-	Unused     Kind = "unused"      // a service without an endpoint in service, for which no client asks, or none by name once all have left it
-	LeavesZone Kind = "leaves_zone" // a zone has too few endpoints of a service for its clients
-	NoZone     Kind = "no_zone"     // clients run in a zone of which no endpoint is known
-	NoName     Kind = "no_name"     // a service cannot have a name in DNS
-	DNSCut     Kind = "dns_cut"     // a service has more endpoints than a DNS message has room for
-	Late       Kind = "late"        // a program does not renew its registration
-	Unready    Kind = "unready"     // a program asks to be registered, and fails its health check
-	EndsSoon   Kind = "ends_soon"   // an override
-	WithoutEnd Kind = "without_end" // an override
-	CAEnds     Kind = "ca_ends"     // the fleet's own CA ends within a year
-	Revoking   Kind = "revoking"    // a revoked machine still has the gossip key
-	Unasked    Kind = "unasked"     // a service in service for which no client asks, while they ask for others
+	Lost       Kind = "lost"        // An endpoint went down, but its service has others.
+	Unused     Kind = "unused"      // A service has no endpoint in service, but no client depends on it.
+	LeavesZone Kind = "leaves_zone" // A zone has too few endpoints for its own clients.
+	NoZone     Kind = "no_zone"     // Clients run in a zone that has no endpoints.
+	NoName     Kind = "no_name"     // A service's name is not valid in DNS.
+	DNSCut     Kind = "dns_cut"     // A service's endpoints do not fit in one DNS message.
+	Late       Kind = "late"        // A registration is no longer being renewed.
+	Unready    Kind = "unready"     // An endpoint tries to register but fails its health check.
+	EndsSoon   Kind = "ends_soon"   // An override expires soon.
+	WithoutEnd Kind = "without_end" // An override has no expiry.
+	CAEnds     Kind = "ca_ends"     // The fleet's built-in CA expires within a year.
+	Revoking   Kind = "revoking"    // A revoked machine still has the gossip key.
+	Unasked    Kind = "unasked"     // A service is served, but clients subscribe only to others.
 )
 
-// finder puts together what an operator should know, as the API answers it, but for who asks.
+// statusBuilder accumulates a client.Status. Each of its check methods looks for one family of problems or notes.
 type finder struct {
 	client.Status
 	causes causes

@@ -9,21 +9,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// UnreadyProgram asks to be registered, and fails its health check.
+// UnreadyEndpoint is an endpoint that tries to register over HTTP but fails its first health check.
 type UnreadyProgram struct {
 	Service     string
 	Addr        netip.AddrPort
 	Failure     string
-	Since, Last time.Time // its first request, and its last
+	Since, Last time.Time // The times of its first and latest registration attempts.
 }
 
-// Words says why it is not registered.
+// Describe explains why the endpoint is not registered.
 func (p UnreadyProgram) Words(now time.Time) string {
 	return fmt.Sprintf("%s %s is not registered until a PUT finds its health check passing; at the last one, %s ago: %s",
 		p.Service, p.Addr, round(now.Sub(p.Last)), sanitize.Clean(p.Failure))
 }
 
-// unready notes programs that no list has, since they have never passed their health check.
+// checkUnready adds notes about endpoints that have never passed their health check, because they appear in no other
+// listing.
 func (s *finder) unready(now time.Time, programs []UnreadyProgram) {
 	for i, p := range programs {
 		s.note(1+i, Unready, client.Finding{

@@ -6,6 +6,7 @@ import (
 	"time"
 )
 
+// countNoun returns n and the noun, with an "s" added unless n is 1.
 func count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -13,6 +14,7 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+// countPhrase returns n followed by the singular or plural phrase.
 func verb(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -20,7 +22,7 @@ func verb(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// round leaves out of a duration what a person does not read.
+// roundDuration rounds d to a precision that is useful to a human reader.
 func round(d time.Duration) time.Duration {
 	switch {
 	case d < time.Second:
@@ -32,7 +34,8 @@ func round(d time.Duration) time.Duration {
 	}
 }
 
-// quoted is a service's name as a shell takes it: members choose their names.
+// shellQuote makes a service name safe to paste into a shell command. Members choose their own service names, so the
+// names are untrusted.
 func quoted(name string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)

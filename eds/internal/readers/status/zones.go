@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// zones finds the requests that leave the zone of their client, and clients whose zone no endpoint
-// has.
+// checkZones adds notes about zone-aware routing: services whose traffic has to leave the client's zone, and clients in
+// a zone that has no endpoints at all.
 func (s *finder) zones(in Input) {
 	clients := make(map[fleet.Locality]int)
-	asked := make(map[string]map[fleet.Locality]bool) // by service
+	asked := make(map[string]map[fleet.Locality]bool) // The zones of the subscribed clients, by service.
 	for _, e := range in.Envoys {
 		if e.Locality == (fleet.Locality{}) {
 			continue
