@@ -90,9 +90,9 @@ func (ac accessControl) certificates() (list []status.Certificate) {
 }
 
 // caSuccession returns the expiry and planned replacement of the fleet's own CA, if it has one.
-func (ac accessControl) caSuccession(now time.Time) (s status.Succession) {
+func (ac accessControl) caSuccession(now time.Time) (s status.CARotation) {
 	if ac.verifier != nil {
-		s.Ends, s.Next = ac.verifier.Authority.Succession(now)
+		s.Expires, s.NextSignsFrom = ac.verifier.Authority.Succession(now)
 	}
 	return s
 }

@@ -33,9 +33,9 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 			last[c.Flag], loggedAt[c.Flag] = next, now
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.Until.UTC().Format(time.RFC3339))
 			switch next.kind {
-			case status.Expired:
+			case status.KindCertExpired:
 				logger.Warn("certificate of this server has expired, and clients cannot connect: replace the certificate file")
-			case status.Expiring:
+			case status.KindCertExpiring:
 				logger.Warn("certificate of this server expires soon: replace the certificate file")
 			}
 		}

@@ -48,7 +48,7 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 		}
 		return kinds
 	}
-	if kinds := found(); len(kinds) != 1 || kinds[0] != status.Expired {
+	if kinds := found(); len(kinds) != 1 || kinds[0] != status.KindCertExpired {
 		t.Errorf("with a certificate that has ended it finds %v", kinds)
 	}
 	issue(time.Hour)

@@ -27,7 +27,7 @@ func problems(t *testing.T, s *server) []client.Finding {
 	if err := json.NewDecoder(resp.Body).Decode(&is); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(is.Problems, func(p client.Finding) bool { return p.Kind == string(status.Unsettled) })
+	return slices.DeleteFunc(is.Problems, func(p client.Finding) bool { return p.Kind == string(status.KindUnsettled) })
 }
 
 func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
@@ -63,7 +63,9 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 	}
 	found := await(len(files))
 	for path := range files {
-		if !slices.ContainsFunc(found, func(p client.Finding) bool { return p.Kind == string(status.File) && strings.Contains(p.Text, path) }) {
+		if !slices.ContainsFunc(found, func(p client.Finding) bool {
+			return p.Kind == string(status.KindFile) && strings.Contains(p.Text, path)
+		}) {
 			t.Errorf("%s is not named in %v", path, found)
 		}
 	}

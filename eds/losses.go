@@ -17,7 +17,7 @@ import (
 type lossTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.Losses]
-	memory  status.Memory // Owned by run.
+	memory  status.LossTracker // Owned by run.
 	store   *checkpoint.Kept[*status.Loss]
 }
 
@@ -27,7 +27,7 @@ func openLossTracker(opts Options, db database.Transactor, onUnreadable func(kin
 	if err != nil {
 		return nil, err
 	}
-	l := &lossTracker{latest: latest.New[*registry.Snapshot](), memory: status.NewMemory(prior), store: store}
+	l := &lossTracker{latest: latest.New[*registry.Snapshot](), memory: status.NewLossTracker(prior), store: store}
 	l.current.Store(new(status.Losses))
 	return l, nil
 }
@@ -44,9 +44,9 @@ func (l *lossTracker) run(ctx context.Context) {
 			return
 		case snap := <-l.latest:
 			// A zero time means that the fleet is not known yet.
-			if losses := l.memory.See(time.Now(), snap); !losses.Began.IsZero() {
+			if losses := l.memory.Observe(time.Now(), snap); !losses.TrackedSince.IsZero() {
 				l.current.Store(&losses)
-				l.store.Update(losses.Of)
+				l.store.Update(losses.ByService)
 			}
 		}
 	}

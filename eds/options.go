@@ -260,7 +260,7 @@ func (o Options) CheckFiles() error {
 	o = o.withDefaults()
 	access, err := o.Access.load(&reload.Follower{Strict: true}, nil)
 	for _, c := range access.certificates() {
-		if c.Kind(time.Now()) == status.Expired {
+		if c.Kind(time.Now()) == status.KindCertExpired {
 			err = errors.Join(err, fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate", c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))
 		}
 	}

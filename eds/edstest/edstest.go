@@ -91,7 +91,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Edges: new(certreports.Table), Registered: lifecycle.New(lifecycle.Options{Store: registrations}),
 		Look: func(now time.Time) status.Input {
 			active, _ := store.InForce()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), Failing: reports.Failing}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.Failing}
 		},
 		Address: "127.0.0.1:8080", Peers: peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
 		Probe: func(context.Context, probe.Key) (probe.Evidence, probe.Answer, bool) {

@@ -177,7 +177,7 @@ func newRig(t testing.TB) *rig {
 		Edges:   new(certreports.Table),
 		Look: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: others{}.Servers(), Failing: reports.Failing}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: others{}.Servers(), FailingClients: reports.Failing}
 		},
 		Address: "127.0.0.1:8080", Peers: others{}, Probe: probes,
 		Metrics: promhttp.HandlerFor(prometheus.NewRegistry(), promhttp.HandlerOpts{}), Logger: logger,
@@ -237,7 +237,7 @@ func (others) Servers() []status.Server {
 func (others) APIs() []string { return []string{"10.0.0.2:8080"} }
 
 func (others) Reports(context.Context) ([]status.Report, []client.Server, error) {
-	return []status.Report{{Status: client.Status{Server: client.Server{ID: otherID.String(), Address: "10.0.0.2:8080"}}, Gossips: "10.0.0.2:7946"}}, []client.Server{{ID: uuid.UUID{3}.String(), Address: "10.0.0.3:7946"}}, nil
+	return []status.Report{{Status: client.Status{Server: client.Server{ID: otherID.String(), Address: "10.0.0.2:8080"}}, GossipAddr: "10.0.0.2:7946"}}, []client.Server{{ID: uuid.UUID{3}.String(), Address: "10.0.0.3:7946"}}, nil
 }
 
 func (others) Earlier() []string { return nil }

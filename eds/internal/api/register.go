@@ -121,7 +121,7 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 func (a *api) unready(service, endpoint string) string {
 	for _, p := range a.Registered.Unready() {
 		if p.Service == service && (endpoint == "" || endpoint == p.Addr.String()) {
-			return ": " + p.Words(time.Now())
+			return ": " + p.Describe(time.Now())
 		}
 	}
 	return ""

@@ -45,7 +45,7 @@ func (a *api) getStatus(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	v := status.Of(a.Look(time.Now()))
+	v := status.Evaluate(a.Look(time.Now()))
 	v.You = you(r)
 	return answer(w, http.StatusOK, v)
 }
@@ -59,7 +59,7 @@ func (a *api) getVerdict(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v := status.Together(append([]status.Report{status.ReportOf(a.Look(time.Now()))}, others...), unheard)
+	v := status.MergeReports(append([]status.Report{status.ReportOf(a.Look(time.Now()))}, others...), unheard)
 	v.You = you(r)
 	return answer(w, http.StatusOK, v)
 }

@@ -48,7 +48,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	envoy.Acks.MarkCurrent(2, []ledger.Item{{Name: "web", Version: "b"}})
 	acked("once it knows", leaves, "1/1 []")
 	acked("once it knows", stays, "1/1 []")
-	p.here.known[p.member.ID] = &peer{Server: status.Server{Reached: true, Earlier: true}}
+	p.here.known[p.member.ID] = &peer{Server: status.Server{Reached: true, IsLegacy: true}}
 	if asked := p.asked.Load(); len(p.here.Acks(t.Context(), []string{"web"}, nil)) != 0 || p.asked.Load() != asked {
 		t.Error("a server of an earlier release is waited for")
 	}

@@ -125,7 +125,7 @@ func (p *Peers) Earlier() []string {
 	defer p.mu.Unlock()
 	var all []string
 	for _, o := range p.known {
-		if o.Reached && o.Server.Earlier {
+		if o.Reached && o.Server.IsLegacy {
 			all = append(all, o.Address)
 		}
 	}
@@ -241,7 +241,7 @@ func (p *Peers) look(ctx context.Context, m *fleet.Member, o *peer) {
 	switch {
 	case err == nil:
 		o.asked, o.Reached, o.Agrees, o.settled = true, true, o.wrong < mismatches, s.Settled
-		o.API, o.xds, o.Earlier = s.API, s.XDS, !s.Registers
+		o.API, o.xds, o.IsLegacy = s.API, s.XDS, !s.Registers
 		o.clock, o.at = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
 		o.Offset = least(o.offset(o.at), received.Sub(sent)/2)
 	case o.silent >= silences:

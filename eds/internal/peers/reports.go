@@ -54,7 +54,7 @@ func (p *Peers) askAll(ctx context.Context) (all reports) {
 			all.unheard = append(all.unheard, client.Server{ID: m.ID.String(), Address: m.Gossip.String()})
 			continue
 		}
-		answers[i].Gossips = m.Gossip.String()
+		answers[i].GossipAddr = m.Gossip.String()
 		all.heard = append(all.heard, *answers[i])
 	}
 	return all
@@ -72,7 +72,7 @@ func (p *Peers) isEarlier(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.known[m.ID]
-	return o != nil && o.Reached && o.Server.Earlier
+	return o != nil && o.Reached && o.Server.IsLegacy
 }
 
 // report asks one server. One of an earlier release has its API alone.

@@ -31,7 +31,7 @@ func TestOtherServersReportWhatTheySee(t *testing.T) {
 			}
 			return all
 		}
-		if r := reported(1, 0)[0]; r.Requests != 7 || r.Gossips != "10.0.0.2:7946" {
+		if r := reported(1, 0)[0]; r.Requests != 7 || r.GossipAddr != "10.0.0.2:7946" {
 			t.Errorf("%+v", r)
 		}
 		for range 100 {

@@ -96,7 +96,7 @@ func TestAlertsAreCalledAsInTheirDocumentation(t *testing.T) {
 	}
 	problems, _, _ := strings.Cut(string(source), "// The kinds of notes")
 	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(problems, -1)
-	kinds = slices.DeleteFunc(kinds, func(kind []string) bool { return kind[1] == string(status.Unsent) })
+	kinds = slices.DeleteFunc(kinds, func(kind []string) bool { return kind[1] == string(status.KindNotifyFailed) })
 	if len(kinds) != len(alerts) {
 		t.Errorf("%d kinds of problems, %d alerts", len(kinds), len(alerts))
 	}
@@ -123,16 +123,16 @@ func TestStatesOfTwoServers(t *testing.T) {
 		}
 		return ids
 	}
-	for kind, one := range map[status.Kind]bool{status.Empty: true, status.Silent: true, status.Disagrees: true, status.Isolated: false, status.Disk: false, status.Expired: false} {
+	for kind, one := range map[status.Kind]bool{status.KindEmpty: true, status.KindServerUnreachable: true, status.KindServerDisagrees: true, status.KindIsolated: false, status.KindDisk: false, status.KindCertExpired: false} {
 		if ids := about(kind, "10.0.0.7:7946"); (ids[0] == ids[1]) != one {
 			t.Errorf("%s is one state: %v", kind, !one)
 		}
 	}
-	if a, b := about(status.Silent, "10.0.0.7:7946"), about(status.Silent, "10.0.0.8:7946"); a[0] == b[0] {
+	if a, b := about(status.KindServerUnreachable, "10.0.0.7:7946"), about(status.KindServerUnreachable, "10.0.0.8:7946"); a[0] == b[0] {
 		t.Error("two silent servers are one state")
 	}
 	var s client.Status
-	for _, kind := range []status.Kind{status.Unsettled, status.Empty, status.Unsent} {
+	for _, kind := range []status.Kind{status.KindUnsettled, status.KindEmpty, status.KindNotifyFailed} {
 		s.Problems = append(s.Problems, client.Finding{Kind: string(kind), Service: "web"})
 	}
 	if states := statesOf(s, ""); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {

@@ -43,35 +43,35 @@ type alert struct {
 // alerts has a row for each kind of problem, but for that of notifications themselves. Those that packaging/prometheus/rules.yaml has, too, are
 // alike there.
 var alerts = map[status.Kind]alert{
-	status.Unsettled: {"RollcallServerNotSettled", "critical", time.Minute},
-	status.Isolated:  {"RollcallServerIsolated", "critical", time.Minute},
-	status.Disk:      {"RollcallDiskFails", "warning", time.Minute},
-	status.File:      {"RollcallFileNotFollowed", "warning", time.Minute},
-	status.Expired:   {"RollcallCertificateExpired", "critical", time.Minute},
-	status.Empty:     {"RollcallServiceHasNoEndpoint", "critical", time.Minute},
-	status.Guarded:   {"RollcallGuardActive", "warning", 2 * time.Minute},
-	status.Lying:     {"RollcallEndpointFailsRequests", "critical", time.Minute},
-	status.Partition: {"RollcallZoneCutOff", "warning", time.Minute},
-	status.Split:     {"RollcallShareNotMet", "warning", time.Minute},
-	status.Refused:   {"RollcallMembersRefused", "warning", 2 * time.Minute},
-	status.Conflict:  {"RollcallRouteConflict", "warning", 2 * time.Minute},
-	status.Behind:    {"RollcallEnvoyBehind", "warning", time.Minute},
-	status.Refusing:  {"RollcallEnvoyRefuses", "critical", time.Minute},
-	status.Denied:    {"RollcallEnvoyDenied", "warning", 2 * time.Minute},
-	status.HTTPS:     {"RollcallEnvoyCertificate", "warning", time.Minute},
-	status.Silent:    {"RollcallServerSilent", "warning", time.Minute},
-	status.Disagrees: {"RollcallServersDisagree", "warning", 30 * time.Second},
-	status.Clock:     {"RollcallClockOffset", "warning", 5 * time.Minute},
-	status.Expiring:  {"RollcallCertificateExpiring", "warning", time.Minute},
-	status.NameTaken: {"RollcallNameTaken", "warning", 2 * time.Minute},
-	status.Zone:      {"RollcallZoneDown", "critical", time.Minute},
-	status.Machine:   {"RollcallMachineDown", "warning", time.Minute},
-	status.Version:   {"RollcallVersionDown", "critical", time.Minute},
-	status.Pinned:    {"RollcallPinnedEndpointsDown", "critical", time.Minute},
-	status.Drained:   {"RollcallDrainLeavesNone", "critical", time.Minute},
-	status.TakenBack: {"RollcallRampTakenBack", "warning", time.Minute},
-	status.Part:      {"RollcallServiceLostEndpoints", "warning", time.Minute},
-	status.Failing:   {"RollcallRequestsFail", "critical", time.Minute},
+	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
+	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
+	status.KindDisk:              {"RollcallDiskFails", "warning", time.Minute},
+	status.KindFile:              {"RollcallFileNotFollowed", "warning", time.Minute},
+	status.KindCertExpired:       {"RollcallCertificateExpired", "critical", time.Minute},
+	status.KindEmpty:             {"RollcallServiceHasNoEndpoint", "critical", time.Minute},
+	status.KindGuarded:           {"RollcallGuardActive", "warning", 2 * time.Minute},
+	status.KindLying:             {"RollcallEndpointFailsRequests", "critical", time.Minute},
+	status.KindPartition:         {"RollcallZoneCutOff", "warning", time.Minute},
+	status.KindSplit:             {"RollcallShareNotMet", "warning", time.Minute},
+	status.KindRefused:           {"RollcallMembersRefused", "warning", 2 * time.Minute},
+	status.KindRouteConflict:     {"RollcallRouteConflict", "warning", 2 * time.Minute},
+	status.KindClientBehind:      {"RollcallEnvoyBehind", "warning", time.Minute},
+	status.KindClientNACK:        {"RollcallEnvoyRefuses", "critical", time.Minute},
+	status.KindClientDenied:      {"RollcallEnvoyDenied", "warning", 2 * time.Minute},
+	status.KindHTTPS:             {"RollcallEnvoyCertificate", "warning", time.Minute},
+	status.KindServerUnreachable: {"RollcallServerSilent", "warning", time.Minute},
+	status.KindServerDisagrees:   {"RollcallServersDisagree", "warning", 30 * time.Second},
+	status.KindClockSkew:         {"RollcallClockOffset", "warning", 5 * time.Minute},
+	status.KindCertExpiring:      {"RollcallCertificateExpiring", "warning", time.Minute},
+	status.KindDNSNameTaken:      {"RollcallNameTaken", "warning", 2 * time.Minute},
+	status.KindZoneDown:          {"RollcallZoneDown", "critical", time.Minute},
+	status.KindMachineDown:       {"RollcallMachineDown", "warning", time.Minute},
+	status.KindVersionDown:       {"RollcallVersionDown", "critical", time.Minute},
+	status.KindPinned:            {"RollcallPinnedEndpointsDown", "critical", time.Minute},
+	status.KindDrained:           {"RollcallDrainLeavesNone", "critical", time.Minute},
+	status.KindRampStopped:       {"RollcallRampTakenBack", "warning", time.Minute},
+	status.KindPartialLoss:       {"RollcallServiceLostEndpoints", "warning", time.Minute},
+	status.KindFailing:           {"RollcallRequestsFail", "critical", time.Minute},
 }
 
 // lasting is how long a state lasts, by its alert, before a message says so.
@@ -89,7 +89,7 @@ func lasting(name string) time.Duration {
 func statesOf(s client.Status, server string) (states []State) {
 	for _, p := range s.Problems {
 		kind := status.Kind(p.Kind)
-		if !s.Settled && kind != status.Unsettled {
+		if !s.Settled && kind != status.KindUnsettled {
 			continue
 		}
 		a, told := alerts[kind]
@@ -98,11 +98,11 @@ func statesOf(s client.Status, server string) (states []State) {
 		}
 		subject := p.Name
 		switch kind {
-		case status.Unsettled, status.Isolated, status.Disk:
+		case status.KindUnsettled, status.KindIsolated, status.KindDisk:
 			subject = server
-		case status.Disagrees, status.Clock:
+		case status.KindServerDisagrees, status.KindClockSkew:
 			subject = ""
-		case status.File, status.Expired, status.Expiring:
+		case status.KindFile, status.KindCertExpired, status.KindCertExpiring:
 			subject = server + " " + p.Name
 		}
 		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: sanitize.Clip(p.Text, maxText), Command: p.Command, Because: p.Because})

@@ -11,62 +11,62 @@ import (
 
 // maxExpiryWarning is how long before its expiry a certificate is reported as a problem. For a short-lived certificate,
 // 10% of its lifetime is used if that is shorter.
-const renewMost = 14 * 24 * time.Hour
+const maxExpiryWarning = 14 * 24 * time.Hour
 
 // Kind returns KindCertExpiring once the certificate is due for renewal, KindCertExpired once it has expired, and ""
 // otherwise.
 func (c Certificate) Kind(now time.Time) Kind {
 	switch left := c.Until.Sub(now); {
 	case left <= 0:
-		return Expired
-	case left < min(c.Until.Sub(c.From)/10, renewMost):
-		return Expiring
+		return KindCertExpired
+	case left < min(c.Until.Sub(c.From)/10, maxExpiryWarning):
+		return KindCertExpiring
 	default:
 		return ""
 	}
 }
 
 // checkCertificates reports this server's certificates that are in the given state, either expired or expiring.
-func (s *finder) certificates(in Input, kind Kind) {
-	for _, c := range in.Shown {
+func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
+	for _, c := range in.Certificates {
 		if c.Kind(in.Now) != kind {
 			continue
 		}
-		said, left := "the certificate of %s ended %s ago: clients cannot connect any more; put a new one into %s", c.Until.Sub(in.Now)
-		if kind == Expiring {
-			said = "the certificate of %s ends in %s, and then clients cannot connect: put a new one into %s"
+		format, left := "the certificate of %s ended %s ago: clients cannot connect any more; put a new one into %s", c.Until.Sub(in.Now)
+		if kind == KindCertExpiring {
+			format = "the certificate of %s ends in %s, and then clients cannot connect: put a new one into %s"
 		}
-		s.problem(kind, client.Finding{Name: c.Flag, Text: fmt.Sprintf(said, c.Flag, days(left.Abs()), c.File)})
+		s.addProblem(kind, client.Finding{Name: c.Flag, Text: fmt.Sprintf(format, c.Flag, formatDays(left.Abs()), c.File)})
 	}
 }
 
 // checkEdgeCertificates reports problems with the certificates that Envoys present to their callers.
-func (s *finder) edges(problems []certreports.Problem) {
+func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 	for _, p := range problems {
 		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
-		s.problem(HTTPS, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
+		s.addProblem(KindHTTPS, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
 	}
 }
 
 // checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
-func (s *finder) succession(ca Succession) {
-	if !ca.Ends.IsZero() {
-		s.note(1, CAEnds, client.Finding{Text: fmt.Sprintf("the fleet's CA ends on %s, and a new one signs from %s on: machines get it as they renew; replace copies of ca.pem before",
-			ca.Ends.UTC().Format(time.DateOnly), ca.Next.UTC().Format(time.DateOnly))})
+func (s *statusBuilder) checkCAExpiry(ca CARotation) {
+	if !ca.Expires.IsZero() {
+		s.addNote(1, KindCAExpiring, client.Finding{Text: fmt.Sprintf("the fleet's CA ends on %s, and a new one signs from %s on: machines get it as they renew; replace copies of ca.pem before",
+			ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})
 	}
 }
 
 // checkRevocation adds a note if a machine was revoked but the gossip key has not been rotated yet.
-func (s *finder) revoking(unfinished bool) {
+func (s *statusBuilder) checkRevocation(unfinished bool) {
 	if unfinished {
-		s.note(1, Revoking, client.Finding{Text: "a revoked machine still has the gossip key, so its endpoints can be in service: revoke it again", Command: "rollcall machines"})
+		s.addNote(1, KindRevoking, client.Finding{Text: "a revoked machine still has the gossip key, so its endpoints can be in service: revoke it again", Command: "rollcall machines"})
 	}
 }
 
 // formatDays formats a duration like roundDuration, but in whole days from 48 hours up.
-func days(d time.Duration) string {
+func formatDays(d time.Duration) string {
 	if d < 48*time.Hour {
-		return round(d).String()
+		return roundDuration(d).String()
 	}
-	return count(int(d/(24*time.Hour)), "day")
+	return countNoun(int(d/(24*time.Hour)), "day")
 }

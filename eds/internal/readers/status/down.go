@@ -9,39 +9,39 @@ import (
 )
 
 // downEndpoint is an endpoint that should be serving, but does not respond or fails every request.
-type down struct {
+type downEndpoint struct {
 	service string
 	*registry.Endpoint
 }
 
 // downEndpoints returns a service's down endpoints, and the number of other endpoints that are in service. Endpoints
 // that an operator took out are in neither group.
-func downs(s *registry.Service) (list []down, up int) {
+func downEndpoints(s *registry.Service) (list []downEndpoint, up int) {
 	for i, e := range s.Endpoints {
 		switch {
-		case i > 0 && s.Endpoints[i-1].Addr == e.Addr, withheld(s, e):
+		case i > 0 && s.Endpoints[i-1].Addr == e.Addr, isExcludedByOperator(s, e):
 		case e.IsDown(), e.State == registry.StateLying:
-			list = append(list, down{s.Name, e})
+			list = append(list, downEndpoint{s.Name, e})
 		case e.Served:
 			up++
 		}
 	}
 	for _, e := range s.Departed {
-		if e.IsDown() && !withheld(s, e) {
-			list = append(list, down{s.Name, e})
+		if e.IsDown() && !isExcludedByOperator(s, e) {
+			list = append(list, downEndpoint{s.Name, e})
 		}
 	}
 	return list, up
 }
 
 // latestDownTime returns the time at which the last of the endpoints went down.
-func lastOf(list []down) time.Time {
-	return slices.MaxFunc(list, func(a, b down) int { return a.Since.Compare(b.Since) }).Since
+func latestDownTime(list []downEndpoint) time.Time {
+	return slices.MaxFunc(list, func(a, b downEndpoint) int { return a.Since.Compare(b.Since) }).Since
 }
 
 // isExcludedByOperator reports whether e is out of service because an operator drained or excluded it, or pinned the
 // service to a list that does not include it.
-func withheld(s *registry.Service, e *registry.Endpoint) bool {
+func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false
 	}

@@ -7,9 +7,9 @@ import (
 )
 
 // checkFiles reports changed files that this server could not reload.
-func (s *finder) files(changed []reload.Problem) {
+func (s *statusBuilder) checkFiles(changed []reload.Problem) {
 	for _, f := range changed {
-		s.problem(File, client.Finding{
+		s.addProblem(KindFile, client.Finding{
 			Name: f.Files,
 			Text: "a changed file cannot be used, and this server keeps what it had: " + sanitize.Clean(f.Text),
 		})

@@ -40,15 +40,15 @@ func settled(services ...registry.Service) *registry.Snapshot {
 	return &registry.Snapshot{Settled: true, Services: services}
 }
 
-// doubted is a service with an endpoint that clients speak against.
-func doubted(d registry.Outlier) registry.Service {
+// serviceWithOutlier is a service with an endpoint that clients speak against.
+func serviceWithOutlier(d registry.Outlier) registry.Service {
 	s := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))
 	d.Addr = s.Endpoints[0].Addr
 	s.Outliers = []registry.Outlier{d}
 	return s
 }
 
-func asks(node string, services ...string) ledger.Envoy {
+func envoySubscribedTo(node string, services ...string) ledger.Envoy {
 	e := ledger.Envoy{Client: ledger.Client{Node: node}, Streams: 1}
 	for _, name := range services {
 		e.Services = append(e.Services, ledger.Progress{Name: name})
@@ -56,28 +56,28 @@ func asks(node string, services ...string) ledger.Envoy {
 	return e
 }
 
-// in has an endpoint in a zone.
-func in(zone, addr string) *registry.Endpoint {
+// endpointInZone has an endpoint in a zone.
+func endpointInZone(zone, addr string) *registry.Endpoint {
 	e := endpoint(addr, registry.StateHealthy, true)
 	e.Locality.Zone = zone
 	return e
 }
 
-// runs is asks for an Envoy that runs in a zone.
-func runs(zone string, services ...string) ledger.Envoy {
-	e := asks("edge", services...)
+// envoyInZone is asks for an Envoy that runs in a zone.
+func envoyInZone(zone string, services ...string) ledger.Envoy {
+	e := envoySubscribedTo("edge", services...)
 	e.Locality.Zone = zone
 	return e
 }
 
-func behind(node string, d time.Duration) ledger.Envoy {
-	e := asks(node, "web")
+func laggingEnvoy(node string, d time.Duration) ledger.Envoy {
+	e := envoySubscribedTo(node, "web")
 	e.Services[0].BehindSince = now.Add(-d)
 	return e
 }
 
-func refuses(node string) ledger.Envoy {
-	e := asks(node, "web")
+func nackingEnvoy(node string) ledger.Envoy {
+	e := envoySubscribedTo(node, "web")
 	e.Refusing, e.NACK = true, &ledger.NACK{Detail: "bad port"}
 	return e
 }
@@ -95,12 +95,12 @@ func TestFindings(t *testing.T) {
 	contested.Routes = &route.Table{Conflicts: []route.Conflict{{Route: fleet.Route{Host: "shop.example.org", Prefix: "/"}, Service: "cart", Has: "shop", Reason: "shop has it"}}}
 	refused := settled()
 	refused.Members = []*fleet.Member{{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Service: "pay", Liveness: fleet.Alive, Quarantine: "no service key"}}
-	follower := asks("edge-1", "web")
+	follower := envoySubscribedTo("edge-1", "web")
 	retired := service("web")
 	retired.Last, retired.OutSince = endpoint("10.0.0.2:80", registry.StateLeft, false), now.Add(-12*time.Second)
 	crashed := service("web", dead)
 	crashed.Last, crashed.OutSince = retired.Last, retired.OutSince
-	dynamic := asks("edge-2", "web")
+	dynamic := envoySubscribedTo("edge-2", "web")
 	dynamic.All = true
 	pinned := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, false))
 	pinned.Mode, pinned.List = override.Pin, &override.Override{Actor: "ann"}
@@ -121,40 +121,40 @@ func TestFindings(t *testing.T) {
 		{"one that an Envoy asks for by name", Input{Snapshot: settled(retired), Envoys: []ledger.Envoy{dynamic, follower}}, "empty: left 12s ago; 2 Envoys ask for it", ""},
 		{"one to which a route leads", Input{Snapshot: settled(retired), Envoys: []ledger.Envoy{dynamic}, Overrides: []override.Override{{Key: override.Key{Route: "shop"}, To: []override.Target{{Service: "web", Weight: 1}}, Owner: "ci", Actor: "ci"}}}, "empty: 1 Envoy asks for it", ""},
 		{"one of which an endpoint had died before", Input{Snapshot: settled(crashed), Envoys: []ledger.Envoy{dynamic}}, "empty: 1 Envoy asks for it", ""},
-		{"a certificate that has ended", Input{Snapshot: settled(), Shown: []Certificate{{"--xds-cert", "eds.pem", now.Add(-time.Hour), now}}}, "expired: the certificate of --xds-cert ended 0s ago: clients cannot connect any more; put a new one into eds.pem", ""},
-		{"one that lives for an hour, and a tenth of that", Input{Snapshot: settled(), Shown: []Certificate{{"--xds-cert", "eds.pem", now.Add(-54 * time.Minute), now.Add(6 * time.Minute)}}}, "", ""},
-		{"and less than that", Input{Snapshot: settled(), Shown: []Certificate{{"--xds-cert", "eds.pem", now.Add(-55 * time.Minute), now.Add(5 * time.Minute)}}}, "expiring: the certificate of --xds-cert ends in 5m0s", ""},
-		{"one that lives for a year, and two weeks", Input{Snapshot: settled(), Shown: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14)}}}, "", ""},
-		{"and a moment less", Input{Snapshot: settled(), Shown: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14).Add(-time.Second)}}}, "expiring: the certificate of --http-cert ends in 13 days", ""},
+		{"a certificate that has ended", Input{Snapshot: settled(), Certificates: []Certificate{{"--xds-cert", "eds.pem", now.Add(-time.Hour), now}}}, "expired: the certificate of --xds-cert ended 0s ago: clients cannot connect any more; put a new one into eds.pem", ""},
+		{"one that lives for an hour, and a tenth of that", Input{Snapshot: settled(), Certificates: []Certificate{{"--xds-cert", "eds.pem", now.Add(-54 * time.Minute), now.Add(6 * time.Minute)}}}, "", ""},
+		{"and less than that", Input{Snapshot: settled(), Certificates: []Certificate{{"--xds-cert", "eds.pem", now.Add(-55 * time.Minute), now.Add(5 * time.Minute)}}}, "expiring: the certificate of --xds-cert ends in 5m0s", ""},
+		{"one that lives for a year, and two weeks", Input{Snapshot: settled(), Certificates: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14)}}}, "", ""},
+		{"and a moment less", Input{Snapshot: settled(), Certificates: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14).Add(-time.Second)}}}, "expiring: the certificate of --http-cert ends in 13 days", ""},
 		{"a revoked machine with the key", Input{Snapshot: settled(), Revoking: true}, "", "revoking: a revoked machine still has the gossip key, so its endpoints can be in service: revoke it again"},
-		{"a CA that has a successor", Input{Snapshot: settled(), CA: Succession{now.AddDate(1, 0, 0), now.AddDate(0, 3, 0)}}, "", "ca_ends: ends on 2027-01-02, and a new one signs from 2026-04-02 on"},
-		{"a certificate of an Envoy", Input{Snapshot: settled(), Edges: []certreports.Problem{{Envoy: certreports.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
-		{"a full disk", Input{Snapshot: settled(), Unwritten: true}, "disk: the last write to this server's disk failed", ""},
-		{"notifications that do not arrive", Input{Snapshot: settled(), Unsent: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
+		{"a CA that has a successor", Input{Snapshot: settled(), CA: CARotation{now.AddDate(1, 0, 0), now.AddDate(0, 3, 0)}}, "", "ca_ends: ends on 2027-01-02, and a new one signs from 2026-04-02 on"},
+		{"a certificate of an Envoy", Input{Snapshot: settled(), EdgeCertProblems: []certreports.Problem{{Envoy: certreports.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
+		{"a full disk", Input{Snapshot: settled(), DiskWriteFailed: true}, "disk: the last write to this server's disk failed", ""},
+		{"notifications that do not arrive", Input{Snapshot: settled(), NotifyError: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: 3 of 2 endpoints kept in service although they do not answer, for 1m0s", "lost: web: 10.0.0.2:80 down for 12s: its ports refuse connections"},
-		{"an endpoint that fails every request", Input{Snapshot: settled(doubted(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail, while its health check passes", ""},
-		{"one whose Envoys report here", Input{Snapshot: settled(doubted(registry.Outlier{})), Failing: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests of 12 Envoys to 10.0.0.1:80 fail", ""},
-		{"one that is out for it", Input{Snapshot: settled(doubted(registry.Outlier{Ejected: true}))}, "lying: passes; it is out of service", ""},
-		{"an endpoint that a zone does not reach", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, those from elsewhere do not", ""},
-		{"one that the zone uses last", Input{Snapshot: settled(doubted(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Ejected: true}))}, "partition: do not; clients there use it last", ""},
+		{"an endpoint that fails every request", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail, while its health check passes", ""},
+		{"one whose Envoys report here", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{})), FailingClients: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests of 12 Envoys to 10.0.0.1:80 fail", ""},
+		{"one that is out for it", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Ejected: true}))}, "lying: passes; it is out of service", ""},
+		{"an endpoint that a zone does not reach", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, those from elsewhere do not", ""},
+		{"one that the zone uses last", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Ejected: true}))}, "partition: do not; clients there use it last", ""},
 		{"a group without endpoints", Input{Snapshot: settled(shared)}, "split: web: 5 % of the requests fail: version=2 has no endpoint in service", ""},
 		{"a refused member", Input{Snapshot: refused}, "refused: pay: 1 member refused: no service key", ""},
-		{"an Envoy that refuses", Input{Snapshot: settled(), Envoys: []ledger.Envoy{refuses("edge-1")}}, "refusing: Envoy edge-1 refuses an update and keeps what it had: bad port", ""},
+		{"an Envoy that refuses", Input{Snapshot: settled(), Envoys: []ledger.Envoy{nackingEnvoy("edge-1")}}, "refusing: Envoy edge-1 refuses an update and keeps what it had: bad port", ""},
 		{"an Envoy that may not read a service", Input{Snapshot: settled(), Envoys: []ledger.Envoy{{Client: ledger.Client{Node: "edge-1", Services: []ledger.Progress{{Name: "pay", Denied: "the policy"}, {Name: "web"}, {Name: "x", Denied: "too long"}}}}}},
 			"denied: Envoy edge-1 has no endpoints of pay: the policy; no endpoints of x: too long", ""},
-		{"an Envoy that is behind", Input{Snapshot: settled(), Envoys: []ledger.Envoy{behind("edge-1", 3*time.Second)}}, "behind: Envoy edge-1 has not acknowledged an update for 3s", ""},
-		{"an Envoy that has just been sent something", Input{Snapshot: settled(), Envoys: []ledger.Envoy{behind("edge-1", time.Second)}}, "", ""},
+		{"an Envoy that is behind", Input{Snapshot: settled(), Envoys: []ledger.Envoy{laggingEnvoy("edge-1", 3*time.Second)}}, "behind: Envoy edge-1 has not acknowledged an update for 3s", ""},
+		{"an Envoy that has just been sent something", Input{Snapshot: settled(), Envoys: []ledger.Envoy{laggingEnvoy("edge-1", time.Second)}}, "", ""},
 		{"a silent server", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946"}}}, "silent: EDS server 10.0.0.9:7946 does not answer", ""},
 		{"a server that disagrees", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true}}}, "disagrees: other endpoints", ""},
-		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Earlier: true}}}, "disagrees: upgrade it", ""},
+		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, IsLegacy: true}}}, "disagrees: upgrade it", ""},
 		{"a clock that is off", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: 1h0m0s off", ""},
 		{"a claim that is not followed", Input{Snapshot: contested}, "conflict: cart does not get the route shop.example.org: shop has it", ""},
-		{"a zone with too few endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"), in("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{runs("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
-		{"a service without a name in DNS", Input{Snapshot: settled(service("a.b", in("", "10.0.0.1:80"))), DNS: dns.Gaps{Unnamed: []string{"a.b"}}}, "", "no_name: a.b: not in DNS, for want of a name of up to 62 letters, digits, hyphens and underscores"},
+		{"a zone with too few endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", endpointInZone("a", "10.0.0.1:80"), endpointInZone("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{envoyInZone("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
+		{"a service without a name in DNS", Input{Snapshot: settled(service("a.b", endpointInZone("", "10.0.0.1:80"))), DNS: dns.Gaps{Unnamed: []string{"a.b"}}}, "", "no_name: a.b: not in DNS, for want of a name of up to 62 letters, digits, hyphens and underscores"},
 		{"a service whose name in DNS another one has", Input{Snapshot: settled(service("Web", good), service("web", good)), DNS: dns.Gaps{Taken: []dns.Taken{{Service: "Web", By: "web"}}}}, "name_taken: Web: not in DNS, where web has the name", ""},
 		{"a service that is too large for DNS", Input{Snapshot: settled(service("web", good)), DNS: dns.Gaps{Cut: []dns.Cut{{Service: "web", Type: "SRV", Fit: 923, All: 2000}}}}, "", "dns_cut: web: a DNS answer has room for 923 of 2000 SRV records"},
-		{"a zone without endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", "no_zone: no endpoint is in zone aa, where 1 Envoy runs"},
-		{"zones that make no difference", Input{Near: zoneaware.Off, Snapshot: settled(service("web", in("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{runs("aa", "web")}}, "", ""},
+		{"a zone without endpoints", Input{Near: zoneaware.Zone, Snapshot: settled(service("web", endpointInZone("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{envoyInZone("aa", "web")}}, "", "no_zone: no endpoint is in zone aa, where 1 Envoy runs"},
+		{"zones that make no difference", Input{Near: zoneaware.Off, Snapshot: settled(service("web", endpointInZone("a", "10.0.0.1:80"))), Envoys: []ledger.Envoy{envoyInZone("aa", "web")}}, "", ""},
 		{"an override that ends soon", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: override.Drain, Actor: "ann", Until: now.Add(5 * time.Minute)}}}, "", "ends_soon: drain of web 10.0.0.1:80 ends in 5m0s, by ann"},
 		{"an override without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Since: now}}}, "", "without_end: pin of web has no end, since 2026-01-02"},
 		{"an override in a file", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Owner: "ci", Actor: "ci", Since: now}}}, "", ""},
@@ -164,7 +164,7 @@ func TestFindings(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.in.Now = now
-			s := Of(tt.in)
+			s := Evaluate(tt.in)
 			check(t, "problem", s.Problems, tt.problem)
 			check(t, "note", s.Notes, tt.note)
 		})
@@ -188,26 +188,26 @@ func check(t *testing.T, what string, found []client.Finding, want string) {
 func TestManyFindingsOfOneKindAreCounted(t *testing.T) {
 	var envoys []ledger.Envoy
 	for range 40 {
-		envoys = append(envoys, refuses("edge"), behind("edge", time.Minute))
+		envoys = append(envoys, nackingEnvoy("edge"), laggingEnvoy("edge", time.Minute))
 	}
-	s := Of(Input{Now: now, Snapshot: settled(), Envoys: envoys})
-	if s.Clients != (client.Followers{Connected: 80, Behind: 40, Refusing: 40}) || len(s.Problems) != 2*(maxNamed+1) {
+	s := Evaluate(Input{Now: now, Snapshot: settled(), Envoys: envoys})
+	if s.Clients != (client.Followers{Connected: 80, Behind: 40, Refusing: 40}) || len(s.Problems) != 2*(maxListedPerKind+1) {
 		t.Errorf("%+v with %d problems", s.Clients, len(s.Problems))
 	}
 }
 
 func TestEachProblemIsNamedToWhomWantsAll(t *testing.T) {
-	in := Input{Now: now, Snapshot: settled(), Every: true}
-	for i := range 4 * maxNamed {
-		in.Envoys = append(in.Envoys, refuses(fmt.Sprint("a", i)), behind(fmt.Sprint("b", i), time.Minute))
+	in := Input{Now: now, Snapshot: settled(), ListAll: true}
+	for i := range 4 * maxListedPerKind {
+		in.Envoys = append(in.Envoys, nackingEnvoy(fmt.Sprint("a", i)), laggingEnvoy(fmt.Sprint("b", i), time.Minute))
 		in.Servers = append(in.Servers, Server{Address: fmt.Sprintf("10.0.0.%d:7946", i)})
 	}
 	about := make(map[string]bool)
-	for _, p := range Of(in).Problems {
+	for _, p := range Evaluate(in).Problems {
 		about[p.Kind+p.Name] = true
 	}
-	if len(about) != 12*maxNamed {
-		t.Errorf("%d problems are told apart, want %d: %v", len(about), 12*maxNamed, about)
+	if len(about) != 12*maxListedPerKind {
+		t.Errorf("%d problems are told apart, want %d: %v", len(about), 12*maxListedPerKind, about)
 	}
 }
 
@@ -215,8 +215,8 @@ func TestEachProblemIsNamedToWhomWantsAll(t *testing.T) {
 func TestMemberThatHasJustJoinedIsNotRefusedYet(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive, Since: now, Quarantine: "it has not answered yet"}
 	snap := &registry.Snapshot{Settled: true, Members: []*fleet.Member{m}}
-	for after, want := range map[time.Duration]int{time.Second: 0, joining: 1} {
-		if s := Of(Input{Now: now.Add(after), Snapshot: snap}); len(s.Problems) != want || s.Refused != 1 {
+	for after, want := range map[time.Duration]int{time.Second: 0, admissionGracePeriod: 1} {
+		if s := Evaluate(Input{Now: now.Add(after), Snapshot: snap}); len(s.Problems) != want || s.Refused != 1 {
 			t.Errorf("after %s: %+v", after, s.Problems)
 		}
 	}
@@ -224,17 +224,17 @@ func TestMemberThatHasJustJoinedIsNotRefusedYet(t *testing.T) {
 
 func TestNoServerHidesAnother(t *testing.T) {
 	var servers []Server
-	for range 2 * maxNamed {
+	for range 2 * maxListedPerKind {
 		servers = append(servers, Server{Reached: true, Agrees: true})
 	}
-	check(t, "problem", Of(Input{Snapshot: settled(), Servers: append(servers, Server{Address: "10.0.0.9:7946"})}).Problems, "silent: EDS server 10.0.0.9:7946")
-	if s := Of(Input{Snapshot: settled(), Servers: make([]Server, 2*maxNamed)}); len(s.Problems) != maxNamed+1 || !strings.HasPrefix(s.Problems[maxNamed].Text, "5 more") {
+	check(t, "problem", Evaluate(Input{Snapshot: settled(), Servers: append(servers, Server{Address: "10.0.0.9:7946"})}).Problems, "silent: EDS server 10.0.0.9:7946")
+	if s := Evaluate(Input{Snapshot: settled(), Servers: make([]Server, 2*maxListedPerKind)}); len(s.Problems) != maxListedPerKind+1 || !strings.HasPrefix(s.Problems[maxListedPerKind].Text, "5 more") {
 		t.Errorf("%+v", s.Problems)
 	}
 }
 
 func TestServicesThatAreOnlyAskedForAreListedApart(t *testing.T) {
-	s := Of(Input{Now: now, Snapshot: settled(service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))), Envoys: []ledger.Envoy{asks("edge", "wbe", "web", "*")}})
+	s := Evaluate(Input{Now: now, Snapshot: settled(service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))), Envoys: []ledger.Envoy{envoySubscribedTo("edge", "wbe", "web", "*")}})
 	if len(s.AskedOnly) != 1 || s.AskedOnly[0] != "wbe" || s.Services.Known != 1 {
 		t.Errorf("%v asked only, %+v", s.AskedOnly, s.Services)
 	}
@@ -242,7 +242,7 @@ func TestServicesThatAreOnlyAskedForAreListedApart(t *testing.T) {
 
 func TestCommandsOfServicesWithOddNamesAreSafeInAShell(t *testing.T) {
 	for name, want := range map[string]string{"web-1.prod": "web-1.prod", "a;b": "-- 'a;b'", "it's": `-- 'it'\''s'`, "-h": "-- '-h'"} {
-		if got := quoted(name); got != want {
+		if got := shellQuote(name); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -263,7 +263,7 @@ func TestLostEndpointsAreNotedUntilAnotherProcessHasTheirAddress(t *testing.T) {
 		member(3, "10.0.0.4:80", fleet.Left, fleet.Draining),
 		member(4, "10.0.0.5:80", fleet.Dead, fleet.Draining), // it asked for it
 	}
-	s := Of(Input{Now: now, Snapshot: snap})
+	s := Evaluate(Input{Now: now, Snapshot: snap})
 	var said []string
 	for _, n := range s.Notes {
 		said = append(said, n.Text+" → "+n.Command)

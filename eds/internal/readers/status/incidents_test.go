@@ -26,7 +26,7 @@ import (
 type pool struct {
 	*testing.T
 	registry  *registry.Registry
-	memory    Memory
+	memory    LossTracker
 	members   []*fleet.Member
 	evidence  map[probe.Key]probe.Evidence
 	in        Input
@@ -53,15 +53,15 @@ func poolOf(t *testing.T, services ...string) *pool {
 			p.evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Since: now, Probed: true}
 		}
 	}
-	e := asks("edge", services...)
+	e := envoySubscribedTo("edge", services...)
 	e.Connected = now
 	p.in.Envoys = []ledger.Envoy{e}
-	p.says(0, "")
+	p.expectProblem(0, "")
 	return p
 }
 
-// turns gives endpoints of a service, by the last byte of their address, another verdict.
-func (p *pool) turns(service string, verdict probe.Verdict, endpoints ...byte) {
+// setVerdict gives endpoints of a service, by the last byte of their address, another verdict.
+func (p *pool) setVerdict(service string, verdict probe.Verdict, endpoints ...byte) {
 	for _, m := range p.members {
 		for _, n := range endpoints {
 			if m.Service == service && m.ID[15] == n {
@@ -71,21 +71,21 @@ func (p *pool) turns(service string, verdict probe.Verdict, endpoints ...byte) {
 	}
 }
 
-// becomes changes what gossip says of a member.
-func (p *pool) becomes(i int, change func(*fleet.Member)) {
+// updateMember changes what gossip says of a member.
+func (p *pool) updateMember(i int, change func(*fleet.Member)) {
 	m := *p.members[i]
 	change(&m)
 	p.members = slices.Clone(p.members) // the registry keeps the others
 	p.members[i] = &m
 }
 
-// says expects the first problem after a while: its kind, a colon, and parts of what it says; "" for none.
-func (p *pool) says(after time.Duration, want string, parts ...string) client.Status {
+// expectProblem expects the first problem after a while: its kind, a colon, and parts of what it says; "" for none.
+func (p *pool) expectProblem(after time.Duration, want string, parts ...string) client.Status {
 	p.Helper()
 	p.in.Now = p.in.Now.Add(after)
 	p.in.Snapshot, _ = p.registry.Decide(registry.Input{Now: p.in.Now, Settled: true, Members: p.members, Overrides: p.overrides, Evidence: p.evidence, Reports: p.reports})
-	p.in.Losses = p.memory.See(p.in.Now, p.in.Snapshot)
-	s := Of(p.in)
+	p.in.Losses = p.memory.Observe(p.in.Now, p.in.Snapshot)
+	s := Evaluate(p.in)
 	var first client.Finding
 	if len(s.Problems) > 0 {
 		first = s.Problems[0]
@@ -102,8 +102,8 @@ func (p *pool) says(after time.Duration, want string, parts ...string) client.St
 	return s
 }
 
-// because expects the kinds of problems and notes that the first problem causes.
-func (p *pool) because(s client.Status, want ...string) {
+// expectEffects expects the kinds of problems and notes that the first problem causes.
+func (p *pool) expectEffects(s client.Status, want ...string) {
 	p.Helper()
 	var got []string
 	cause := keyOf(&s.Problems[0])
@@ -120,49 +120,49 @@ func (p *pool) because(s client.Status, want ...string) {
 // A server that is alone has nobody to ask.
 func TestServerKnowsAfterARestartWhatAServiceHasLost(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Dead, 2)
-	lost := p.says(time.Minute, "part", "web: 1 of 3 endpoints went down 0s ago")
+	p.setVerdict("web", probe.Dead, 2)
+	lost := p.expectProblem(time.Minute, "part", "web: 1 of 3 endpoints went down 0s ago")
 	for range 2 {
-		p.memory = NewMemory(p.in.Losses.Of)
-		p.says(time.Minute, "part", "web: 1 of 3 endpoints went down", "2 are left")
+		p.memory = NewLossTracker(p.in.Losses.ByService)
+		p.expectProblem(time.Minute, "part", "web: 1 of 3 endpoints went down", "2 are left")
 	}
-	p.memory = NewMemory(p.in.Losses.Of)
-	p.turns("web", probe.Good, 2) // while the server was away
-	p.says(time.Second, "")
-	if len(lost.Problems) != 1 || len(p.in.Losses.Of) > 0 {
-		t.Errorf("%+v, then %+v", lost.Problems, p.in.Losses.Of)
+	p.memory = NewLossTracker(p.in.Losses.ByService)
+	p.setVerdict("web", probe.Good, 2) // while the server was away
+	p.expectProblem(time.Second, "")
+	if len(lost.Problems) != 1 || len(p.in.Losses.ByService) > 0 {
+		t.Errorf("%+v, then %+v", lost.Problems, p.in.Losses.ByService)
 	}
 }
 
 func TestThirdOfAServiceDies(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Dead, 2)
-	p.says(time.Second, "part", "web: 1 of 3 endpoints went down 0s ago", "rollcall hosts web")
-	p.says(time.Minute, "part")
-	if s := p.says(fresh, ""); len(s.Notes) == 0 || s.Notes[0].Kind != "part" && s.Notes[1].Kind != "part" {
+	p.setVerdict("web", probe.Dead, 2)
+	p.expectProblem(time.Second, "part", "web: 1 of 3 endpoints went down 0s ago", "rollcall hosts web")
+	p.expectProblem(time.Minute, "part")
+	if s := p.expectProblem(lossProblemPeriod, ""); len(s.Notes) == 0 || s.Notes[0].Kind != "part" && s.Notes[1].Kind != "part" {
 		t.Errorf("after ten minutes it is no note: %+v", s.Notes)
 	}
-	p.turns("web", probe.Good, 2)
-	p.says(time.Second, "")
-	p.turns("web", probe.Dead, 1)
-	p.says(time.Second, "part")
-	p.turns("web", probe.Good, 1)
-	p.says(time.Second, "")
+	p.setVerdict("web", probe.Good, 2)
+	p.expectProblem(time.Second, "")
+	p.setVerdict("web", probe.Dead, 1)
+	p.expectProblem(time.Second, "part")
+	p.setVerdict("web", probe.Good, 1)
+	p.expectProblem(time.Second, "")
 }
 
 func TestWhatTakesThePlaceOfALostEndpointEndsTheProblem(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Dead, 2)
-	p.says(time.Second, "part")
+	p.setVerdict("web", probe.Dead, 2)
+	p.expectProblem(time.Second, "part")
 	next := *p.members[4]
 	next.ID, next.Endpoint.Addr = uuid.UUID{9}, netip.MustParseAddrPort("10.0.0.9:80")
 	p.members = append(p.members, &next)
 	p.evidence[probe.KeyOf(&next)] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Probed: true}
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
-	var m Memory
+	var m LossTracker
 	see := func(dead, drained int) *Loss {
 		web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80")
 		for _, e := range web.Endpoints[:dead] {
@@ -171,11 +171,11 @@ func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
 		for _, e := range web.Endpoints[dead : dead+drained] {
 			e.Served, e.Override = false, &override.Override{State: override.Drain}
 		}
-		return m.See(now, registrytest.Settled(web)).Of["web"]
+		return m.Observe(now, registrytest.Settled(web)).ByService["web"]
 	}
 	see(0, 0)
 	for _, drained := range []int{0, 1, 0} {
-		if l := see(1, drained); l == nil || l.Part || l.Before != 4-drained {
+		if l := see(1, drained); l == nil || l.IsMajor || l.Before != 4-drained {
 			t.Fatalf("with %d drained the loss is %+v", drained, l)
 		}
 	}
@@ -185,29 +185,29 @@ func TestWhatWasAskedForIsNoProblem(t *testing.T) {
 	p := newPool(t)
 	drain := override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:81"}, State: override.Drain, Stamp: replica.Stamp{Wall: 1}}
 	p.overrides = []override.Override{drain}
-	p.becomes(4, func(m *fleet.Member) { m.Endpoint.Health = fleet.Draining })
-	p.says(time.Second, "")
-	p.becomes(4, func(m *fleet.Member) { m.Liveness = fleet.Left })
-	if s := p.says(time.Second, ""); s.Endpoints.Served != 4 {
+	p.updateMember(4, func(m *fleet.Member) { m.Endpoint.Health = fleet.Draining })
+	p.expectProblem(time.Second, "")
+	p.updateMember(4, func(m *fleet.Member) { m.Liveness = fleet.Left })
+	if s := p.expectProblem(time.Second, ""); s.Endpoints.Served != 4 {
 		t.Errorf("%d serve", s.Endpoints.Served)
 	}
 }
 
 func TestServiceDies(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Dead, 1, 2, 3)
-	p.says(time.Second, "empty", "web: 0 of 3 endpoints in service", "rollcall hosts web")
-	p.turns("web", probe.Good, 1, 2, 3)
-	p.says(time.Second, "")
+	p.setVerdict("web", probe.Dead, 1, 2, 3)
+	p.expectProblem(time.Second, "empty", "web: 0 of 3 endpoints in service", "rollcall hosts web")
+	p.setVerdict("web", probe.Good, 1, 2, 3)
+	p.expectProblem(time.Second, "")
 }
 
 // Who reads a pool by DNS has no Envoy that asks.
 func TestServiceDiesThatNoEnvoyAsksFor(t *testing.T) {
 	p := newPool(t)
 	p.in.Envoys = nil
-	p.turns("web", probe.Dead, 1, 2, 3)
+	p.setVerdict("web", probe.Dead, 1, 2, 3)
 	var kinds []string
-	for _, n := range p.says(time.Second, "").Notes {
+	for _, n := range p.expectProblem(time.Second, "").Notes {
 		kinds = append(kinds, n.Kind+" because "+n.Because)
 	}
 	if want := []string{"unused because part web", "part because "}; !slices.Equal(kinds, want) {
@@ -218,21 +218,21 @@ func TestServiceDiesThatNoEnvoyAsksFor(t *testing.T) {
 func TestZoneIsCutOff(t *testing.T) {
 	p := newPool(t)
 	for _, service := range []string{"cart", "web"} {
-		p.turns(service, probe.Silent, 2)
+		p.setVerdict(service, probe.Silent, 2)
 	}
 	p.in.Servers = []Server{{Address: "10.0.0.2:7946"}}
-	s := p.says(time.Second, "zone", "zone b, which is machine 10.0.0.2: none of its 2 endpoints is up", "services there: cart, web", "rollcall hosts")
-	p.because(s, "part", "part", "silent")
+	s := p.expectProblem(time.Second, "zone", "zone b, which is machine 10.0.0.2: none of its 2 endpoints is up", "services there: cart, web", "rollcall hosts")
+	p.expectEffects(s, "part", "part", "silent")
 	p.in.Servers = nil
 	for _, service := range []string{"cart", "web"} {
-		p.turns(service, probe.Good, 2)
+		p.setVerdict(service, probe.Good, 2)
 	}
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 // However many services a zone takes with it, it is one problem, at one server and in the pool.
 func TestZoneOfManyServicesIsOneCause(t *testing.T) {
-	for _, n := range []int{12, 2 * maxCaused} {
+	for _, n := range []int{12, 2 * maxListedPerCause} {
 		var services []string
 		traffic := make(map[string]loadstats.Traffic)
 		for i := range n {
@@ -242,43 +242,43 @@ func TestZoneOfManyServicesIsOneCause(t *testing.T) {
 		p := poolOf(t, services...)
 		p.in.Traffic = traffic
 		for _, service := range services {
-			p.turns(service, probe.Silent, 2)
+			p.setVerdict(service, probe.Silent, 2)
 		}
-		s := p.says(time.Second, "zone")
-		each := min(n, maxCaused+1) // the last one counts the others
-		p.because(s, append(slices.Repeat([]string{"part"}, each), slices.Repeat([]string{"failing"}, each)...)...)
+		s := p.expectProblem(time.Second, "zone")
+		each := min(n, maxListedPerCause+1) // the last one counts the others
+		p.expectEffects(s, append(slices.Repeat([]string{"part"}, each), slices.Repeat([]string{"failing"}, each)...)...)
 		if len(s.Problems) != 1+2*each {
 			t.Errorf("%d services have %d problems", n, len(s.Problems))
 		}
-		for _, f := range Together([]Report{ReportOf(p.in), ReportOf(p.in)}, nil).Problems[1:] {
+		for _, f := range MergeReports([]Report{ReportOf(p.in), ReportOf(p.in)}, nil).Problems[1:] {
 			if f.Because != "zone b" {
 				t.Errorf("%d services: %+v", n, f)
 			}
 		}
 		for _, service := range services { // requests that fail long afterwards have another cause
-			p.turns(service, probe.Dead, 2)
+			p.setVerdict(service, probe.Dead, 2)
 		}
-		p.says(time.Second, "zone")
-		p.says(fresh, "failing")
+		p.expectProblem(time.Second, "zone")
+		p.expectProblem(lossProblemPeriod, "failing")
 	}
 }
 
 func TestClientsOfAZoneReachNoOtherOne(t *testing.T) {
 	p := newPool(t)
-	p.says(time.Minute, "")
+	p.expectProblem(time.Minute, "")
 	cut := func(i int) loadstats.Verdict {
 		return loadstats.Verdict{Addr: p.members[i].Endpoint.Addr, Zone: fleet.Locality{Zone: "b"}, Fails: true, Firm: true}
 	}
 	p.reports = map[string][]loadstats.Verdict{"web": {cut(3)}}
-	p.says(time.Second, "partition")
+	p.expectProblem(time.Second, "partition")
 	p.reports = map[string][]loadstats.Verdict{"web": {cut(3), cut(5)}}
-	p.because(p.says(time.Second, "zone", "zone b: requests from there to 2 endpoints fail"), "partition", "partition")
+	p.expectEffects(p.expectProblem(time.Second, "zone", "zone b: requests from there to 2 endpoints fail"), "partition", "partition")
 }
 
 func TestVersionFails(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Failing, 1, 2)
-	p.because(p.says(time.Second, "version", "web: version 1: none of its 2 endpoints is up"), "part")
+	p.setVerdict("web", probe.Failing, 1, 2)
+	p.expectEffects(p.expectProblem(time.Second, "version", "web: version 1: none of its 2 endpoints is up"), "part")
 }
 
 func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
@@ -287,11 +287,11 @@ func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Reason: "bad deploy", Since: now, Stamp: replica.Stamp{Wall: 1},
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}},
 	}}
-	p.says(time.Minute, "")
-	p.turns("web", probe.Dead, 1)
-	p.says(3*time.Second, "pin", "no endpoint of the list that ann pinned 1m3s ago (bad deploy) answers", "2 other endpoints are healthy and get no requests", "→ rollcall hosts web, then rollcall unpin web")
+	p.expectProblem(time.Minute, "")
+	p.setVerdict("web", probe.Dead, 1)
+	p.expectProblem(3*time.Second, "pin", "no endpoint of the list that ann pinned 1m3s ago (bad deploy) answers", "2 other endpoints are healthy and get no requests", "→ rollcall hosts web, then rollcall unpin web")
 	p.overrides = nil
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 // A release stops the endpoints as it should, and the list keeps them in service.
@@ -302,27 +302,27 @@ func TestPinnedEndpointsLeave(t *testing.T) {
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}, {Endpoint: p.members[4].Endpoint}},
 	}}
 	leave := func(m *fleet.Member) { m.Liveness, m.Endpoint.Health, m.Since = fleet.Left, fleet.Draining, p.in.Now }
-	p.says(time.Minute, "")
-	p.becomes(3, leave)
-	p.says(time.Second, "pin", "web: 1 endpoint that is down stays in service by the list that ann pinned", "then rollcall unpin web")
-	p.says(2*fresh, "pin")
-	p.becomes(4, leave)
-	p.says(time.Second, "pin", "web: no endpoint of the list that ann pinned", "1 other endpoint is healthy", "then rollcall unpin web")
+	p.expectProblem(time.Minute, "")
+	p.updateMember(3, leave)
+	p.expectProblem(time.Second, "pin", "web: 1 endpoint that is down stays in service by the list that ann pinned", "then rollcall unpin web")
+	p.expectProblem(2*lossProblemPeriod, "pin")
+	p.updateMember(4, leave)
+	p.expectProblem(time.Second, "pin", "web: no endpoint of the list that ann pinned", "1 other endpoint is healthy", "then rollcall unpin web")
 
 	p.members = slices.Delete(slices.Clone(p.members), 3, 5) // gossip forgets them
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 60, Failed: 60}}}
-	p.because(p.says(time.Hour, "pin", "web: requests to the endpoints of the list that ann pinned", "then rollcall unpin web"), "failing")
+	p.expectEffects(p.expectProblem(time.Hour, "pin", "web: requests to the endpoints of the list that ann pinned", "then rollcall unpin web"), "failing")
 	p.in.Traffic = nil
 	p.overrides = nil
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 func TestEndpointFailsEachRequest(t *testing.T) {
 	p := newPool(t)
-	p.says(time.Minute, "")
+	p.expectProblem(time.Minute, "")
 	p.reports = map[string][]loadstats.Verdict{"web": {{Addr: p.members[3].Endpoint.Addr, Fails: true, Firm: true}}}
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 300, Failed: 100}}}
-	p.because(p.says(time.Second, "lying", "web: all requests to 10.0.0.1:81 fail", "rollcall why web 10.0.0.1:81"), "failing")
+	p.expectEffects(p.expectProblem(time.Second, "lying", "web: all requests to 10.0.0.1:81 fail", "rollcall why web 10.0.0.1:81"), "failing")
 }
 
 func TestManyRequestsFail(t *testing.T) {
@@ -332,11 +332,11 @@ func TestManyRequestsFail(t *testing.T) {
 		want         string
 	}{{49, 49, ""}, {50, 4, ""}, {50, 5, "failing"}, {1000, 99, ""}} {
 		p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: tt.done, Failed: tt.failed}}}
-		p.says(time.Second, tt.want)
+		p.expectProblem(time.Second, tt.want)
 	}
 	p.in.MaxFailed = -1
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 100, Failed: 100}}}
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 func TestCanaryIsTakenBack(t *testing.T) {
@@ -346,24 +346,24 @@ func TestCanaryIsTakenBack(t *testing.T) {
 		Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.Split}, Split: by},
 		Back:     &override.Override{Actor: override.Itself, Since: now, Reason: "endpoint 10.0.0.3:81 is dead"},
 	}}
-	p.says(time.Minute, "ramp", "web: version=2 gets no requests any more: its ramp was taken back 1m0s ago, since endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
-	p.turns("web", probe.Dead, 3)
-	p.becomes(5, func(m *fleet.Member) { m.Liveness = fleet.Dead }) // it is not shown any more
-	p.says(time.Second, "ramp", "then rollcall split web auto")
-	p.says(fresh, "")
+	p.expectProblem(time.Minute, "ramp", "web: version=2 gets no requests any more: its ramp was taken back 1m0s ago, since endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
+	p.setVerdict("web", probe.Dead, 3)
+	p.updateMember(5, func(m *fleet.Member) { m.Liveness = fleet.Dead }) // it is not shown any more
+	p.expectProblem(time.Second, "ramp", "then rollcall split web auto")
+	p.expectProblem(lossProblemPeriod, "")
 	p.in.Ramps[0].Back.Since = p.in.Now
-	p.says(time.Second, "ramp")
+	p.expectProblem(time.Second, "ramp")
 	p.in.Ramps[0].Back.Actor = "ann" // who knows of it
-	p.says(time.Second, "")
+	p.expectProblem(time.Second, "")
 }
 
 // Gossip notices a death seconds after the probes, and the endpoint is no longer shown.
 func TestLostEndpointIsAsOldAsItsDeath(t *testing.T) {
 	p := newPool(t)
-	p.turns("web", probe.Dead, 1)
-	p.says(4*time.Second, "part")
-	p.becomes(3, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, p.in.Now })
-	s := p.says(time.Second, "part")
+	p.setVerdict("web", probe.Dead, 1)
+	p.expectProblem(4*time.Second, "part")
+	p.updateMember(3, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, p.in.Now })
+	s := p.expectProblem(time.Second, "part")
 	web, _ := p.in.Snapshot.Find("web")
 	if shown := p.in.Losses.Departed(&web, p.in.Now); len(web.Endpoints) != 2 || len(shown) != 1 || shown[0].Addr != p.members[3].Endpoint.Addr {
 		t.Errorf("%d are shown, and as lost %+v", len(web.Endpoints), shown)

@@ -13,7 +13,7 @@ import (
 )
 
 // lostEndpoint is an endpoint that went down unexpectedly.
-type casualty struct {
+type lostEndpoint struct {
 	service, cause string
 	addr           netip.AddrPort
 	since          time.Time
@@ -22,27 +22,27 @@ type casualty struct {
 // checkLostEndpoints adds notes about endpoints that went down within the last hour, which is how long gossip remembers
 // them, unless another process has taken over the address. Services with no endpoint in service are skipped, because
 // checkEmptyServices reports them.
-func (s *finder) lost(in Input) {
-	all := casualties(in)
-	slices.SortFunc(all, func(a, b casualty) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
-	for i, c := range all[:min(len(all), maxNamed)] {
-		said := fmt.Sprintf("%s: %s down for %s: %s", c.service, c.addr, round(in.Now.Sub(c.since)), c.cause)
-		if !in.Losses.missing(c.service, c.since) {
-			said += "; as many serve as before"
+func (s *statusBuilder) checkLostEndpoints(in Input) {
+	all := findLostEndpoints(in)
+	slices.SortFunc(all, func(a, b lostEndpoint) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
+	for i, c := range all[:min(len(all), maxListedPerKind)] {
+		text := fmt.Sprintf("%s: %s down for %s: %s", c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
+		if !in.Losses.isStillMissing(c.service, c.since) {
+			text += "; as many serve as before"
 		}
-		s.note(i+1, Lost, client.Finding{
+		s.addNote(i+1, KindEndpointLost, client.Finding{
 			Service: c.service,
 			Name:    c.addr.String(),
-			Text:    said,
-			Command: fmt.Sprintf("rollcall why %s %s", quoted(c.service), c.addr),
+			Text:    text,
+			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(c.service), c.addr),
 			Since:   c.since,
-			Because: s.causes.at(c.service, c.addr),
+			Because: s.causes.keyForEndpoint(c.service, c.addr),
 		})
 	}
 	s.Endpoints.Lost = len(all)
 }
 
-func casualties(in Input) (all []casualty) {
+func findLostEndpoints(in Input) (all []lostEndpoint) {
 	serving := make(map[string]registry.Service)
 	for _, svc := range in.Snapshot.Services {
 		if served, _ := svc.Count(); served == 0 {
@@ -51,7 +51,7 @@ func casualties(in Input) (all []casualty) {
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
 			if !e.Served && e.Override == nil && e.IsDown() && e.State != registry.StateLying && svc.At(e.Addr)[0] == e {
-				all = append(all, casualty{svc.Name, whyDown(&svc, e), e.Addr, e.Since})
+				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
 			}
 		}
 	}
@@ -63,10 +63,10 @@ func casualties(in Input) (all []casualty) {
 		if !ok || len(svc.At(m.Endpoint.Addr)) > 0 {
 			continue
 		}
-		c := casualty{m.Service, "gossip has lost it", m.Endpoint.Addr, m.Since}
+		c := lostEndpoint{m.Service, "gossip has lost it", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
-		if e := find(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() {
-			c.cause, c.since = whyDown(&svc, e), e.Since
+		if e := findByAddr(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() {
+			c.cause, c.since = downReason(&svc, e), e.Since
 		}
 		all = append(all, c)
 	}
@@ -75,8 +75,8 @@ func casualties(in Input) (all []casualty) {
 
 // downReason explains why e is down. If an operator has also taken e out, it gives the failure rather than the
 // override.
-func whyDown(svc *registry.Service, e *registry.Endpoint) string {
-	if withheld(svc, e) {
+func downReason(svc *registry.Service, e *registry.Endpoint) string {
+	if isExcludedByOperator(svc, e) {
 		return "it does not answer"
 	}
 	return svc.Cause(e)

@@ -13,7 +13,7 @@ import (
 
 // checkOverrides counts the active overrides (operators' instructions, such as drains and pins), and adds notes about
 // those that expire soon or never.
-func (s *finder) overrides(in Input) {
+func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
 	for _, o := range in.Overrides {
 		switch end := o.EndsAt(in.Now); {
@@ -24,20 +24,20 @@ func (s *finder) overrides(in Input) {
 			if uuid.Validate(o.Endpoint) == nil {
 				end = "ends with its process"
 			}
-			s.note(s.Overrides.WithoutEnd, WithoutEnd, client.Finding{
+			s.addNote(s.Overrides.WithoutEnd, KindOverridePermanent, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s %s, since %s%s", aboutOf(o), end, o.Since.UTC().Format(time.DateOnly), by(o)),
+				Text:    fmt.Sprintf("%s %s, since %s%s", describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
 				Command: "rollcall overrides",
-				Name:    beside(o),
+				Name:    overrideTarget(o),
 				Since:   o.Since,
 			})
-		case end.Sub(in.Now) < soon:
+		case end.Sub(in.Now) < expiryNoticePeriod:
 			s.Overrides.EndingSoon++
-			s.note(s.Overrides.EndingSoon, EndsSoon, client.Finding{
+			s.addNote(s.Overrides.EndingSoon, KindOverrideExpiring, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s ends in %s%s", aboutOf(o), round(end.Sub(in.Now)), by(o)),
+				Text:    fmt.Sprintf("%s ends in %s%s", describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),
 				Command: "rollcall overrides",
-				Name:    beside(o),
+				Name:    overrideTarget(o),
 				Since:   o.Since,
 			})
 		}
@@ -45,7 +45,7 @@ func (s *finder) overrides(in Input) {
 }
 
 // overrideTarget returns the route, selector or endpoint that an override applies to.
-func beside(o override.Override) string {
+func overrideTarget(o override.Override) string {
 	switch o.Kind() {
 	case override.OfRoute:
 		return o.Route
@@ -56,7 +56,7 @@ func beside(o override.Override) string {
 	}
 }
 
-func aboutOf(o override.Override) string {
+func describeOverride(o override.Override) string {
 	switch o.Kind() {
 	case override.OfRoute:
 		return o.Key.Name()
@@ -71,7 +71,7 @@ func aboutOf(o override.Override) string {
 	}
 }
 
-func by(o override.Override) string {
+func actorSuffix(o override.Override) string {
 	if o.Actor == "" {
 		return ""
 	}

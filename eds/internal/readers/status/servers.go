@@ -11,7 +11,7 @@ import (
 
 // checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
 // clock skew.
-func (s *finder) servers(snap *registry.Snapshot, servers []Server) {
+func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
 	for _, o := range servers {
 		s.Servers = append(s.Servers, client.Peer{
 			ID:      o.ID.String(),
@@ -23,23 +23,23 @@ func (s *finder) servers(snap *registry.Snapshot, servers []Server) {
 		})
 		switch {
 		case !o.Reached:
-			s.problem(Silent, client.Finding{
+			s.addProblem(KindServerUnreachable, client.Finding{
 				Name:    o.Address,
-				Because: s.causes.beside(o.Address),
+				Because: s.causes.keyForMachineAt(o.Address),
 				Text:    fmt.Sprintf("EDS server %s does not answer this one: it is down, cut off, or of an earlier version", o.Address),
 				Command: "rollcall members",
 			})
 		case !o.Agrees:
-			said := fmt.Sprintf("EDS server %s gives its Envoys other endpoints than this one", o.Address)
-			if o.Earlier && slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool { return m.Registered.By != "" }) {
-				said += ": it is of an earlier release, which knows no program that has registered by a request; upgrade it"
+			text := fmt.Sprintf("EDS server %s gives its Envoys other endpoints than this one", o.Address)
+			if o.IsLegacy && slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool { return m.Registered.By != "" }) {
+				text += ": it is of an earlier release, which knows no program that has registered by a request; upgrade it"
 			}
-			s.problem(Disagrees, client.Finding{Name: o.Address, Text: said, Command: "rollcall status --at " + o.ID.String()})
+			s.addProblem(KindServerDisagrees, client.Finding{Name: o.Address, Text: text, Command: "rollcall status --at " + o.ID.String()})
 		}
-		if o.Reached && o.Offset.Abs() > offsetMost {
-			s.problem(Clock, client.Finding{
+		if o.Reached && o.Offset.Abs() > maxClockOffset {
+			s.addProblem(KindClockSkew, client.Finding{
 				Name: o.Address,
-				Text: fmt.Sprintf("the clock of EDS server %s is %s off: overrides end at different moments", o.Address, round(o.Offset.Abs())),
+				Text: fmt.Sprintf("the clock of EDS server %s is %s off: overrides end at different moments", o.Address, roundDuration(o.Offset.Abs())),
 			})
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // UnreadyEndpoint is an endpoint that tries to register over HTTP but fails its first health check.
-type UnreadyProgram struct {
+type UnreadyEndpoint struct {
 	Service     string
 	Addr        netip.AddrPort
 	Failure     string
@@ -18,18 +18,18 @@ type UnreadyProgram struct {
 }
 
 // Describe explains why the endpoint is not registered.
-func (p UnreadyProgram) Words(now time.Time) string {
+func (p UnreadyEndpoint) Describe(now time.Time) string {
 	return fmt.Sprintf("%s %s is not registered until a PUT finds its health check passing; at the last one, %s ago: %s",
-		p.Service, p.Addr, round(now.Sub(p.Last)), sanitize.Clean(p.Failure))
+		p.Service, p.Addr, roundDuration(now.Sub(p.Last)), sanitize.Clean(p.Failure))
 }
 
 // checkUnready adds notes about endpoints that have never passed their health check, because they appear in no other
 // listing.
-func (s *finder) unready(now time.Time, programs []UnreadyProgram) {
-	for i, p := range programs {
-		s.note(1+i, Unready, client.Finding{
+func (s *statusBuilder) checkUnready(now time.Time, endpoints []UnreadyEndpoint) {
+	for i, p := range endpoints {
+		s.addNote(1+i, KindUnready, client.Finding{
 			Service: p.Service, Name: p.Addr.String(), Since: p.Since,
-			Text: p.Words(now),
+			Text: p.Describe(now),
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // checkZones adds notes about zone-aware routing: services whose traffic has to leave the client's zone, and clients in
 // a zone that has no endpoints at all.
-func (s *finder) zones(in Input) {
+func (s *statusBuilder) checkZones(in Input) {
 	clients := make(map[fleet.Locality]int)
 	asked := make(map[string]map[fleet.Locality]bool) // The zones of the subscribed clients, by service.
 	for _, e := range in.Envoys {
@@ -41,13 +41,13 @@ func (s *finder) zones(in Input) {
 		scope := cmp.Or(svc.Near, in.Near)
 		ranked = ranked || scope.Ranks()
 		for _, at := range slices.SortedFunc(maps.Keys(asked[svc.Name]), fleet.Locality.Compare) {
-			if said := (zoneaware.Client{Scope: scope, Locality: at}).Spread(groups); said != "" {
+			if text := (zoneaware.Client{Scope: scope, Locality: at}).Spread(groups); text != "" {
 				leaving++
-				s.note(leaving, LeavesZone, client.Finding{
+				s.addNote(leaving, KindLeavesZone, client.Finding{
 					Service: svc.Name,
 					Name:    sanitize.Clean(zoneaware.NameOf(at)),
-					Text:    svc.Name + ": " + sanitize.Clean(said),
-					Command: "rollcall hosts " + quoted(svc.Name),
+					Text:    svc.Name + ": " + sanitize.Clean(text),
+					Command: "rollcall hosts " + shellQuote(svc.Name),
 				})
 			}
 		}
@@ -59,10 +59,10 @@ func (s *finder) zones(in Input) {
 	for _, at := range slices.SortedFunc(maps.Keys(clients), fleet.Locality.Compare) {
 		if !served[at] {
 			unmatched++
-			s.note(unmatched, NoZone, client.Finding{
+			s.addNote(unmatched, KindNoZone, client.Finding{
 				Name:    sanitize.Clean(zoneaware.NameOf(at)),
 				Command: "rollcall clients",
-				Text:    fmt.Sprintf("no endpoint is in zone %s, where %s: compare --region and --zone of clients with --region and --az of upstreams", sanitize.Clean(zoneaware.NameOf(at)), verb(clients[at], "Envoy runs", "Envoys run")),
+				Text:    fmt.Sprintf("no endpoint is in zone %s, where %s: compare --region and --zone of clients with --region and --az of upstreams", sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
 			})
 		}
 	}

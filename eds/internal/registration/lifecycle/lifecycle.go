@@ -77,7 +77,7 @@ type Follower struct {
 	watching map[*Watch]bool
 	receipts map[uuid.UUID]fleet.Receipt // of endpoints that leave
 	next     chan struct{}               // closed when one has another receipt
-	unready  map[netip.AddrPort]status.UnreadyProgram
+	unready  map[netip.AddrPort]status.UnreadyEndpoint
 
 	closed chan struct{} // the server stops
 	close  sync.Once
@@ -106,7 +106,7 @@ func New(opts Options) *Follower {
 	return &Follower{
 		Options: opts, latest: latest.New[*registry.Snapshot](), unnoted: make(chan entry, maxUnnoted), snap: &registry.Snapshot{},
 		watching: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), next: make(chan struct{}), closed: make(chan struct{}),
-		unready: make(map[netip.AddrPort]status.UnreadyProgram),
+		unready: make(map[netip.AddrPort]status.UnreadyEndpoint),
 	}
 }
 

@@ -28,21 +28,21 @@ func (f *Follower) Tried(service string, addr netip.AddrPort, failure error) {
 		was.Since = now
 	}
 	if known || len(f.unready) < maxUnready {
-		f.unready[addr] = status.UnreadyProgram{Service: service, Addr: addr, Failure: failure.Error(), Since: was.Since, Last: now}
+		f.unready[addr] = status.UnreadyEndpoint{Service: service, Addr: addr, Failure: failure.Error(), Since: was.Since, Last: now}
 	}
 }
 
 // Unready returns the programs that have asked this server in vain lately, by address.
-func (f *Follower) Unready() []status.UnreadyProgram {
+func (f *Follower) Unready() []status.UnreadyEndpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.forgetUnready(time.Now())
-	return slices.SortedFunc(maps.Values(f.unready), func(a, b status.UnreadyProgram) int { return a.Addr.Compare(b.Addr) })
+	return slices.SortedFunc(maps.Values(f.unready), func(a, b status.UnreadyEndpoint) int { return a.Addr.Compare(b.Addr) })
 }
 
 // forgetUnready forgets programs that have given up, or that another EDS server has registered. The caller holds mu.
 func (f *Follower) forgetUnready(now time.Time) {
-	maps.DeleteFunc(f.unready, func(_ netip.AddrPort, p status.UnreadyProgram) bool {
+	maps.DeleteFunc(f.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
 		return now.Sub(p.Last) > unreadyFor || f.Store.Stands(p.Service, p.Addr)
 	})
 }

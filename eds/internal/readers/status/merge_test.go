@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// at is what a server reports.
-func at(id string, problems ...client.Finding) Report {
-	return Report{Gossips: "10.0.0." + id + ":7946", Status: client.Status{Server: client.Server{ID: id}, Settled: true, Problems: problems}}
+// reportFrom is what a server reports.
+func reportFrom(id string, problems ...client.Finding) Report {
+	return Report{GossipAddr: "10.0.0." + id + ":7946", Status: client.Status{Server: client.Server{ID: id}, Settled: true, Problems: problems}}
 }
 
 func finding(kind Kind, service, name, text string) client.Finding {
@@ -21,15 +21,15 @@ func finding(kind Kind, service, name, text string) client.Finding {
 }
 
 func TestEachServerGivesTheSameVerdict(t *testing.T) {
-	empty := finding(Empty, "web", "", "web: 0 of 3 endpoints in service; 1 Envoy asks for it")
-	refusing := finding(Refusing, "", "Envoy edge-1", "Envoy edge-1 refuses an update")
-	disk := finding(Disk, "", "", "the last write to this server's disk failed")
-	a, b := at("1", empty, disk), at("2", refusing, empty)
-	b.Notes = []client.Finding{finding(Unused, "web", "", "no Envoy of this server asks for it")}
+	empty := finding(KindEmpty, "web", "", "web: 0 of 3 endpoints in service; 1 Envoy asks for it")
+	refusing := finding(KindClientNACK, "", "Envoy edge-1", "Envoy edge-1 refuses an update")
+	disk := finding(KindDisk, "", "", "the last write to this server's disk failed")
+	a, b := reportFrom("1", empty, disk), reportFrom("2", refusing, empty)
+	b.Notes = []client.Finding{finding(KindUnused, "web", "", "no Envoy of this server asks for it")}
 	b.Clients.Connected, a.Clients.Connected = 1, 2
 	var said [2][]string
 	for i, reports := range [][]Report{{a, b}, {b, a}} {
-		v := Together(reports, []client.Server{{ID: "3", Address: "10.0.0.3:7946"}})
+		v := MergeReports(reports, []client.Server{{ID: "3", Address: "10.0.0.3:7946"}})
 		for _, p := range v.Problems {
 			slices.Sort(p.SeenBy)
 			said[i] = append(said[i], p.Text+" "+strings.Join(p.SeenBy, ","))
@@ -50,10 +50,10 @@ func TestEachServerGivesTheSameVerdict(t *testing.T) {
 }
 
 func TestCauseThatOneServerKnowsCountsForAll(t *testing.T) {
-	alone := finding(Lying, "web", "10.0.0.1:80", "")
+	alone := finding(KindLying, "web", "10.0.0.1:80", "")
 	caused := alone
 	caused.Because = "zone b"
-	if v := Together([]Report{at("1", alone), at("2", finding(Zone, "", "b", ""), caused)}, nil); len(v.Problems) != 2 || v.Problems[1].Because != "zone b" {
+	if v := MergeReports([]Report{reportFrom("1", alone), reportFrom("2", finding(KindZoneDown, "", "b", ""), caused)}, nil); len(v.Problems) != 2 || v.Problems[1].Because != "zone b" {
 		t.Errorf("%+v", v.Problems)
 	}
 }
@@ -69,28 +69,28 @@ func TestEnvoyOfSeveralServersCountsOnce(t *testing.T) {
 	a := report(envoy("edge-1", "10.0.0.1:1"), envoy("edge-2", "10.0.0.2:1"), envoy("edge-2", "10.0.0.2:2"))
 	b := report(envoy("edge-1", "10.0.0.1:2"), envoy("edge-1", "10.0.0.3:1"))
 	earlier := Report{Status: client.Status{Clients: client.Followers{Connected: 2}}}
-	if n := Together([]Report{a, b, earlier}, nil).Clients.Connected; n != 6 {
+	if n := MergeReports([]Report{a, b, earlier}, nil).Clients.Connected; n != 6 {
 		t.Errorf("%d are counted, want 6", n)
 	}
 }
 
 // A server of an earlier release says in its text alone what a problem is about.
 func TestProblemOfAnEarlierReleaseIsTheSame(t *testing.T) {
-	now, then := finding(Lying, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), finding(Lying, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
-	other := finding(Lying, "web", "", "web: all requests to 10.0.0.2:80 fail")
-	if v := Together([]Report{at("1", now), at("2", then, other)}, nil); len(v.Problems) != 2 || len(v.Problems[0].SeenBy) != 2 {
+	now, then := finding(KindLying, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), finding(KindLying, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
+	other := finding(KindLying, "web", "", "web: all requests to 10.0.0.2:80 fail")
+	if v := MergeReports([]Report{reportFrom("1", now), reportFrom("2", then, other)}, nil); len(v.Problems) != 2 || len(v.Problems[0].SeenBy) != 2 {
 		t.Errorf("%+v", v.Problems)
 	}
 }
 
 func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
-	a, b := at("1"), at("2")
+	a, b := reportFrom("1"), reportFrom("2")
 	a.served = []string{"cart", "web"}
 	said := func(want string) {
 		t.Helper()
 		var names []string
-		for _, n := range Together([]Report{a, b}, nil).Notes {
-			if n.Kind == string(Unasked) {
+		for _, n := range MergeReports([]Report{a, b}, nil).Notes {
+			if n.Kind == string(KindUnrequested) {
 				names = append(names, n.Service)
 			}
 		}
@@ -108,31 +108,31 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 }
 
 func TestFailuresOfAllClientsCountTogether(t *testing.T) {
-	a, b := at("1", finding(Failing, "web", "", "web: 50 % of the requests fail")), at("2")
+	a, b := reportFrom("1", finding(KindFailing, "web", "", "web: 50 % of the requests fail")), reportFrom("2")
 	a.maxFailed, b.maxFailed = DefaultMaxFailed, DefaultMaxFailed
 	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
 	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
-	v := Together([]Report{a, b}, nil)
+	v := MergeReports([]Report{a, b}, nil)
 	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17 % of the requests fail" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
 		t.Errorf("%+v, %v fail", v.Problems, *v.Requests.Failed)
 	}
 }
 
 func TestCommandsAskTheServerThatKnows(t *testing.T) {
-	guard := finding(Guarded, "web", "", "")
-	v := Together([]Report{at("1", guard), at("2", guard, client.Finding{Kind: string(Refusing), Name: "Envoy edge", Command: "rollcall clients"})}, nil)
+	guard := finding(KindGuarded, "web", "", "")
+	v := MergeReports([]Report{reportFrom("1", guard), reportFrom("2", guard, client.Finding{Kind: string(KindClientNACK), Name: "Envoy edge", Command: "rollcall clients"})}, nil)
 	if v.Problems[0].Then != "rollcall guards release web && rollcall guards release --at 2 web" || v.Problems[1].Command != "rollcall clients --at 2" {
 		t.Errorf("%+v", v.Problems)
 	}
 }
 
 func TestServerThatStartsBesideAnotherIsNoProblem(t *testing.T) {
-	a, b := at("1"), at("2", client.Finding{Kind: string(Unsettled), Since: now}, finding(Empty, "web", "", "it knows no endpoint yet"))
+	a, b := reportFrom("1"), reportFrom("2", client.Finding{Kind: string(KindUnsettled), Since: now}, finding(KindEmpty, "web", "", "it knows no endpoint yet"))
 	b.Settled, a.Services.Known = false, 7
 	for after, want := range map[time.Duration]string{time.Second: "", time.Minute: "unsettled"} {
 		for i, reports := range [][]Report{{a, b}, {b, a}} {
 			reports[0].now = now.Add(after)
-			v := Together(reports, nil)
+			v := MergeReports(reports, nil)
 			if v.Services.Known != 7 {
 				t.Errorf("server %d knows %d services", i+1, v.Services.Known)
 			}
@@ -142,7 +142,7 @@ func TestServerThatStartsBesideAnotherIsNoProblem(t *testing.T) {
 		}
 	}
 	b.now = now
-	if v := Together([]Report{b}, nil); len(v.Problems) != 2 {
+	if v := MergeReports([]Report{b}, nil); len(v.Problems) != 2 {
 		t.Errorf("alone it says %+v", v.Problems)
 	}
 }

@@ -21,10 +21,10 @@ func TestSilentAgentIsOneNoteThatNamesItsMachine(t *testing.T) {
 			}
 		}
 	}
-	p.becomes(0, late(true))
-	p.becomes(3, late(true))
-	p.becomes(1, late(false))
-	notes := slices.DeleteFunc(p.says(time.Minute, "").Notes, func(f client.Finding) bool { return f.Kind != string(Late) })
+	p.updateMember(0, late(true))
+	p.updateMember(3, late(true))
+	p.updateMember(1, late(false))
+	notes := slices.DeleteFunc(p.expectProblem(time.Minute, "").Notes, func(f client.Finding) bool { return f.Kind != string(KindRenewalOverdue) })
 	if len(notes) != 2 {
 		t.Fatalf("the notes are %+v, want one of the agent and one of the program", notes)
 	}

@@ -19,7 +19,7 @@ import (
 // fleet-wide verdict.
 type Report struct {
 	client.Status
-	Gossips string `json:"gossips,omitempty"` // The server's gossip address.
+	GossipAddr string `json:"gossips,omitempty"` // The server's gossip address.
 	// Requests completed per second by the server's clients.
 	Requests float64 `json:"requests,omitempty"`
 	// Its clients' requests in the last 5 to 10 seconds, by service.
@@ -35,13 +35,13 @@ type Report struct {
 	now       time.Time
 	maxFailed float64  // Copied from Input.MaxFailed.
 	served    []string // Services that have an endpoint in service.
-	causes    causes
+	causes    causeIndex
 }
 
 // ReportOf returns the report that this server sends to its peers.
 func ReportOf(in Input) Report {
 	found := findAll(in)
-	r := Report{Status: found.Status, Gossips: in.Gossips, Traffic: traffic(in), now: in.Now, maxFailed: in.MaxFailed, causes: found.causes}
+	r := Report{Status: found.Status, GossipAddr: in.GossipAddr, Traffic: requestsByService(in), now: in.Now, maxFailed: in.MaxFailed, causes: found.causes}
 	for _, t := range in.Traffic {
 		r.Requests += t.Each
 	}
@@ -49,7 +49,7 @@ func ReportOf(in Input) Report {
 		host, _, _ := net.SplitHostPort(e.Peer)
 		r.Envoys = append(r.Envoys, crc32.ChecksumIEEE([]byte(e.Node+"\x00"+host)))
 	}
-	r.Asked = slices.Sorted(maps.Keys(askersOf(in.Envoys)))
+	r.Asked = slices.Sorted(maps.Keys(countSubscribers(in.Envoys)))
 	r.AskedAll = slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.All })
 	for _, svc := range in.Snapshot.Services {
 		if served, _ := svc.Count(); served > 0 {
@@ -59,7 +59,7 @@ func ReportOf(in Input) Report {
 	return r
 }
 
-func traffic(in Input) map[string]loadstats.Requests {
+func requestsByService(in Input) map[string]loadstats.Requests {
 	all := make(map[string]loadstats.Requests, len(in.Traffic))
 	for name, t := range in.Traffic {
 		all[name] = t.Requests
@@ -69,54 +69,54 @@ func traffic(in Input) map[string]loadstats.Requests {
 
 // startupGracePeriod is how long a new server may take to discover the fleet before that is a problem, provided that
 // another server has already settled.
-const starting = 15 * time.Second
+const startupGracePeriod = 15 * time.Second
 
 // MergeReports combines the reports of all EDS servers into one verdict. reports[0] must be the local server's report,
 // and unreachable lists the servers that did not respond.
-func Together(reports []Report, unheard []client.Server) client.Verdict {
-	own, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unheard}
+func MergeReports(reports []Report, unreachable []client.Server) client.Verdict {
+	local, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unreachable}
 	// A fixed order makes every server give the same verdict.
 	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Server.ID, b.Server.ID) })
-	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !own.Settled {
+	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !local.Settled {
 		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services, reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
 	}
-	fail := ofClients(&v, reports, own)
-	found, notes := findings(reports, own.now)
+	fail := mergeClientStats(&v, reports, local)
+	found, notes := mergeFindings(reports, local.now)
 	// These cover one server's clients only, so the fleet-wide results replace them.
-	found.list = slices.DeleteFunc(found.list, func(s client.Seen) bool { return s.Kind == string(Failing) })
+	found.list = slices.DeleteFunc(found.list, func(s client.Seen) bool { return s.Kind == string(KindFailing) })
 	found.list = append(found.list, fail...)
-	for _, s := range unheard {
-		found.unheard(s, own.Server.ID)
+	for _, s := range unreachable {
+		found.addUnreachable(s, local.Server.ID)
 	}
-	for _, name := range unasked(own.served, reports) {
+	for _, name := range findUnrequestedServices(local.served, reports) {
 		notes.list = append(notes.list, client.Seen{Finding: client.Finding{
-			Kind:    string(Unasked),
+			Kind:    string(KindUnrequested),
 			Service: name,
 			Command: "rollcall clients",
 			Text:    name + ": in service, but no Envoy asks for it; those with --dynamic have all services, others what --service names",
-		}, SeenBy: []string{own.Server.ID}})
+		}, SeenBy: []string{local.Server.ID}})
 	}
 	v.Status.Problems, v.Status.Notes = nil, nil
-	v.Problems = problems[client.Seen]{found.list, findingOf}.arrange()
-	problems[client.Seen]{v.Problems, findingOf}.explain(notes.list)
+	v.Problems = problemList[client.Seen]{found.list, findingOf}.sortByCause()
+	problemList[client.Seen]{v.Problems, findingOf}.linkNotes(notes.list)
 	// Drop notes that another server reports as problems.
 	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool {
 		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool {
-			return p.Service == n.Service && (n.Kind == string(Unused) || n.Kind == p.Kind && n.Name == p.Name)
+			return p.Service == n.Service && (n.Kind == string(KindUnused) || n.Kind == p.Kind && n.Name == p.Name)
 		})
 	})
 	for i := range v.Problems {
-		direct(&v.Problems[i], own.Server.ID)
+		targetCommands(&v.Problems[i], local.Server.ID)
 	}
 	return v
 }
 
 // mergeClientStats fills in v with the client counts, subscriptions and request totals of all servers. It returns a
 // finding for each service whose fleet-wide error rate is too high.
-func ofClients(v *client.Verdict, reports []Report, own Report) (fail []client.Seen) {
+func mergeClientStats(v *client.Verdict, reports []Report, local Report) (fail []client.Seen) {
 	v.Clients, v.AskedOnly = client.Followers{}, nil
 	// Request totals, and the servers that saw failures, by service.
-	sum, by := make(map[string]loadstats.Requests), make(map[string][]string)
+	sum, reporters := make(map[string]loadstats.Requests), make(map[string][]string)
 	for _, r := range reports {
 		v.Clients.Behind += r.Clients.Behind
 		v.Clients.Refusing += r.Clients.Refusing
@@ -124,28 +124,28 @@ func ofClients(v *client.Verdict, reports []Report, own Report) (fail []client.S
 		v.Requests.Each += r.Requests
 		for name, n := range r.Traffic {
 			if sum[name] = sum[name].Plus(n); n.Failed > 0 {
-				by[name] = append(by[name], r.Server.ID)
+				reporters[name] = append(reporters[name], r.Server.ID)
 			}
 		}
 	}
-	v.Clients.Connected = connected(reports)
+	v.Clients.Connected = countClients(reports)
 	slices.Sort(v.AskedOnly)
 	v.AskedOnly = slices.Compact(v.AskedOnly)
-	v.Requests.Failed = shareOf(sum)
-	for _, f := range failing(sum, own.maxFailed, own.causes) {
-		fail = append(fail, client.Seen{Finding: f, SeenBy: by[f.Service]})
+	v.Requests.Failed = failureRatio(sum)
+	for _, f := range findFailingServices(sum, local.maxFailed, local.causes) {
+		fail = append(fail, client.Seen{Finding: f, SeenBy: reporters[f.Service]})
 	}
 	return fail
 }
 
 // mergeFindings merges the problems and notes of all servers. A server that is still discovering the fleet contributes
 // only that fact, unless no server has settled yet.
-func findings(reports []Report, now time.Time) (found, notes pile) {
-	gossips, settled := make(map[string]string, len(reports)), false
+func mergeFindings(reports []Report, now time.Time) (found, notes findingSet) {
+	gossipAddrs, settled := make(map[string]string, len(reports)), false
 	for _, r := range reports {
-		gossips[r.Server.ID], settled = r.Gossips, settled || r.Settled
+		gossipAddrs[r.Server.ID], settled = r.GossipAddr, settled || r.Settled
 	}
-	found, notes = pile{gossips: gossips}, pile{gossips: gossips}
+	found, notes = findingSet{gossipAddrs: gossipAddrs}, findingSet{gossipAddrs: gossipAddrs}
 	for _, r := range reports {
 		if r.Settled || !settled {
 			found.add(r, r.Problems)
@@ -154,8 +154,8 @@ func findings(reports []Report, now time.Time) (found, notes pile) {
 		}
 		for _, f := range r.Problems {
 			switch {
-			case f.Kind != string(Unsettled):
-			case now.Sub(f.Since) < starting:
+			case f.Kind != string(KindUnsettled):
+			case now.Sub(f.Since) < startupGracePeriod:
 				notes.add(r, []client.Finding{f}) // Clients can use another server in the meantime.
 			default:
 				found.add(r, []client.Finding{f})
@@ -167,31 +167,31 @@ func findings(reports []Report, now time.Time) (found, notes pile) {
 
 // targetCommands adds --at to a problem's suggested commands where necessary. Clients and guards are local to each
 // server, so the commands must go to the servers that see the problem.
-func direct(p *client.Seen, asked string) {
+func targetCommands(p *client.Seen, localID string) {
 	switch Kind(p.Kind) {
-	case Refusing, Behind, Denied:
-		if !slices.Contains(p.SeenBy, asked) {
+	case KindClientNACK, KindClientBehind, KindClientDenied:
+		if !slices.Contains(p.SeenBy, localID) {
 			p.Command += " --at " + p.SeenBy[0]
 		}
-	case Guarded:
-		var each []string
+	case KindGuarded:
+		var commands []string
 		for _, server := range p.SeenBy {
 			command := "rollcall guards release "
-			if server != asked {
+			if server != localID {
 				command += "--at " + server + " "
 			}
-			each = append(each, command+quoted(p.Service))
+			commands = append(commands, command+shellQuote(p.Service))
 		}
 		if p.Service != "" {
-			p.Then = strings.Join(each, " && ")
+			p.Then = strings.Join(commands, " && ")
 		}
 	}
 }
 
 // countClients counts the clients of all servers. An Envoy without ADS opens one stream per service, possibly to
 // different servers, and is counted only once.
-func connected(reports []Report) (n int) {
-	most := make(map[uint32]int)
+func countClients(reports []Report) (n int) {
+	maxPerServer := make(map[uint32]int)
 	for _, r := range reports {
 		if len(r.Envoys) == 0 { // The server has no clients, or is an older release that sends only a count.
 			n += r.Clients.Connected
@@ -199,10 +199,10 @@ func connected(reports []Report) (n int) {
 		here := make(map[uint32]int)
 		for _, e := range r.Envoys {
 			here[e]++
-			most[e] = max(most[e], here[e])
+			maxPerServer[e] = max(maxPerServer[e], here[e])
 		}
 	}
-	for _, each := range most {
+	for _, each := range maxPerServer {
 		n += each
 	}
 	return n
@@ -211,7 +211,7 @@ func connected(reports []Report) (n int) {
 func findingOf(s *client.Seen) *client.Finding { return &s.Finding }
 
 // failureRatio returns the share of all requests that failed, or nil if there were no requests.
-func shareOf(traffic map[string]loadstats.Requests) *float64 {
+func failureRatio(traffic map[string]loadstats.Requests) *float64 {
 	var all loadstats.Requests
 	for _, n := range traffic {
 		all = all.Plus(n)
@@ -225,7 +225,7 @@ func shareOf(traffic map[string]loadstats.Requests) *float64 {
 // findUnrequestedServices returns up to maxListedPerKind served services that no client subscribes to. It returns nil
 // if there are no subscriptions at all, or if a server is an older release that does not report its clients'
 // subscriptions.
-func unasked(served []string, reports []Report) (names []string) {
+func findUnrequestedServices(served []string, reports []Report) (names []string) {
 	asked := make(map[string]bool)
 	for _, r := range reports {
 		if r.AskedAll || r.Clients.Connected > 0 && len(r.Asked) == 0 {
@@ -239,7 +239,7 @@ func unasked(served []string, reports []Report) (names []string) {
 		return nil
 	}
 	for _, name := range served {
-		if !asked[name] && len(names) < maxNamed {
+		if !asked[name] && len(names) < maxListedPerKind {
 			names = append(names, name)
 		}
 	}
@@ -247,36 +247,36 @@ func unasked(served []string, reports []Report) (names []string) {
 }
 
 // findingSet collects the findings of several servers and merges duplicates.
-type pile struct {
-	list    []client.Seen
-	gossips map[string]string // Gossip addresses by server ID.
+type findingSet struct {
+	list        []client.Seen
+	gossipAddrs map[string]string // Gossip addresses by server ID.
 }
 
 // subscriberSuffix matches the end of the text of a KindEmpty finding. Servers of different releases match each other's
 // texts, so this wording must not change.
-var asking = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
+var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 
 // perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
 // servers can have the same problem independently.
-var own = []Kind{Unsettled, Isolated, Disk, File, Expired, Expiring, Unsent}
+var perServerKinds = []Kind{KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed}
 
 // add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.
-func (p *pile) add(r Report, found []client.Finding) {
+func (p *findingSet) add(r Report, found []client.Finding) {
 	for _, f := range found {
 		switch kind := Kind(f.Kind); {
-		case slices.Contains(own, kind):
-			f.Name = strings.TrimSpace(r.Gossips + " " + f.Name)
-			f.Text = "EDS server " + r.Gossips + ": " + f.Text
-		case kind == Disagrees:
-			f.Text = "EDS server " + r.Gossips + ": " + f.Text
-		case kind == Silent:
-			f.Text = silent(f.Name)
-		case kind == Empty: // Each server counts only its own clients, so drop the number.
-			f.Text = asking.ReplaceAllString(f.Text, "; Envoys ask for it")
-		case kind == Unused:
+		case slices.Contains(perServerKinds, kind):
+			f.Name = strings.TrimSpace(r.GossipAddr + " " + f.Name)
+			f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
+		case kind == KindServerDisagrees:
+			f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
+		case kind == KindServerUnreachable:
+			f.Text = unreachableText(f.Name)
+		case kind == KindEmpty: // Each server counts only its own clients, so drop the number.
+			f.Text = subscriberSuffix.ReplaceAllString(f.Text, "; Envoys ask for it")
+		case kind == KindUnused:
 			f.Text = strings.Replace(f.Text, " of this server", "", 1)
 		}
-		if i := slices.IndexFunc(p.list, func(s client.Seen) bool { return alike(s.Finding, f) || p.mutual(s, r, f) }); i >= 0 {
+		if i := slices.IndexFunc(p.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) || p.isMirrorFinding(s, r, f) }); i >= 0 {
 			known := &p.list[i]
 			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
 			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) {
@@ -291,31 +291,31 @@ func (p *pile) add(r Report, found []client.Finding) {
 
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
-func (p *pile) mutual(s client.Seen, r Report, f client.Finding) bool {
-	return (f.Kind == string(Disagrees) || f.Kind == string(Clock)) && s.Kind == f.Kind && s.Name == r.Gossips && p.gossips[s.SeenBy[0]] == f.Name
+func (p *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
+	return (f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)) && s.Kind == f.Kind && s.Name == r.GossipAddr && p.gossipAddrs[s.SeenBy[0]] == f.Name
 }
 
 // addUnreachable adds a problem for a server that did not send its report, unless the set already has one.
-func (p *pile) unheard(server client.Server, by string) {
+func (p *findingSet) addUnreachable(server client.Server, by string) {
 	f := client.Finding{
-		Kind:    string(Silent),
+		Kind:    string(KindServerUnreachable),
 		Name:    server.Address,
-		Text:    silent(server.Address),
+		Text:    unreachableText(server.Address),
 		Command: "rollcall members",
 	}
-	if !slices.ContainsFunc(p.list, func(s client.Seen) bool { return alike(s.Finding, f) }) {
+	if !slices.ContainsFunc(p.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) }) {
 		p.list = append(p.list, client.Seen{Finding: f, SeenBy: []string{by}})
 	}
 }
 
-func silent(address string) string {
+func unreachableText(address string) string {
 	return "EDS server " + address + " does not answer: it is down or cut off"
 }
 
 // isSameFinding reports whether two findings are about the same thing. Findings from older releases have no Name, so
 // their text is searched for it.
-func alike(a, b client.Finding) bool {
-	if isRest(&a) && isRest(&b) && a.Because != b.Because {
+func isSameFinding(a, b client.Finding) bool {
+	if isOverflowSummary(&a) && isOverflowSummary(&b) && a.Because != b.Because {
 		return false
 	}
 	return a.Kind == b.Kind && a.Service == b.Service &&

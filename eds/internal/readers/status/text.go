@@ -7,7 +7,7 @@ import (
 )
 
 // countNoun returns n and the noun, with an "s" added unless n is 1.
-func count(n int, noun string) string {
+func countNoun(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
@@ -15,7 +15,7 @@ func count(n int, noun string) string {
 }
 
 // countPhrase returns n followed by the singular or plural phrase.
-func verb(n int, one, many string) string {
+func countPhrase(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}
@@ -23,7 +23,7 @@ func verb(n int, one, many string) string {
 }
 
 // roundDuration rounds d to a precision that is useful to a human reader.
-func round(d time.Duration) time.Duration {
+func roundDuration(d time.Duration) time.Duration {
 	switch {
 	case d < time.Second:
 		return d.Round(time.Millisecond)
@@ -36,7 +36,7 @@ func round(d time.Duration) time.Duration {
 
 // shellQuote makes a service name safe to paste into a shell command. Members choose their own service names, so the
 // names are untrusted.
-func quoted(name string) string {
+func shellQuote(name string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
 	}

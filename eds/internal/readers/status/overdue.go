@@ -11,11 +11,11 @@ import (
 // checkOverdueRenewals adds notes about endpoints that stay in service because they pass their health checks, although
 // their registrations are no longer renewed. It adds one note for each machine whose agent is unreachable, and then one
 // for each application that registered directly.
-func (s *finder) late(snap *registry.Snapshot) {
+func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 	var (
-		programs []*fleet.Member
-		machines []place
-		watched  = make(map[place][]*fleet.Member)
+		direct   []*fleet.Member
+		machines []machineID
+		viaAgent = make(map[machineID][]*fleet.Member)
 	)
 	for _, m := range snap.Members {
 		if m.Registered == (fleet.Registered{}) || m.Liveness != fleet.Dead {
@@ -24,33 +24,33 @@ func (s *finder) late(snap *registry.Snapshot) {
 		switch e := snap.ServedEndpoint(m); {
 		case e == nil:
 		case m.Registered.Watched:
-			at := placeOf(m.Service, e)
-			if watched[at] == nil {
+			at := machineOf(m.Service, e)
+			if viaAgent[at] == nil {
 				machines = append(machines, at)
 			}
-			watched[at] = append(watched[at], m)
+			viaAgent[at] = append(viaAgent[at], m)
 		default:
-			programs = append(programs, m)
+			direct = append(direct, m)
 		}
 	}
 	for i, at := range machines {
-		s.note(1+i, Late, client.Finding{
+		s.addNote(1+i, KindRenewalOverdue, client.Finding{
 			Name: at.String(),
 			Text: fmt.Sprintf("the agent of machine %s is not heard: is rollcall agent running there? Of its endpoints %s, and no new one is served",
-				at, verb(len(watched[at]), "answers", "answer")),
-			Command: askWhy(watched[at][0]),
+				at, countPhrase(len(viaAgent[at]), "answers", "answer")),
+			Command: whyCommand(viaAgent[at][0]),
 		})
 	}
-	for i, m := range programs {
-		s.note(1+len(machines)+i, Late, client.Finding{
+	for i, m := range direct {
+		s.addNote(1+len(machines)+i, KindRenewalOverdue, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Text:    fmt.Sprintf("%s %s answers, but its program does not renew its registration: does it still send PUT /register?", m.Service, m.Endpoint.Addr),
-			Command: askWhy(m),
+			Command: whyCommand(m),
 		})
 	}
 }
 
-func askWhy(m *fleet.Member) string {
-	return fmt.Sprintf("rollcall why %s %s", quoted(m.Service), m.Endpoint.Addr)
+func whyCommand(m *fleet.Member) string {
+	return fmt.Sprintf("rollcall why %s %s", shellQuote(m.Service), m.Endpoint.Addr)
 }

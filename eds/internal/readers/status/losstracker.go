@@ -11,27 +11,29 @@ import (
 )
 
 const (
-	together = time.Minute      // Endpoints that go down within this time count as one loss.
-	fresh    = 10 * time.Minute // A loss is a problem for this long, and then becomes a note.
+	lossWindow        = time.Minute      // Endpoints that go down within this time count as one loss.
+	lossProblemPeriod = 10 * time.Minute // A loss is a problem for this long, and then becomes a note.
 	// A loss is no longer shown after this long.
-	noted = time.Hour
+	lossNotePeriod = time.Hour
 )
 
 // LossTracker compares successive Snapshots to find out which endpoints each service has lost. It has no clock of its
 // own, and is not safe for concurrent use.
-type Memory struct {
-	last *registry.Snapshot // The latest Snapshot that was ready and not isolated.
-	seen Losses
+type LossTracker struct {
+	last   *registry.Snapshot // The latest Snapshot that was ready and not isolated.
+	losses Losses
 }
 
 // NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of past,
 // which may be nil.
-func NewMemory(past map[string]*Loss) Memory { return Memory{seen: Losses{Of: past}} }
+func NewLossTracker(past map[string]*Loss) LossTracker {
+	return LossTracker{losses: Losses{ByService: past}}
+}
 
 // Losses records the endpoints that services have lost unexpectedly and that have not been replaced.
 type Losses struct {
-	Began time.Time        // When tracking began. Earlier losses are unknown.
-	Of    map[string]*Loss // Neither the map nor its values are ever modified.
+	TrackedSince time.Time        // When tracking began. Earlier losses are unknown.
+	ByService    map[string]*Loss // Neither the map nor its values are ever modified.
 }
 
 // Loss describes the endpoints that one service lost at about the same time.
@@ -40,18 +42,18 @@ type Loss struct {
 	Before int              `json:"Before"` // Number of endpoints in service before the loss, excluding Out.
 	Gone   []netip.AddrPort `json:"Gone"`   // Lost endpoints that have not returned.
 	// Endpoints removed on purpose since the loss. They are added back to Before when they return.
-	Out  []netip.AddrPort `json:"Out"`
-	Part bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
+	Out     []netip.AddrPort `json:"Out"`
+	IsMajor bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
 }
 
 // Departed returns the lost endpoints of s that are no longer in s.Endpoints and have not been replaced.
 func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.Endpoint) {
-	lost := l.Of[s.Name]
-	if lost == nil || now.Sub(lost.Since) > noted {
+	lost := l.ByService[s.Name]
+	if lost == nil || now.Sub(lost.Since) > lossNotePeriod {
 		return nil
 	}
 	for _, addr := range lost.Gone {
-		if e := find(s.Departed, addr); e != nil && len(s.At(addr)) == 0 {
+		if e := findByAddr(s.Departed, addr); e != nil && len(s.At(addr)) == 0 {
 			list = append(list, e)
 		}
 	}
@@ -59,13 +61,13 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 }
 
 // Observe compares snap with the previous Snapshot and returns the current losses.
-func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
+func (m *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	if !snap.Ready() || snap.Isolated {
-		return m.seen
+		return m.losses
 	}
-	lost := maps.Clone(m.seen.Of) // Copy on write, because readers may still hold the previous map.
+	lost := maps.Clone(m.losses.ByService) // Copy on write, because readers may still hold the previous map.
 	if m.last == nil {
-		m.last, m.seen.Began = new(registry.Snapshot), now
+		m.last, m.losses.TrackedSince = new(registry.Snapshot), now
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
 	}
 	registry.ForEachChange(m.last.Services, snap.Services, func(was, is *registry.Service) {
@@ -78,7 +80,7 @@ func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
 			if !known {
 				before = new(Loss)
 			}
-			if l, some := before.next(now, known, working(was), is); some {
+			if l, isMissing := before.update(now, known, workingEndpoints(was), is); isMissing {
 				if lost == nil {
 					lost = make(map[string]*Loss)
 				}
@@ -88,40 +90,40 @@ func (m *Memory) See(now time.Time, snap *registry.Snapshot) Losses {
 			}
 		}
 	})
-	m.last, m.seen.Of = snap, lost
-	return m.seen
+	m.last, m.losses.ByService = snap, lost
+	return m.losses
 }
 
 // update returns the loss after the service's working endpoints changed from previous to those of current. The argument
 // known says whether l is an existing loss. The second result is false if no endpoint is missing any more.
-func (l Loss) next(now time.Time, known bool, were []*registry.Endpoint, is *registry.Service) (Loss, bool) {
-	serve := working(is)
-	var ordered []netip.AddrPort
-	serves := func(addr netip.AddrPort) bool { return find(serve, addr) != nil }
+func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
+	serving := workingEndpoints(current)
+	var removed []netip.AddrPort
+	serves := func(addr netip.AddrPort) bool { return findByAddr(serving, addr) != nil }
 	gone := slices.DeleteFunc(slices.Clone(l.Gone), serves)
 	out := slices.DeleteFunc(slices.Clone(l.Out), serves)
 	l.Before += len(l.Out) - len(out)
 	first := true
-	slicediff.Shared(were, serve, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(e, still *registry.Endpoint) {
+	slicediff.Shared(previous, serving, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(e, still *registry.Endpoint) {
 		switch {
 		case still != nil:
-		case askedOut(is, e):
-			ordered = append(ordered, e.Addr)
+		case wasRemovedOnPurpose(current, e):
+			removed = append(removed, e.Addr)
 		default:
-			if age := now.Sub(l.Since); first && (!known || age > fresh || age > together && !l.Part) {
-				l, gone, out = Loss{Since: now, Before: len(were)}, nil, nil
+			if age := now.Sub(l.Since); first && (!known || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
+				l, gone, out = Loss{Since: now, Before: len(previous)}, nil, nil
 			}
 			first, known, gone = false, true, append(gone, e.Addr)
 		}
 	})
-	l.Gone, l.Out, l.Before = gone, append(out, ordered...), l.Before-len(ordered)
-	missing := min(l.Before-len(serve), len(gone))
-	l.Part = l.Part || !first && 3*missing >= l.Before
+	l.Gone, l.Out, l.Before = gone, append(out, removed...), l.Before-len(removed)
+	missing := min(l.Before-len(serving), len(gone))
+	l.IsMajor = l.IsMajor || !first && 3*missing >= l.Before
 	return l, known && missing > 0
 }
 
 // workingEndpoints returns the endpoints of s that are in service and not down, sorted by address. s may be nil.
-func working(s *registry.Service) (list []*registry.Endpoint) {
+func workingEndpoints(s *registry.Service) (list []*registry.Endpoint) {
 	if s == nil {
 		return nil
 	}
@@ -133,7 +135,7 @@ func working(s *registry.Service) (list []*registry.Endpoint) {
 	return list
 }
 
-func find(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
+func findByAddr(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
 	i, found := slices.BinarySearchFunc(sorted, addr, func(e *registry.Endpoint, addr netip.AddrPort) int { return e.Addr.Compare(addr) })
 	if !found {
 		return nil
@@ -143,9 +145,9 @@ func find(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
 
 // wasRemovedOnPurpose reports whether e, which used to be in service, was removed by an operator, shut down normally,
 // or was replaced by another process at the same address.
-func askedOut(s *registry.Service, e *registry.Endpoint) bool {
-	if is := s.FindCurrent(e); is != nil {
-		return !is.IsDown() || withheld(s, is)
+func wasRemovedOnPurpose(s *registry.Service, e *registry.Endpoint) bool {
+	if current := s.FindCurrent(e); current != nil {
+		return !current.IsDown() || isExcludedByOperator(s, current)
 	}
 	return e.Source == registry.Manual || len(s.At(e.Addr)) > 0
 }

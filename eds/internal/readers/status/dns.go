@@ -8,27 +8,27 @@ import (
 )
 
 // checkDNSCollisions reports services that are missing from DNS because another service's name differs only in case.
-func (s *finder) taken(taken []dns.Taken) {
+func (s *statusBuilder) checkDNSCollisions(taken []dns.Taken) {
 	for _, t := range taken {
-		s.problem(NameTaken, client.Finding{
+		s.addProblem(KindDNSNameTaken, client.Finding{
 			Service: t.Service,
 			Text:    fmt.Sprintf("%s: not in DNS, where %s has the name: they differ in upper and lower case alone; rename the one that is misspelt", t.Service, t.By),
-			Command: "rollcall hosts " + quoted(t.Service),
+			Command: "rollcall hosts " + shellQuote(t.Service),
 		})
 	}
 }
 
 // checkDNSGaps adds notes about services that have no valid DNS name, and about DNS responses that cannot hold all
 // endpoints.
-func (s *finder) leftOut(gaps dns.Gaps) {
+func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 	for i, name := range gaps.Unnamed {
-		s.note(i+1, NoName, client.Finding{
+		s.addNote(i+1, KindNoDNSName, client.Finding{
 			Service: name,
 			Text:    name + ": not in DNS, for want of a name of up to 62 letters, digits, hyphens and underscores",
 		})
 	}
 	for i, c := range gaps.Cut {
-		s.note(i+1, DNSCut, client.Finding{
+		s.addNote(i+1, KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
 			Text:    fmt.Sprintf("%s: a DNS answer has room for %d of %d %s records: each reader gets its share of them", c.Service, c.Fit, c.All, c.Type),
