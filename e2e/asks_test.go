@@ -67,7 +67,7 @@ func TestEnvoyThatAsksForMoreThanThereIsHasAllThereIs(t *testing.T) {
 				t.Errorf("Envoy was ready after %s", took)
 			}
 			h.reaches("shop", shop)
-			h.says(5, []string{"Envoy web has no endpoints of cart: --xds-policy"}, "status")
+			h.says(5, []string{"Envoy web receives no endpoints of cart: --xds-policy"}, "status")
 			h.says(0, []string{"no endpoints of cart: --xds-policy"}, "clients")
 			h.logs(server, "level=WARN", "local_route", "exists=rollcall")
 

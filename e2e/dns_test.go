@@ -65,7 +65,7 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 			}
 			return err
 		})
-		h.says(5, []string{"MyService: not in DNS, where myservice has the name"}, "status")
+		h.says(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
 	}
 	h.upstream("--service", "MyService")
 	h.upstream("--service", "MyService")

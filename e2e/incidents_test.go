@@ -102,7 +102,7 @@ func (f incidents) zoneFallsSilent() {
 	for _, u := range zone {
 		must(f.t, 0, u.Signal(syscall.SIGSTOP))
 	}
-	f.names(bothServers, "zone b", "endpoints is up", "services there: cart, "+f.Service, "rollcall hosts")
+	f.names(bothServers, "zone b", "endpoints have been down", "affected services: cart, "+f.Service, "rollcall hosts")
 	for _, u := range zone {
 		must(f.t, 0, u.Signal(syscall.SIGCONT))
 	}
@@ -114,7 +114,7 @@ func (f incidents) envoyRefuses() {
 	node, _ := boot["node"].(map[string]any)
 	node["id"], node["metadata"] = "edge-3", map[string]any{"rollcall": map[string]any{"listen": []any{"192.0.2.1:80"}}} // another machine's
 	refuses := f.command(f.t.TempDir(), "envoy", "run", "--envoy", envoyPath, "--bootstrap", f.write("refuses.yaml", boot))
-	f.names(bothServers, "Envoy edge-3 refuses an update", "192.0.2.1", "rollcall clients")
+	f.names(bothServers, "Envoy edge-3 rejected an update", "192.0.2.1", "rollcall clients")
 	refuses.Kill()
 }
 
@@ -124,7 +124,7 @@ func (f incidents) pinnedAreGone() {
 	f.rollcall("pin", f.Service, localfleet.Local(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
 	f.starts("a")
 	must(f.t, 0, pinned.Stop(within(f.t, patience)))
-	f.names(bothServers, "no endpoint of the list that ann pinned", "(bad deploy) answers", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
+	f.names(bothServers, "every endpoint in the list that ann pinned", "(bad deploy) has been down", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
 	f.rollcall("unpin", f.Service)
 }
 
@@ -133,7 +133,7 @@ func (f incidents) canaryDies() {
 	f.serves(f.in["a"], f.in["b"], f.in["c"], canary)
 	f.rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
 	canary.Kill()
-	takenBack := []string{"version=2 gets no requests any more: its ramp was taken back", localfleet.Local(canary.Port), "rollcall hosts " + f.Service}
+	takenBack := []string{"version=2 no longer gets traffic: its ramp was rolled back", localfleet.Local(canary.Port), "rollcall hosts " + f.Service}
 	f.names(bothServers, takenBack...)
 	f.eventually("gossip has lost the canary", func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)

@@ -124,7 +124,7 @@ func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 	there := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).At("/b"), 200)
 	h.eventually("zone b uses the endpoint last", func(ctx context.Context) error {
 		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/status", "")
-		if err == nil && !strings.Contains(body, fmt.Sprintf("all requests from zone b to %s fail, those from elsewhere do not; clients there use it last", bad)) {
+		if err == nil && !strings.Contains(body, fmt.Sprintf("all requests from zone b to %s fail, but requests from other zones succeed; clients in that zone now use it only as a last resort", bad)) {
 			err = fmt.Errorf("the status is %s", body)
 		}
 		return err

@@ -86,5 +86,5 @@ func TestWebhookIsToldOfAServiceWithoutEndpoints(t *testing.T) {
 	u := h.upstream()
 	h.eventually("it is served", func(ctx context.Context) error { return servesOne(ctx, h.API) })
 	u.Kill()
-	hook.told(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service, last 127.0.0.1:%d, down for ", h.Service, u.Port))
+	hook.told(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service; the last endpoint, 127.0.0.1:%d, has been down for ", h.Service, u.Port))
 }

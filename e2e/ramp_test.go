@@ -86,7 +86,7 @@ func TestRampOfAVersionThatFailsIsTakenBack(t *testing.T) {
 		t.Errorf("none of %d requests reached the bad version", len(answers))
 	}
 	h.letsGoOf(&localfleet.Upstream{Port: addr.Port})
-	h.says(5, []string{"problem: " + h.Service + ": version=2 gets no requests any more: its ramp was taken back ", "→ rollcall hosts " + h.Service}, "status")
+	h.says(5, []string{"problem: " + h.Service + ": version=2 no longer gets traffic: its ramp was rolled back ", "→ rollcall hosts " + h.Service}, "status")
 	if failed := h.share(300, 0, 0); failed > 0 {
 		t.Errorf("%.1f %% of the requests fail after that", failed)
 	}

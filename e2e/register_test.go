@@ -162,7 +162,7 @@ func TestCommandsNameAProgramUntilItsHealthCheckPasses(t *testing.T) {
 	}))
 	defer program.Close()
 	addr := program.Listener.Addr().String()
-	note := "shop " + addr + " is not registered until a PUT finds its health check passing"
+	note := "shop " + addr + " will not be registered until its health check passes during a PUT"
 	for _, passes := range []bool{false, true} {
 		ready.Store(passes)
 		h.request(http.StatusOK, http.MethodPut, "/register/shop/"+addr, `{"health":"/healthz?key=secret"}`)

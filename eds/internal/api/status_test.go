@@ -31,8 +31,8 @@ func TestStatusSaysWhoAsksWhom(t *testing.T) {
 			t.Errorf("%s lacks %s", w.Body, want)
 		}
 	}
-	if got := r.must(200, "GET", "/status", "").body; !strings.Contains(got, `{"kind":"silent","text":"EDS server 10.0.0.3:7946 does not answer this one: it is down, cut off, or of an earlier version"`) ||
-		!strings.Contains(got, `{"kind":"refusing","text":"Envoy envoy-1 refuses an update and keeps what it had: weight is 0"`) {
+	if got := r.must(200, "GET", "/status", "").body; !strings.Contains(got, `{"kind":"silent","text":"EDS server 10.0.0.3:7946 does not respond: it is down, cut off from the network, or running an older version"`) ||
+		!strings.Contains(got, `{"kind":"refusing","text":"Envoy envoy-1 rejected an update and is still using its previous configuration: weight is 0"`) {
 		t.Errorf("%s lacks a problem", got)
 	}
 }

@@ -209,11 +209,11 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			where, f.Command = c.service+": "+where, f.Command+" "+shellQuote(c.service)
 		}
 		if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
-			where += ", which is machine " + sanitize.Clean(machine.String())
+			where += ", on machine " + sanitize.Clean(machine.String())
 		}
-		f.Text = fmt.Sprintf("%s: none of its %d endpoints is up, for %s", where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
+		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s", where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
-			f.Text += fmt.Sprintf("; services there: %s", strings.Join(sanitize.Few(c.services), ", "))
+			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.Few(c.services), ", "))
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		if causesProblem[c.key()] || in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing) {

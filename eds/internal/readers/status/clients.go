@@ -42,7 +42,7 @@ func (s *statusBuilder) checkClients(in Input) {
 			s.Clients.Refusing++
 			s.addProblem(KindClientNACK, client.Finding{
 				Name:    clientName(e),
-				Text:    fmt.Sprintf("%s refuses an update and keeps what it had: %s", clientName(e), sanitize.Clean(e.NACK.Detail)),
+				Text:    fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s", clientName(e), sanitize.Clean(e.NACK.Detail)),
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
 			})
@@ -79,7 +79,7 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 		if len(parts) > 0 {
 			s.addProblem(KindClientDenied, client.Finding{
 				Name:    clientName(e),
-				Text:    clientName(e) + " has " + strings.Join(parts, "; "),
+				Text:    clientName(e) + " receives " + strings.Join(parts, "; "),
 				Command: "rollcall clients",
 			})
 		}

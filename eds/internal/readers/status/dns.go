@@ -12,7 +12,7 @@ func (s *statusBuilder) checkDNSCollisions(taken []dns.Taken) {
 	for _, t := range taken {
 		s.addProblem(KindDNSNameTaken, client.Finding{
 			Service: t.Service,
-			Text:    fmt.Sprintf("%s: not in DNS, where %s has the name: they differ in upper and lower case alone; rename the one that is misspelt", t.Service, t.By),
+			Text:    fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them", t.Service, t.By),
 			Command: "rollcall hosts " + shellQuote(t.Service),
 		})
 	}
@@ -24,14 +24,14 @@ func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 	for i, name := range gaps.Unnamed {
 		s.addNote(i+1, KindNoDNSName, client.Finding{
 			Service: name,
-			Text:    name + ": not in DNS, for want of a name of up to 62 letters, digits, hyphens and underscores",
+			Text:    name + ": not in DNS because a name must be at most 62 letters, digits, hyphens and underscores",
 		})
 	}
 	for i, c := range gaps.Cut {
 		s.addNote(i+1, KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
-			Text:    fmt.Sprintf("%s: a DNS answer has room for %d of %d %s records: each reader gets its share of them", c.Service, c.Fit, c.All, c.Type),
+			Text:    fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset", c.Service, c.Fit, c.All, c.Type),
 		})
 	}
 }

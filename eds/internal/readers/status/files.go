@@ -11,7 +11,7 @@ func (s *statusBuilder) checkFiles(changed []reload.Problem) {
 	for _, f := range changed {
 		s.addProblem(KindFile, client.Finding{
 			Name: f.Files,
-			Text: "a changed file cannot be used, and this server keeps what it had: " + sanitize.Clean(f.Text),
+			Text: "cannot reload a changed file, so its previous contents are still in use: " + sanitize.Clean(f.Text),
 		})
 	}
 }

@@ -75,15 +75,17 @@ func (s *statusBuilder) checkSelf(in Input) {
 	if !s.Settled {
 		s.addProblem(KindUnsettled, client.Finding{
 			Since: in.Started,
-			Text:  "this server has just started and does not know the whole fleet yet: Envoys keep what they have",
+			Text:  "this server has just started and is still discovering the fleet; Envoys keep their current endpoints",
 		})
 	}
 	if s.Isolated {
-		s.addProblem(KindIsolated, client.Finding{Text: "no endpoint answers this server: it may be cut off; it keeps all endpoints in service"})
+		s.addProblem(KindIsolated, client.Finding{Text: "this server cannot reach any endpoint and may be cut off from the network; " +
+			"it is keeping all endpoints in service"})
 	}
 	if in.DiskWriteFailed {
 		s.addProblem(KindDisk, client.Finding{
-			Text: "the last write to this server's disk failed: it may refuse changes, and forget at a restart; check the disk of --data-dir and the log",
+			Text: "the last write to this server's disk failed, so changes may be rejected or lost on restart; " +
+				"check the log and the disk that holds --data-dir",
 		})
 	}
 	s.checkFiles(in.Files)
@@ -163,7 +165,7 @@ func (s *statusBuilder) checkGuards(in Input) {
 			Service: svc.Name,
 			Since:   svc.Guard.Since,
 			Because: s.causes.keyForService(svc.Name),
-			Text:    fmt.Sprintf("%s: %d of %s kept in service although they do not answer, for %s", svc.Name, svc.Guard.Held, countNoun(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
+			Text:    fmt.Sprintf("%s: the guard has kept %d of %s in service for %s even though they do not respond", svc.Name, svc.Guard.Held, countNoun(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Then:    "rollcall guards release " + shellQuote(svc.Name),
 		})
@@ -190,12 +192,12 @@ func describeEmptyService(now time.Time, svc registry.Service, known int) string
 	since := roundDuration(now.Sub(svc.OutSince))
 	switch svc.Last.State {
 	case registry.StateLeft:
-		return text + fmt.Sprintf(", the last, %s, left %s ago", svc.Last.Addr, since)
+		return text + fmt.Sprintf("; the last endpoint, %s, shut down %s ago", svc.Last.Addr, since)
 	case registry.StateHealthy, registry.StateUnprobed:
 		// The endpoint works, so an operator must have taken it out.
-		return text + fmt.Sprintf(", last %s, out of service for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
+		return text + fmt.Sprintf("; the last endpoint, %s, has been out of service for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
 	}
-	return text + fmt.Sprintf(", last %s, down for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
+	return text + fmt.Sprintf("; the last endpoint, %s, has been down for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
 }
 
 // checkSplits reports traffic splits in which a group does not get the share that an operator configured.
@@ -216,7 +218,7 @@ func (s *statusBuilder) checkRejectedMembers(now time.Time, refusals map[string]
 		}
 		s.addProblem(KindRefused, client.Finding{
 			Service: name,
-			Text:    fmt.Sprintf("%s: %s refused: %s", name, countNoun(r.Members, "member"), sanitize.Clean(r.Reason)),
+			Text:    fmt.Sprintf("%s: %s rejected: %s", name, countNoun(r.Members, "member"), sanitize.Clean(r.Reason)),
 			Command: "rollcall members",
 		})
 	}
@@ -231,7 +233,7 @@ func (s *statusBuilder) checkRouteConflicts(snap *registry.Snapshot) {
 		s.addProblem(KindRouteConflict, client.Finding{
 			Service: c.Service,
 			Name:    c.Route.String(),
-			Text:    fmt.Sprintf("%s does not get the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason)),
+			Text:    fmt.Sprintf("%s was not granted the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason)),
 			Command: "rollcall routes",
 		})
 	}

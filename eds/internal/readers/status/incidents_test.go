@@ -221,7 +221,7 @@ func TestZoneIsCutOff(t *testing.T) {
 		p.setVerdict(service, probe.Silent, 2)
 	}
 	p.in.Servers = []Server{{Address: "10.0.0.2:7946"}}
-	s := p.expectProblem(time.Second, "zone", "zone b, which is machine 10.0.0.2: none of its 2 endpoints is up", "services there: cart, web", "rollcall hosts")
+	s := p.expectProblem(time.Second, "zone", "zone b, on machine 10.0.0.2: all 2 endpoints have been down", "affected services: cart, web", "rollcall hosts")
 	p.expectEffects(s, "part", "part", "silent")
 	p.in.Servers = nil
 	for _, service := range []string{"cart", "web"} {
@@ -272,13 +272,13 @@ func TestClientsOfAZoneReachNoOtherOne(t *testing.T) {
 	p.reports = map[string][]loadstats.Verdict{"web": {cut(3)}}
 	p.expectProblem(time.Second, "partition")
 	p.reports = map[string][]loadstats.Verdict{"web": {cut(3), cut(5)}}
-	p.expectEffects(p.expectProblem(time.Second, "zone", "zone b: requests from there to 2 endpoints fail"), "partition", "partition")
+	p.expectEffects(p.expectProblem(time.Second, "zone", "zone b: requests from this zone to 2 endpoints fail"), "partition", "partition")
 }
 
 func TestVersionFails(t *testing.T) {
 	p := newPool(t)
 	p.setVerdict("web", probe.Failing, 1, 2)
-	p.expectEffects(p.expectProblem(time.Second, "version", "web: version 1: none of its 2 endpoints is up"), "part")
+	p.expectEffects(p.expectProblem(time.Second, "version", "web: version 1: all 2 endpoints have been down"), "part")
 }
 
 func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
@@ -289,7 +289,7 @@ func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 	}}
 	p.expectProblem(time.Minute, "")
 	p.setVerdict("web", probe.Dead, 1)
-	p.expectProblem(3*time.Second, "pin", "no endpoint of the list that ann pinned 1m3s ago (bad deploy) answers", "2 other endpoints are healthy and get no requests", "→ rollcall hosts web, then rollcall unpin web")
+	p.expectProblem(3*time.Second, "pin", "every endpoint in the list that ann pinned 1m3s ago (bad deploy) has been down", "2 other endpoints are healthy but get no traffic", "→ rollcall hosts web, then rollcall unpin web")
 	p.overrides = nil
 	p.expectProblem(time.Second, "")
 }
@@ -304,14 +304,14 @@ func TestPinnedEndpointsLeave(t *testing.T) {
 	leave := func(m *fleet.Member) { m.Liveness, m.Endpoint.Health, m.Since = fleet.Left, fleet.Draining, p.in.Now }
 	p.expectProblem(time.Minute, "")
 	p.updateMember(3, leave)
-	p.expectProblem(time.Second, "pin", "web: 1 endpoint that is down stays in service by the list that ann pinned", "then rollcall unpin web")
+	p.expectProblem(time.Second, "pin", "web: 1 endpoint is down but stays in service because of the list that ann pinned", "then rollcall unpin web")
 	p.expectProblem(2*lossProblemPeriod, "pin")
 	p.updateMember(4, leave)
-	p.expectProblem(time.Second, "pin", "web: no endpoint of the list that ann pinned", "1 other endpoint is healthy", "then rollcall unpin web")
+	p.expectProblem(time.Second, "pin", "web: every endpoint in the list that ann pinned", "1 other endpoint is healthy", "then rollcall unpin web")
 
 	p.members = slices.Delete(slices.Clone(p.members), 3, 5) // gossip forgets them
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 60, Failed: 60}}}
-	p.expectEffects(p.expectProblem(time.Hour, "pin", "web: requests to the endpoints of the list that ann pinned", "then rollcall unpin web"), "failing")
+	p.expectEffects(p.expectProblem(time.Hour, "pin", "web: requests to the endpoints in the list that ann pinned", "then rollcall unpin web"), "failing")
 	p.in.Traffic = nil
 	p.overrides = nil
 	p.expectProblem(time.Second, "")
@@ -346,7 +346,7 @@ func TestCanaryIsTakenBack(t *testing.T) {
 		Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.Split}, Split: by},
 		Back:     &override.Override{Actor: override.Itself, Since: now, Reason: "endpoint 10.0.0.3:81 is dead"},
 	}}
-	p.expectProblem(time.Minute, "ramp", "web: version=2 gets no requests any more: its ramp was taken back 1m0s ago, since endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
+	p.expectProblem(time.Minute, "ramp", "web: version=2 no longer gets traffic: its ramp was rolled back 1m0s ago because endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
 	p.setVerdict("web", probe.Dead, 3)
 	p.updateMember(5, func(m *fleet.Member) { m.Liveness = fleet.Dead }) // it is not shown any more
 	p.expectProblem(time.Second, "ramp", "then rollcall split web auto")
@@ -368,7 +368,7 @@ func TestLostEndpointIsAsOldAsItsDeath(t *testing.T) {
 	if shown := p.in.Losses.Departed(&web, p.in.Now); len(web.Endpoints) != 2 || len(shown) != 1 || shown[0].Addr != p.members[3].Endpoint.Addr {
 		t.Errorf("%d are shown, and as lost %+v", len(web.Endpoints), shown)
 	}
-	if len(s.Notes) != 1 || s.Notes[0].Text != "web: 10.0.0.1:81 down for 5s: its ports refuse connections" || s.Notes[0].Because != "part web" {
+	if len(s.Notes) != 1 || s.Notes[0].Text != "web: 10.0.0.1:81 has been down for 5s: its ports refuse connections" || s.Notes[0].Because != "part web" {
 		t.Errorf("%+v", s.Notes)
 	}
 }

@@ -26,9 +26,9 @@ func (s *statusBuilder) checkLostEndpoints(in Input) {
 	all := findLostEndpoints(in)
 	slices.SortFunc(all, func(a, b lostEndpoint) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
 	for i, c := range all[:min(len(all), maxListedPerKind)] {
-		text := fmt.Sprintf("%s: %s down for %s: %s", c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
+		text := fmt.Sprintf("%s: %s has been down for %s: %s", c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
 		if !in.Losses.isStillMissing(c.service, c.since) {
-			text += "; as many serve as before"
+			text += "; the service is back to its previous size"
 		}
 		s.addNote(i+1, KindEndpointLost, client.Finding{
 			Service: c.service,
@@ -63,7 +63,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if !ok || len(svc.At(m.Endpoint.Addr)) > 0 {
 			continue
 		}
-		c := lostEndpoint{m.Service, "gossip has lost it", m.Endpoint.Addr, m.Since}
+		c := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
 		if e := findByAddr(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() {
 			c.cause, c.since = downReason(&svc, e), e.Since
@@ -77,7 +77,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 // override.
 func downReason(svc *registry.Service, e *registry.Endpoint) string {
 	if isExcludedByOperator(svc, e) {
-		return "it does not answer"
+		return "it does not respond"
 	}
 	return svc.Cause(e)
 }

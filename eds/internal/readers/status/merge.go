@@ -93,7 +93,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 			Kind:    string(KindUnrequested),
 			Service: name,
 			Command: "rollcall clients",
-			Text:    name + ": in service, but no Envoy asks for it; those with --dynamic have all services, others what --service names",
+			Text:    name + ": in service, but no Envoy asks for it; add it to an Envoy's --service flag, or use --dynamic",
 		}, SeenBy: []string{local.Server.ID}})
 	}
 	v.Status.Problems, v.Status.Notes = nil, nil
@@ -309,7 +309,7 @@ func (p *findingSet) addUnreachable(server client.Server, by string) {
 }
 
 func unreachableText(address string) string {
-	return "EDS server " + address + " does not answer: it is down or cut off"
+	return "EDS server " + address + " does not respond: it is down or cut off from the network"
 }
 
 // isSameFinding reports whether two findings are about the same thing. Findings from older releases have no Name, so

@@ -39,7 +39,7 @@ func TestEachServerGivesTheSameVerdict(t *testing.T) {
 		}
 	}
 	want := []string{
-		"EDS server 10.0.0.1:7946: the last write to this server's disk failed 1", "EDS server 10.0.0.3:7946 does not answer: it is down or cut off ",
+		"EDS server 10.0.0.1:7946: the last write to this server's disk failed 1", "EDS server 10.0.0.3:7946 does not respond: it is down or cut off from the network ",
 		"Envoy edge-1 refuses an update 2", "web: 0 of 3 endpoints in service; Envoys ask for it 1,2",
 	}
 	for _, said := range said {
@@ -113,7 +113,7 @@ func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
 	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
 	v := MergeReports([]Report{a, b}, nil)
-	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17 % of the requests fail" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
+	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17% of requests are failing" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
 		t.Errorf("%+v, %v fail", v.Problems, *v.Requests.Failed)
 	}
 }

@@ -30,17 +30,17 @@ func (s *statusBuilder) checkPins(in Input) {
 		switch {
 		case len(gone) > 0 && up == 0:
 			f.Since = latestDownTime(gone)
-			f.Text = fmt.Sprintf("%s: no endpoint of %s answers, for %s", svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
+			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s", svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
 		case len(kept) > 0:
 			f.Since = latestDownTime(kept)
-			f.Text = fmt.Sprintf("%s: %s in service by %s, for %s", svc.Name, countPhrase(len(kept), "endpoint that is down stays", "endpoints that are down stay"), list, roundDuration(in.Now.Sub(f.Since)))
+			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, countPhrase(len(kept), "endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
 		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.Fail(unprobedFailureRatio) && !slices.ContainsFunc(workingEndpoints(svc), isChecked):
-			f.Text = fmt.Sprintf("%s: requests to the endpoints of %s fail, and nothing checks them", svc.Name, list)
+			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have no health check", svc.Name, list)
 		default:
 			continue
 		}
 		if waiting := countStandby(svc); waiting > 0 {
-			f.Text += fmt.Sprintf("; %s", countPhrase(waiting, "other endpoint is healthy and gets no requests", "other endpoints are healthy and get no requests"))
+			f.Text += fmt.Sprintf("; %s", countPhrase(waiting, "other endpoint is healthy but gets no traffic", "other endpoints are healthy but get no traffic"))
 			f.Then = "rollcall unpin " + shellQuote(svc.Name)
 		}
 		s.addProblem(KindPinned, f)
@@ -94,7 +94,7 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			Command: "rollcall overrides",
 			Then:    "rollcall undo " + o.Key.ID(),
 		}
-		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s leaves %d services without any, for %s: %s",
+		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
 			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]), roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.Few(emptied[o]), ", "))
 		s.addProblem(KindDrained, f)
 		for i := range s.Problems {
@@ -121,7 +121,7 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Since:   r.Back.Since,
 				Command: "rollcall hosts " + shellQuote(r.Service),
 			}
-			f.Text = fmt.Sprintf("%s gets no requests any more: its ramp was taken back %s ago, since %s", group, roundDuration(in.Now.Sub(r.Back.Since)), sanitize.Clean(r.Back.Reason))
+			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s", group, roundDuration(in.Now.Sub(r.Back.Since)), sanitize.Clean(r.Back.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.Of(r.Split.Value(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
@@ -141,7 +141,7 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Service: r.Service,
 				Name:    r.Split.Name(0),
 				Since:   r.Changed.Since,
-				Text:    fmt.Sprintf("%s stays at its share for %s: %s", group, roundDuration(in.Now.Sub(r.Changed.Since)), sanitize.Clean(r.Changed.Reason)),
+				Text:    fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s", group, roundDuration(in.Now.Sub(r.Changed.Since)), sanitize.Clean(r.Changed.Reason)),
 				Command: "rollcall clients",
 				Then:    "rollcall ramp go " + shellQuote(r.Service),
 			})
@@ -200,7 +200,7 @@ func findFailingServices(traffic map[string]loadstats.Requests, share float64, c
 			Service: name,
 			Command: "rollcall hosts " + shellQuote(name),
 			Because: causes.keyForService(name),
-			Text:    fmt.Sprintf("%s: %.0f %% of the requests fail", name, 100*float64(n.Failed)/float64(n.Done)),
+			Text:    fmt.Sprintf("%s: %.0f%% of requests are failing", name, 100*float64(n.Failed)/float64(n.Done)),
 		})
 	}
 	return found

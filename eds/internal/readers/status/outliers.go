@@ -28,7 +28,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 					Name:    d.Addr.String(),
 					Command: command,
 					Because: s.causes.keyForEndpoint(svc.Name, d.Addr),
-					Text:    fmt.Sprintf("%s: all requests%s to %s fail, while its health check passes%s", svc.Name, in.describeFailingClients(svc.Name, d.Addr), d.Addr, ifEjected(d, "; it is out of service")),
+					Text:    fmt.Sprintf("%s: all requests%s to %s fail even though its health check passes%s", svc.Name, in.describeFailingClients(svc.Name, d.Addr), d.Addr, ifEjected(d, "; it has been taken out of service")),
 				})
 				continue
 			}
@@ -39,7 +39,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 				Name:    d.Addr.String() + " from " + zone,
 				Command: command,
 				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(d.Zone)),
-				Text:    fmt.Sprintf("%s: all requests from zone %s to %s fail, those from elsewhere do not%s", svc.Name, zone, d.Addr, ifEjected(d, "; clients there use it last")),
+				Text:    fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed%s", svc.Name, zone, d.Addr, ifEjected(d, "; clients in that zone now use it only as a last resort")),
 			})
 		}
 	}
@@ -50,7 +50,8 @@ func (s *statusBuilder) checkOutliers(in Input) {
 				Kind:    string(KindZoneDown),
 				Name:    name,
 				Command: "rollcall hosts",
-				Text:    fmt.Sprintf("zone %s: requests from there to %d endpoints fail, those from elsewhere do not: look at its network", sanitize.Clean(name), n),
+				Text: fmt.Sprintf("zone %s: requests from this zone to %d endpoints fail, "+
+					"but requests from other zones succeed; check the zone's network", sanitize.Clean(name), n),
 			})
 		}
 	}
@@ -61,7 +62,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 func (in *Input) describeFailingClients(service string, endpoint netip.AddrPort) string {
 	if in.FailingClients != nil {
 		if n := in.FailingClients(service, endpoint); n > 0 {
-			return " of " + countNoun(n, "Envoy")
+			return " from " + countNoun(n, "Envoy")
 		}
 	}
 	return ""

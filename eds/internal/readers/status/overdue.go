@@ -36,8 +36,9 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 	for i, at := range machines {
 		s.addNote(1+i, KindRenewalOverdue, client.Finding{
 			Name: at.String(),
-			Text: fmt.Sprintf("the agent of machine %s is not heard: is rollcall agent running there? Of its endpoints %s, and no new one is served",
-				at, countPhrase(len(viaAgent[at]), "answers", "answer")),
+			Text: fmt.Sprintf("lost contact with the agent on machine %s; %s, but new endpoints will not be registered; "+
+				"check that rollcall agent is running there",
+				at, countPhrase(len(viaAgent[at]), "endpoint still responds", "endpoints still respond")),
 			Command: whyCommand(viaAgent[at][0]),
 		})
 	}
@@ -45,7 +46,8 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		s.addNote(1+len(machines)+i, KindRenewalOverdue, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
-			Text:    fmt.Sprintf("%s %s answers, but its program does not renew its registration: does it still send PUT /register?", m.Service, m.Endpoint.Addr),
+			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; "+
+				"check that the application still sends PUT /register", m.Service, m.Endpoint.Addr),
 			Command: whyCommand(m),
 		})
 	}

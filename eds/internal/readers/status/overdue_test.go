@@ -28,7 +28,7 @@ func TestSilentAgentIsOneNoteThatNamesItsMachine(t *testing.T) {
 	if len(notes) != 2 {
 		t.Fatalf("the notes are %+v, want one of the agent and one of the program", notes)
 	}
-	for _, want := range []string{"machine web-1 is not heard: is rollcall agent running there? Of its endpoints 2 answer", "cart 10.0.0.2:80 answers, but its program does not renew"} {
+	for _, want := range []string{"lost contact with the agent on machine web-1; 2 endpoints still respond", "cart 10.0.0.2:80 still responds, but has stopped renewing"} {
 		if !slices.ContainsFunc(notes, func(f client.Finding) bool { return strings.Contains(f.Text, want) }) {
 			t.Errorf("no note says %q: %+v", want, notes)
 		}

@@ -20,13 +20,13 @@ func (s *statusBuilder) checkOverrides(in Input) {
 		case end.IsZero() && o.Declared(): // Overrides declared in a file are meant to be permanent.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
-			end := "has no end"
+			end := "has no expiry"
 			if uuid.Validate(o.Endpoint) == nil {
-				end = "ends with its process"
+				end = "lasts until its process exits"
 			}
 			s.addNote(s.Overrides.WithoutEnd, KindOverridePermanent, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s %s, since %s%s", describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
+				Text:    fmt.Sprintf("%s %s, set on %s%s", describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
 				Command: "rollcall overrides",
 				Name:    overrideTarget(o),
 				Since:   o.Since,
@@ -35,7 +35,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			s.Overrides.EndingSoon++
 			s.addNote(s.Overrides.EndingSoon, KindOverrideExpiring, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s ends in %s%s", describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),
+				Text:    fmt.Sprintf("%s expires in %s%s", describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),
 				Command: "rollcall overrides",
 				Name:    overrideTarget(o),
 				Since:   o.Since,

@@ -19,7 +19,7 @@ type UnreadyEndpoint struct {
 
 // Describe explains why the endpoint is not registered.
 func (p UnreadyEndpoint) Describe(now time.Time) string {
-	return fmt.Sprintf("%s %s is not registered until a PUT finds its health check passing; at the last one, %s ago: %s",
+	return fmt.Sprintf("%s %s will not be registered until its health check passes during a PUT; the last attempt, %s ago, failed: %s",
 		p.Service, p.Addr, roundDuration(now.Sub(p.Last)), sanitize.Clean(p.Failure))
 }
 

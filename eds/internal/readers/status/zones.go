@@ -62,7 +62,8 @@ func (s *statusBuilder) checkZones(in Input) {
 			s.addNote(unmatched, KindNoZone, client.Finding{
 				Name:    sanitize.Clean(zoneaware.NameOf(at)),
 				Command: "rollcall clients",
-				Text:    fmt.Sprintf("no endpoint is in zone %s, where %s: compare --region and --zone of clients with --region and --az of upstreams", sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
+				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
+					"check that the clients' --region and --zone match the upstreams' --region and --az", sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
 			})
 		}
 	}
