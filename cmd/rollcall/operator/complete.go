@@ -13,12 +13,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// completionTimeout bounds the wait after pressing tab.
+// completionTimeout limits how long shell completion waits for an EDS server.
 const completionTimeout = time.Second
 
 type completion = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective)
 
-// completing offers the results of find, or nothing if no server answers.
+// completeWith returns a completion function that offers the results of find, or nothing if no EDS server responds.
 func (r *remoteFlags) completing(find func(ctx context.Context, c *client.Client, args []string) []string) completion {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if cli.FromEnvironment(cmd) != nil {
@@ -36,7 +36,7 @@ func (r *remoteFlags) completing(find func(ctx context.Context, c *client.Client
 	}
 }
 
-// completeService offers services as the only argument.
+// completeService completes the first argument with service names.
 func (r *remoteFlags) completeService() completion {
 	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
 		if len(args) > 0 {
@@ -46,7 +46,8 @@ func (r *remoteFlags) completeService() completion {
 	})
 }
 
-// completeHost offers a service, then up to most of its endpoints.
+// completeEndpoint completes the first argument with service names, and the next maxEndpoints arguments with the
+// endpoints of that service.
 func (r *remoteFlags) completeHost(most int) completion {
 	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
 		switch {

@@ -65,33 +65,37 @@ address counts for any holder of the whole of it, until the command ends.`,
 	return c
 }
 
-// browse opens an address in the user's browser, if there is one.
+// openBrowser opens the URL in the user's browser, if there is one.
 func browse(ctx context.Context, at string) {
 	for _, program := range []string{"xdg-open", "open"} {
 		if path, err := exec.LookPath(program); err == nil {
-			_ = exec.CommandContext(ctx, path, at).Start() // the address is printed, too
+			// A failure is harmless, because the URL is also printed.
+			_ = exec.CommandContext(ctx, path, at).Start()
 			return
 		}
 	}
 }
 
-// loginParameter and loginCookie have the secret of a consoleProxy.
+// The query parameter and the cookie that carry a consoleProxy's secret.
 const (
 	loginParameter = "login"
 	loginCookie    = "rollcall-console"
 )
 
-// consoleProxy passes on what a browser of this machine asks, once that has shown the secret: other users of the machine reach the port, too.
+// consoleProxy forwards a local browser's requests to an EDS server. The browser must first present a secret, because
+// other users of the machine can also reach the loopback port.
 type consoleProxy struct {
 	secret string
-	ticket string      // stands for it once: all users can read the arguments of a browser
-	used   atomic.Bool // the ticket
-	cookie string      // its name: browsers have one set of cookies for all ports
+	// A single-use substitute for secret. It is passed to the browser as an argument, which all users of the machine
+	// can read.
+	ticket string
+	used   atomic.Bool // Whether the ticket has been redeemed.
+	cookie string      // The name includes the port, because browsers share cookies between the ports of a host.
 	next   http.Handler
 }
 
 func newConsoleProxy(at net.Addr, next http.Handler) *consoleProxy {
-	_, port, _ := net.SplitHostPort(at.String()) // it is one of TCP
+	_, port, _ := net.SplitHostPort(at.String()) // A TCP address always has a port.
 	return &consoleProxy{secret: rand.Text(), ticket: rand.Text(), cookie: loginCookie + "-" + port, next: next}
 }
 

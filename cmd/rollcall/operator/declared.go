@@ -18,7 +18,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// declaring are the flags of commands that compare a file with the overrides.
+// declareFlags are the flags of apply, import and diff, which compare a file of declared overrides with the active
+// ones. Each declared override has an owner: the operator who applied the file.
 type declaring struct {
 	overrideFlags
 	file   string
@@ -34,7 +35,7 @@ func (d *declaring) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 }
 
-// addWrite adds the flags of commands that change something.
+// addWrite adds the flags of the commands that change overrides (apply and import).
 func (d *declaring) addWrite(c *cobra.Command) {
 	d.add(c)
 	fs := c.Flags()
@@ -138,7 +139,8 @@ func addOwner(c *cobra.Command, owner *string, usage string) {
 	_ = c.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions)
 }
 
-// read returns the file, and who has its overrides: owner, or if that is "" who asks.
+// readFile reads the file given by --file, and returns it with the owner of its overrides. If owner is empty, the owner
+// is the caller, as identified by the EDS server.
 func (d *declaring) read(ctx context.Context, c *client.Client, stdin io.Reader, owner string) (*stateFile, string, error) {
 	if d.file == "" {
 		return nil, "", cli.Usage(errors.New("--file is missing: name a file, or - for standard input"))
@@ -157,7 +159,7 @@ func (d *declaring) read(ctx context.Context, c *client.Client, stdin io.Reader,
 	return doc, status.Value.You.Name, err
 }
 
-// warnOf prints the warnings of a plan.
+// printWarnings prints the warnings of a plan. It returns an error if the response has no plan.
 func (d *declaring) warnOf(p client.Preview) error {
 	if p.Plan == nil {
 		return errors.New("the answer has no plan: is this an EDS server?")
@@ -178,6 +180,8 @@ func (d *declaring) printPlan(out io.Writer, doc json.RawMessage, p client.Previ
 	})
 }
 
+// apply makes a dry run, shows the plan, asks for confirmation and then applies the file. The write is conditional on
+// the dry run's ETag, so it fails if the declared overrides changed in the meantime.
 func (d *declaring) apply(ctx context.Context, c *client.Client, stdin io.Reader, out io.Writer) error {
 	doc, owner, err := d.read(ctx, c, stdin, "")
 	if err != nil {
@@ -219,10 +223,10 @@ func (d *declaring) apply(ctx context.Context, c *client.Client, stdin io.Reader
 	})
 }
 
-// errConflict is for overrides that others have and the file has otherwise.
+// errConflict is returned when other operators have set overrides that differ from those in the file.
 var errConflict = cli.ExitError{Code: cli.ExitConflict, Why: errors.New("nothing was changed: others have set overrides of the file to something else: change the file, or take them with apply --force")}
 
-// agreed asks a person whether to continue. A script has to pass --yes for what is grave.
+// confirmPlan asks for confirmation at a terminal. A script is not asked, but must pass --yes for a dangerous plan.
 func (d *declaring) agreed(ctx context.Context, p client.Preview) error {
 	if d.yes || len(p.Plan.Steps) == 0 {
 		return nil
@@ -263,7 +267,7 @@ applied. Overrides for a single process, by its id, are left out: they end with 
 			if err != nil {
 				return err
 			}
-			if flags.output == "table" { // a file has none
+			if flags.output == "table" { // An export has no table format.
 				flags.output = "yaml"
 			}
 			return flags.print(out, got.JSON, nil)
@@ -274,9 +278,9 @@ applied. Overrides for a single process, by its id, are left out: they end with 
 	return c
 }
 
-// warnOfProcesses names the overrides that are not in an export.
+// warnOfProcessOverrides warns about overrides that an export omits because they target a process id.
 func (r *remoteFlags) warnOfProcesses(ctx context.Context, c *client.Client) {
-	all, _ := c.Overrides(ctx, "") // the next request fails with the reason
+	all, _ := c.Overrides(ctx, "") // If this fails, the next request reports why.
 	var left []string
 	for _, o := range all.Value {
 		if uuid.Validate(o.Host) == nil {

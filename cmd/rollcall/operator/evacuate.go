@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// selectorFlags select endpoints of all services.
+// selectorFlags select endpoints across all services, by zone, region, IP address, machine or tag.
 type selectorFlags struct {
 	zone, region, ip, machine string
 	tags                      []string
@@ -37,7 +37,7 @@ func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 	_ = c.RegisterFlagCompletionFunc("machine", remote.completing(func(ctx context.Context, c *client.Client, _ []string) []string { return machines(ctx, c) }))
 }
 
-// machines are the names of those whose agents have registered endpoints.
+// machineNames returns the sorted names of the machines whose agents have registered endpoints.
 func machines(ctx context.Context, c *client.Client) []string {
 	got, err := c.Services(ctx)
 	if err != nil {
@@ -54,8 +54,8 @@ func machines(ctx context.Context, c *client.Client) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// selector returns the conditions that were given. An empty one counts: a script whose variable is
-// not set must not drain more than it means to.
+// selector returns the conditions given on the command line. An empty value is an error, because ignoring it would let
+// a script with an unset variable drain more than it intended.
 func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 	selector := make(client.Selector)
 	for _, c := range []struct{ flag, name, value string }{
@@ -103,8 +103,9 @@ it in service.`,
 	return c
 }
 
-// orSelected has c take conditions in place of its arguments, and do all then. One argument that is an address is
-// never a service: c does here.
+// acceptSelectors lets c take selector flags or a single address in place of SERVICE ENDPOINT. It runs onSelector for
+// the flags and onAddress for the address. A single argument that parses as an address is never treated as a service
+// name.
 func (d *overrideFlags) orSelected(c *cobra.Command, all func(context.Context, *client.Client, io.Writer, client.Selector) error, here func(context.Context, *client.Client, io.Writer, place) error) {
 	var (
 		flags    selectorFlags
@@ -141,7 +142,7 @@ func (d *overrideFlags) orSelected(c *cobra.Command, all func(context.Context, *
 	}
 }
 
-// alone returns the only argument if it is an address. With --all it is a service.
+// soleAddressArg returns the only argument if it is an address. With --all, the argument is always a service name.
 func alone(c *cobra.Command, args []string) (p place, ok bool) {
 	if len(args) != 1 || c.Flags().Changed("all") {
 		return p, false
@@ -149,7 +150,7 @@ func alone(c *cobra.Command, args []string) (p place, ok bool) {
 	return placeOf(args[0])
 }
 
-// evacuate drains endpoints of all services.
+// drainSelected drains the endpoints that match s, in all services.
 func (d *overrideFlags) evacuate(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	d.announce = true
 	got, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Selected], error) {
@@ -165,7 +166,7 @@ func (d *overrideFlags) evacuate(ctx context.Context, c *client.Client, out io.W
 	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, got.Value) })
 }
 
-// readmit revokes the override that evacuate has made with the same conditions.
+// undrainSelected revokes the override that drainSelected created for the same selector.
 func (d *overrideFlags) readmit(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	all, err := c.Overrides(ctx, "")
 	if err != nil {

@@ -43,7 +43,8 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
 		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			if got, err := c.Service(ctx, args[0]); err == nil && !yes && onlyHeld(got.Value) { // otherwise the next request says what is wrong
+			// If this request fails, the next one reports why.
+			if got, err := c.Service(ctx, args[0]); err == nil && !yes && onlyHeld(got.Value) {
 				if err := flags.confirm(ctx, fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false); err != nil {
 					return err
 				}
@@ -62,7 +63,8 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 	return c
 }
 
-// onlyHeld reports whether a guard alone keeps the endpoints of s in service.
+// isServedOnlyByGuard reports whether every served endpoint of s is kept in service by the guard, which keeps
+// unreachable endpoints when too many stop responding at once.
 func onlyHeld(s client.Service) bool {
 	return s.Served > 0 && !slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Served && !h.Held })
 }

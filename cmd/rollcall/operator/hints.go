@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// hinted adds the flag that may help to an error. shown reports whether a client certificate
-// was sent to the server.
+// withHint appends advice to err, such as a flag that may help. sentCert reports whether a client certificate was sent
+// to the server.
 func hinted(err error, shown bool) error {
 	if hint := hintOf(err, shown); hint != "" {
 		return fmt.Errorf("%w (%s)", err, hint)
@@ -21,6 +21,7 @@ func hinted(err error, shown bool) error {
 	return err
 }
 
+// hintFor returns the advice for err, or "" if there is none.
 func hintOf(err error, shown bool) string {
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		if p.Status == http.StatusUnauthorized {
@@ -47,7 +48,8 @@ func hintOf(err error, shown bool) string {
 	case !errors.Is(err, client.ErrUnreachable):
 		return ""
 	}
-	// A server that refuses a certificate closes the connection; that may be noticed before the reason.
+	// A server that rejects a client certificate closes the connection, and the client may notice that before it reads
+	// the TLS alert.
 	if op, ok := errors.AsType[*net.OpError](err); shown && !(ok && op.Op == "dial") && !errors.Is(err, context.DeadlineExceeded) {
 		return "the server may not trust the CA of --cert, or this machine is revoked"
 	}

@@ -58,7 +58,7 @@ how long Envoys could still use it.`,
 	return c
 }
 
-// about sets what the arguments name.
+// setHistoryFilter sets the service and endpoint of query from the command's arguments.
 func about(ctx context.Context, c *client.Client, query *client.HistoryQuery, args []string) (err error) {
 	if len(args) > 0 {
 		query.Service = args[0]

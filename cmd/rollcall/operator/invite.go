@@ -39,7 +39,8 @@ machine may do follows from its role:
 			if lasts != 0 {
 				i.For = lasts.String()
 			}
-			if i.Role == string(joinclient.EDS) && i.From != "" && !yes { // the server refuses one without an address
+			// Without --from there is nothing to confirm, because the server rejects the request.
+			if i.Role == string(joinclient.EDS) && i.From != "" && !yes {
 				if err := flags.confirm(ctx, "The machine at "+i.From+" gets the key of the fleet's CA, and can let others in.", true); err != nil {
 					return err
 				}

@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// keysTimeout bounds one call: members have 5 s to answer, and some calls ask them twice.
+// keysTimeout limits one request about keys. Members have 5 seconds to respond, and some requests query them twice.
 const keysTimeout = 20 * time.Second
 
 type keysAnswer = client.Answer[client.Keys]
@@ -56,7 +56,7 @@ the key, stops a rotation, unless it is named with --without: then it is locked 
 	return c
 }
 
-// partOfFingerprint matches the beginning of a fingerprint.
+// fingerprintPrefixPattern matches a prefix of a key's fingerprint.
 var partOfFingerprint = regexp.MustCompile(`^[0-9a-fA-F]{1,16}$`)
 
 func oneFingerprint(c *cobra.Command, args []string) error {
@@ -104,7 +104,7 @@ func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call 
 	return c
 }
 
-// troubled counts the members that have a problem or do not answer, except those in without.
+// countMembersWithProblems counts the members that report a problem or did not respond, except those listed in without.
 func troubled(k client.Keys, without []string) (n int) {
 	for _, p := range k.Problems {
 		if !slices.Contains(without, p.Member) {

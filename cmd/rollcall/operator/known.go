@@ -15,8 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// findService returns a service. If it has neither members nor overrides, the error is a
-// cli.NotFoundError that names similar services.
+// findService returns the named service. If the service has neither members nor overrides, the error is a
+// cli.NotFoundError that suggests similar names.
 func findService(ctx context.Context, c *client.Client, name string) (client.Answer[client.Service], error) {
 	got, err := c.Service(ctx, name)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound {
@@ -32,10 +32,11 @@ func findService(ctx context.Context, c *client.Client, name string) (client.Ans
 	return got, cli.NotFound(fmt.Errorf("%w: %s", err, alike("service", name, slices.Collect(maps.Keys(there.Value)))))
 }
 
-// mostAlike is how many names an error suggests.
+// maxListedNames is the largest number of names that one message lists.
 const mostAlike = 5
 
-// alike describes the names most similar to name, of services or endpoints.
+// suggestNames returns a phrase that lists the names closest in spelling to name. kind is "service" or "endpoint". It
+// sorts names in place.
 func alike(kind, name string, names []string) string {
 	if len(names) == 0 {
 		return "no " + kind + " is known"
@@ -50,28 +51,28 @@ func alike(kind, name string, names []string) string {
 	return known
 }
 
-// expected refuses an address that no endpoint of the service has, and that has no override.
-// The server would accept it: the override would wait for the address, while the endpoint
-// that was meant is served.
+// requireEndpoint returns an error if host is an address that has neither an endpoint nor an override in the service.
+// The server would accept a mistyped address and store the override for later, while the intended endpoint kept
+// receiving traffic.
 func expected(ctx context.Context, c *client.Client, service, host string) error {
 	if _, err := netip.ParseAddrPort(host); err != nil {
-		return nil // the server says whether it has that process
+		return nil // host is a process id, which the server checks itself.
 	}
 	if err := misspelt(ctx, c, service); err != nil {
 		return err
 	}
 	_, err := c.Host(ctx, service, host)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound {
-		return nil // the next request fails with the reason
+		return nil // Any other error is reported by the next request.
 	}
 	known, err := c.Service(ctx, service)
 	if err != nil {
-		return nil // the server cannot tell yet, or the service waits for its first endpoint
+		return nil // The server cannot tell yet, or the service has no endpoints yet.
 	}
 	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s", service, host, nearby(host, known.Value.Hosts)))
 }
 
-// nearby describes the endpoints with the addresses most similar to name.
+// suggestEndpoints returns a phrase that lists the endpoint addresses closest in spelling to name.
 func nearby(name string, hosts []client.Host) string {
 	var addrs []string
 	for _, h := range hosts {
@@ -81,24 +82,25 @@ func nearby(name string, hosts []client.Host) string {
 	return alike("endpoint", name, slices.Compact(addrs))
 }
 
-// misspelt returns an error when a service is unknown: it has neither members nor
-// overrides, as far as a server can say.
+// requireService returns an error if the service has neither members nor overrides. It returns nil if the server cannot
+// tell yet.
 func misspelt(ctx context.Context, c *client.Client, service string) error {
 	_, err := findService(ctx, c, service)
 	if _, unknown := errors.AsType[cli.NotFoundError](err); unknown {
 		return err
 	}
 	if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusServiceUnavailable || p.Status == http.StatusNotFound) {
-		return nil // the server cannot tell yet, or the service waits for its first endpoint
+		return nil // The server cannot tell yet, or the service has no endpoints yet.
 	}
 	return err
 }
 
-// decided refuses to revoke an override that does not exist, for an unknown endpoint.
+// requireEndpointOrOverride returns an error if the server knows neither an endpoint nor an override under this name,
+// so that there is nothing to revoke.
 func decided(ctx context.Context, c *client.Client, service, host string) error {
 	_, err := c.Host(ctx, service, host)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		return err
 	}
-	return nil // the next request fails with the reason
+	return nil // Any other error is reported by the next request.
 }

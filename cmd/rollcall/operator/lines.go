@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 )
 
-// progress is the name of the events that say how many clients have acknowledged a change. They are
-// no changes themselves.
+// progressEvent is the name of the events that report how many clients have acknowledged a change. They are not changes
+// themselves.
 const progress = "progress"
 
-// plainLines writes a readable line for each change.
+// textPrinter prints a human-readable line for each change.
 type plainLines struct {
 	out io.Writer
 	now func() time.Time
@@ -30,7 +30,7 @@ func (p *plainLines) event(e client.Event) error {
 	return err
 }
 
-// reset writes a line for each endpoint that exists.
+// reset prints a line for each current endpoint.
 func (p *plainLines) reset(state map[string]client.Service) error {
 	for _, name := range slices.Sorted(maps.Keys(state)) {
 		for _, h := range state[name].Hosts {
@@ -42,14 +42,14 @@ func (p *plainLines) reset(state map[string]client.Service) error {
 	return nil
 }
 
-// jsonLines writes an object for each change.
+// jsonPrinter prints one JSON object per line for each event.
 type jsonLines struct{ out io.Writer }
 
 type jsonLine struct {
 	Event string                    `json:"event"`
 	ID    string                    `json:"id,omitempty"`
 	Data  json.RawMessage           `json:"data,omitempty"`
-	State map[string]client.Service `json:"state,omitzero"` // of a reset: the services by name
+	State map[string]client.Service `json:"state,omitzero"` // The services by name. Set only for a reset event.
 }
 
 func (j *jsonLines) event(e client.Event) error {

@@ -52,10 +52,10 @@ func newClients() *cobra.Command {
 	return c
 }
 
-// drawing prints a table.
+// tableFunc prints a response as a table.
 type drawing = func(w io.Writer, now time.Time) error
 
-// newLook returns a command that takes no argument and prints a table.
+// newListCommand returns a command that takes no arguments and prints what fetch returns, as a table, JSON or YAML.
 func newLook(flags *remoteFlags, use, short, example string, look func(context.Context, *client.Client) (json.RawMessage, drawing, error)) *cobra.Command {
 	c := &cobra.Command{
 		Use: use, Short: short, Example: example,

@@ -74,7 +74,8 @@ off meanwhile gets the new key when it is back.`,
 	return c
 }
 
-// replaceKeys has all members use a new key once they have it, but for those of the revoked machine, and removes the others.
+// rotateGossipKey waits until every member except those on the revoked machine has the new key. It then makes them
+// encrypt with that key, and removes all other keys.
 func replaceKeys(ctx context.Context, c *client.Client, r client.Revocation, wait time.Duration) error {
 	end, key, without := time.Now().Add(wait), r.Key, []string(nil)
 	for {
@@ -126,7 +127,7 @@ func replaceKeys(ctx context.Context, c *client.Client, r client.Revocation, wai
 	return nil
 }
 
-// lacking returns the members that do not say that they have a key.
+// membersWithoutKey returns the ids of the members that lack the key or did not respond.
 func lacking(keys client.Keys, key string) []string {
 	lack := slices.Clone(keys.Silent)
 	for _, h := range keys.Holders {

@@ -1,5 +1,9 @@
-// Package operator has the commands that ask an EDS server over its API: those that show
-// the fleet, and those that override it.
+// Package operator implements the rollcall commands that call an EDS server's HTTP API. Some inspect the fleet (status,
+// hosts, watch). Others set overrides, which are instructions from an operator that take precedence over what rollcall
+// observes (drain, pin, split).
+//
+// The main package adds Commands to the root command. Requests go through package client, and package show formats the
+// responses. Overrides are written with a dry run first, so that dangerous changes can be confirmed.
 package operator
 
 import (
@@ -8,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Commands returns all of them.
+// Commands returns all operator commands.
 func Commands() []*cobra.Command {
 	return slices.Concat(
 		[]*cobra.Command{

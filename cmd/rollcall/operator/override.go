@@ -18,21 +18,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// overrideFlags are the flags of commands that create, change or revoke an override.
+// overrideFlags holds the flags and state of a command that creates, changes or revokes an override. An override is an
+// operator's instruction, such as a drain, that takes precedence over what rollcall observes.
 type overrideFlags struct {
 	remoteFlags
 	terms client.Terms
-	ahead bool // neither the service nor the address need be known yet
-	back  bool // the command revokes
+	ahead bool // Accept a service or address that has not registered yet.
+	back  bool // The command removes a value instead of setting one.
 
-	dryRun bool // show what would change, and change nothing
-	yes    bool // take the last endpoints of a service out of service
+	dryRun bool // Show what would change without changing anything.
+	yes    bool // Skip the confirmation, even for a dangerous change.
 
-	announce bool // show what will change before the write, and ask a person
-	unnamed  bool // the services were not named: several want --yes in a script
+	announce bool // Always show the preview before the write, and ask for confirmation at a terminal.
+	unnamed  bool // The user gave only an IP address, so a script needs --yes if several services are affected.
 
-	ends     string           // what the command does to another operator's override: replaces or revokes
-	replaced *client.Override // that override, after the write; nil: there was none
+	ends     string           // What the command does to another operator's override: "replaces" or "revokes".
+	replaced *client.Override // The other operator's override that the write replaced or revoked, or nil.
 
 	waiting
 }
@@ -42,7 +43,8 @@ func (d *overrideFlags) add(c *cobra.Command, lasting bool) {
 	d.waiting.add(c)
 }
 
-// addWrite adds the flags that all changes have. yes is the help of --yes.
+// addWrite adds the flags that all override commands share. hasDuration adds --for, and yesUsage is the help text of
+// --yes.
 func (d *overrideFlags) addWrite(c *cobra.Command, lasting bool, yes string) {
 	d.remoteFlags.add(c)
 	d.addActor(c.Flags())
@@ -67,7 +69,7 @@ func (d *overrideFlags) addAhead(c *cobra.Command) {
 	c.Flags().BoolVar(&d.ahead, "ahead", false, "also for a service or an ip:port that is still unknown")
 }
 
-// condition returns the terms with --if-match in the form of the header.
+// requestTerms returns the terms of the write, with --if-match quoted as the If-Match header requires.
 func (d *overrideFlags) condition() client.Terms {
 	t := d.terms
 	if m := t.IfMatch; m != "" && m != "*" && !strings.HasPrefix(m, `"`) && !strings.HasPrefix(m, "W/") {
@@ -90,6 +92,7 @@ func newForce() *cobra.Command {
 	return c
 }
 
+// newStateCommand returns the command that sets an endpoint's override to state: drain, exclude or force.
 func newState(state client.State, short, long, example string) (*cobra.Command, *overrideFlags) {
 	flags := &overrideFlags{}
 	c := &cobra.Command{
@@ -141,7 +144,8 @@ one of weight 5 gets five times the requests of another.`,
 	return c
 }
 
-// override changes the override of an endpoint and prints the result.
+// overrideEndpoint applies change to an endpoint's override and prints the result. If host is a bare IP address, it
+// changes all of the service's endpoints at that address.
 func (d *overrideFlags) override(ctx context.Context, c *client.Client, out io.Writer, service, host string, change client.Change) error {
 	if p, ok := placeOf(host); ok && p.port == 0 {
 		names, err := endpointsAt(ctx, c, service, p)
@@ -176,6 +180,7 @@ func (d *overrideFlags) override(ctx context.Context, c *client.Client, out io.W
 	return d.told(out, got)
 }
 
+// patchEndpoint previews and writes a change to one endpoint's override, and reports whether it was applied.
 func (d *overrideFlags) patch(ctx context.Context, c *client.Client, out io.Writer, service, name string, change client.Change) (client.Answer[client.HostOverride], bool, error) {
 	got, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.HostOverride], error) {
 		return c.PatchHost(ctx, service, name, change, t)
@@ -201,7 +206,8 @@ func hostOverride(ctx context.Context, c *client.Client, service, host string) (
 	return got.Value.Override, err
 }
 
-// first adds to a refusal the override that another operator has made first, if it can be found.
+// explainConflict improves the error for a failed If-Match precondition by describing the override that another
+// operator set first, which find looks up. It returns other errors unchanged.
 func first(ctx context.Context, err error, find func(context.Context) (*client.Override, error)) error {
 	p, ok := errors.AsType[*client.Problem](err)
 	if !ok || p.Status != http.StatusPreconditionFailed {
@@ -221,7 +227,7 @@ func first(ctx context.Context, err error, find func(context.Context) (*client.O
 	}
 }
 
-// overtaken is a refusal with more detail than the server gave.
+// conflictError replaces the message of a failed precondition with a more detailed one.
 type overtaken struct {
 	said string
 	error

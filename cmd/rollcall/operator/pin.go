@@ -37,7 +37,8 @@ list already: rollcall unpin removes it.`,
   rollcall merge legacy 10.0.0.9:80 10.0.0.10:80 --reason "not migrated yet"`, (*overrideFlags).merge)
 }
 
-// newList returns a command that stores a list of endpoints.
+// newManualListCommand returns a command that stores a service's manual list of endpoints. A pinned list replaces the
+// registered endpoints, and a merged list is served in addition to them.
 func newList(name, short, long, example string, store func(d *overrideFlags, ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error) *cobra.Command {
 	var (
 		flags overrideFlags
@@ -85,7 +86,7 @@ func (d *overrideFlags) merge(ctx context.Context, c *client.Client, out io.Writ
 	})
 }
 
-// store writes a list, and shows the service with it.
+// storeList writes a manual list, and prints the service's resulting endpoints.
 func (d *overrideFlags) store(ctx context.Context, c *client.Client, out io.Writer, service string, terms client.Terms, write func(client.Terms) (client.Answer[client.Service], error)) error {
 	got, made, err := preview(ctx, d, out, terms, write)
 	if err != nil {
@@ -102,8 +103,8 @@ func (d *overrideFlags) store(ctx context.Context, c *client.Client, out io.Writ
 	})
 }
 
-// kept returns the terms of a list: by default the end and the reason of the list that it
-// replaces.
+// inheritListTerms returns the terms for writing a manual list. The expiry and the reason default to those of the list
+// being replaced.
 func (d *overrideFlags) kept(ctx context.Context, c *client.Client, service string) (client.Terms, error) {
 	terms := d.condition()
 	decided, err := c.Overrides(ctx, service)
@@ -122,8 +123,7 @@ func (d *overrideFlags) kept(ctx context.Context, c *client.Client, service stri
 	return terms, nil
 }
 
-// listed returns the endpoints with these names as entries of a list. Those of the service keep their
-// tags.
+// buildManualList resolves names to the entries of a manual list. Endpoints that are found in hosts keep their tags.
 func listed(ctx context.Context, c *client.Client, service string, names []string, hosts []client.Host, probe bool) ([]client.ListedHost, error) {
 	var list []client.ListedHost
 	for _, name := range names {
@@ -145,7 +145,7 @@ func listed(ctx context.Context, c *client.Client, service string, names []strin
 	return list, nil
 }
 
-// latest returns the latest override of a service: of its list or of an endpoint.
+// findLatestOverride returns the service's most recent override of any kind, or nil if it has none.
 func latest(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
 	got, err := c.Overrides(ctx, service)
 	if err != nil || len(got.Value) == 0 {

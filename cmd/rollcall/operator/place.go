@@ -14,10 +14,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// place is where endpoints are, as people type it: an IP address, or an ip:port.
+// addrFilter selects endpoints by address, as given on the command line: either an IP address or an ip:port.
 type place struct {
 	ip   netip.Addr
-	port uint16 // 0: any
+	port uint16 // Zero matches any port.
 }
 
 func placeOf(text string) (p place, ok bool) {
@@ -39,10 +39,10 @@ func (p place) has(addr netip.AddrPort) bool {
 	return addr.Addr() == p.ip && (p.port == 0 || addr.Port() == p.port)
 }
 
-// selector has all endpoints at the IP address of p, in all services.
+// selector returns the selector for all endpoints at p's IP address, in all services.
 func (p place) selector() client.Selector { return client.Selector{"ip": p.ip.String()} }
 
-// in returns the addresses of hosts at p, sorted.
+// matchingAddrs returns the sorted, distinct addresses of the hosts that match p.
 func (p place) in(hosts []client.Host) (names []string) {
 	for _, h := range hosts {
 		if p.has(h.Addr()) {
@@ -53,7 +53,7 @@ func (p place) in(hosts []client.Host) (names []string) {
 	return slices.Compact(names)
 }
 
-// endpointsAt returns the addresses of a service's endpoints at p, one at least.
+// endpointsAt returns the addresses of the service's endpoints that match p, or an error if there are none.
 func endpointsAt(ctx context.Context, c *client.Client, service string, p place) ([]string, error) {
 	got, err := findService(ctx, c, service)
 	if err != nil {
@@ -66,7 +66,7 @@ func endpointsAt(ctx context.Context, c *client.Client, service string, p place)
 	return names, nil
 }
 
-// drainAt drains the endpoints at p, of whatever service they are.
+// drainAt drains the endpoints that match p, whichever service they belong to.
 func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, p place) error {
 	if p.port == 0 {
 		d.unnamed = true
@@ -93,7 +93,7 @@ func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 	}
 }
 
-// several changes the overrides of endpoints of a service alike. They have one preview.
+// overrideEndpoints applies the same change to several endpoints of a service, with one combined preview.
 func (d *overrideFlags) several(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, change client.Change) error {
 	if d.terms.IfMatch != "" {
 		return cli.Usage(fmt.Errorf("--if-match is of one endpoint: name one of %s", strings.Join(names, ", ")))
@@ -119,13 +119,14 @@ func (d *overrideFlags) several(ctx context.Context, c *client.Client, out io.Wr
 		}
 		return got, nil
 	})
-	for _, got := range all { // also where a later one was refused
+	for _, got := range all { // Print the successful writes even if a later one failed.
 		err = errors.Join(err, d.told(out, got))
 	}
 	return err
 }
 
-// overridesAt returns the overrides of endpoints at p, one at least: those of a service, or of all with "".
+// overridesAt returns the overrides of the endpoints that match p, or an error if there are none. An empty service
+// means all services.
 func overridesAt(ctx context.Context, c *client.Client, service string, p place) (there []client.Override, err error) {
 	services, err := c.Services(ctx)
 	if err != nil {
@@ -135,8 +136,8 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p place)
 	if err != nil {
 		return nil, err
 	}
-	addrs := make(map[string]netip.AddrPort) // by the id of the process
-	var shown *client.Override               // that one of them has with others
+	addrs := make(map[string]netip.AddrPort) // Endpoint addresses by process id.
+	var shown *client.Override               // A selector override that covers a matching endpoint, if any.
 	for name, s := range services.Value {
 		for _, h := range s.Hosts {
 			addrs[h.ID] = h.Addr()
@@ -164,7 +165,8 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p place)
 	}
 }
 
-// undrainAt revokes the drains, excludes and forces of the endpoints at p: those of a service, or of all with "".
+// undrainAt revokes the drain, exclude and force overrides of the endpoints that match p. An empty service means all
+// services.
 func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.Writer, service string, p place) error {
 	there, err := overridesAt(ctx, c, service, p)
 	if err != nil {
@@ -194,7 +196,7 @@ func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.
 	return nil
 }
 
-// undoAt revokes all overrides of the endpoints at p: those of a service, or of all with "".
+// undoAt revokes all overrides of the endpoints that match p. An empty service means all services.
 func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, p place) error {
 	there, err := overridesAt(ctx, c, service, p)
 	if err != nil {
@@ -212,7 +214,8 @@ func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Wri
 	return nil
 }
 
-// drainedWith is the error for an endpoint that is drained with others, and cannot be brought back alone.
+// drainedBySelectorError returns the error for an endpoint that was drained by a selector, such as --zone, and so
+// cannot be undrained individually.
 func drainedWith(host string, o *client.Override) error {
 	return cli.Usage(fmt.Errorf("%s is drained with all endpoints that have %s: revoke that with rollcall undo %s, or serve this one with rollcall force", host, o.Selector, o.ID))
 }

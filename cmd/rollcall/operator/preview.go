@@ -17,10 +17,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// preview makes a write after a dry run of it, and reports whether it was made. With --dry-run
-// it shows what would change instead. A write that takes the last endpoints of a service out of
-// service has to be confirmed; the server refuses one that does so only since another operator
-// was quicker.
+// previewAndWrite calls write as a dry run and then for real, and reports whether the change was applied. With
+// --dry-run, it prints the preview and stops.
+//
+// A dangerous change, such as taking a service's last endpoints out of service, must be confirmed. If the write only
+// becomes that dangerous because another operator acted after the dry run, the server rejects it (see
+// minEndpointsLeft).
 func preview[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms client.Terms, write func(client.Terms) (client.Answer[T], error)) (got client.Answer[T], made bool, err error) {
 	terms.DryRun = true
 	if got, err = write(terms); err != nil {
@@ -52,7 +54,8 @@ func preview[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms 
 	}
 	terms.DryRun, terms.Keep, terms.Wait = false, leastLeft(planned), d.most()
 	got, err = write(terms)
-	if d.waited == nil || d.waited.Acked { // else an earlier write of the same command is behind
+	// Do not hide an earlier write of this command that is still unacknowledged.
+	if d.waited == nil || d.waited.Acked {
 		d.waited = got.Waited
 	}
 	if err == nil {
@@ -61,7 +64,8 @@ func preview[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms 
 	return got, err == nil, err
 }
 
-// leastLeft is how many endpoints each service that changes has to keep: 1, unless one of them would have none.
+// minEndpointsLeft returns the value for client.Terms.Keep, which is how many endpoints each affected service must
+// keep. It is 1, or 0 if the preview already leaves a service without endpoints.
 func leastLeft(p client.Preview) int {
 	if len(p.Changes) == 0 {
 		return min(p.Served.After, 1)
@@ -75,8 +79,8 @@ func leastLeft(p client.Preview) int {
 	return left
 }
 
-// consequence says what a person should know before a write; "" for nothing. A script has to pass
-// --yes for what is grave.
+// describeRisk returns the warning to show before a write, or "" if there is none. If the write is dangerous, a script
+// must pass --yes.
 func consequence(p client.Preview) (what string, grave bool) {
 	var little []string
 	for _, c := range append([]client.Preview{p}, p.Changes...) {
@@ -105,7 +109,7 @@ func consequence(p client.Preview) (what string, grave bool) {
 	}
 }
 
-// changedBy names what a write changes.
+// describeTarget describes the service or the selected endpoints that a write changes.
 func changedBy(p client.Preview) string {
 	if len(p.Selector) > 0 {
 		return "all endpoints with " + p.Selector.String()
@@ -113,8 +117,8 @@ func changedBy(p client.Preview) string {
 	return fmt.Sprintf("service %q", p.Service)
 }
 
-// confirm asks a person at a terminal whether to continue. A script continues, or with
-// inScripts has to pass --yes.
+// confirm asks whether to continue if in is a terminal. Otherwise it continues without asking, or returns an error that
+// asks for --yes if requireYes is set.
 func confirm(ctx context.Context, in io.Reader, out io.Writer, what string, inScripts bool) error {
 	switch person := isTerminal(in); {
 	case !person && !inScripts:
@@ -124,7 +128,7 @@ func confirm(ctx context.Context, in io.Reader, out io.Writer, what string, inSc
 	}
 	fmt.Fprintf(out, "%s. Continue? [y/N] ", what)
 	answered := make(chan string, 1)
-	go func() { // ends with the process where there is no answer
+	go func() { // If the user never answers, this goroutine ends with the process.
 		line, _ := bufio.NewReader(in).ReadString('\n')
 		answered <- strings.ToLower(strings.TrimSpace(line))
 	}()

@@ -63,7 +63,8 @@ func newSteer(to, short string) *cobra.Command {
 	return c
 }
 
-// parseRamp reads a group such as version=2, and steps such as 5%/10m.
+// parseRamp parses a ramp, which is a split that changes one group's share in timed steps. args holds the group, such
+// as version=2, and each step looks like 5%/10m.
 func parseRamp(args, steps []string) (client.Split, error) {
 	tag, value, ok := strings.Cut(args[0], "=")
 	if len(args) != 1 || !ok || tag == "" {

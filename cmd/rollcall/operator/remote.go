@@ -25,28 +25,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// remoteFlags select the EDS server, the credentials, and the output format.
+// remoteFlags select the EDS server, the credentials and the output format.
 type remoteFlags struct {
 	servers []string
-	at      string // id of the EDS server that answers through them; "": they do
+	at      string // The id of another EDS server that servers forward the request to, or "".
 	actor   string
-	acts    bool // the command has --actor
+	acts    bool // Whether the command has an --actor flag.
 	output  string
-	lines   bool // the output has no end, for which yaml is unsuitable
+	lines   bool // Whether the output is an endless stream, which rules out YAML.
 
-	token string      // file
-	certs certs.Files // PeerCA: the CAs of the servers
+	token string      // The path of the bearer token.
+	certs certs.Files // PeerCA holds the CAs that signed the servers' certificates.
 
-	timeout time.Duration // of a request; 0: the client's own
+	timeout time.Duration // The request timeout. Zero means the client's default.
 
-	unsettled func(server string) // see client.Options
+	unsettled func(server string) // See client.Options.Unsettled.
 
-	// Set by asks.
-	warn    func(text string)                                            // on standard error
-	confirm func(ctx context.Context, what string, inScripts bool) error // see confirm
+	// These are set by withClient.
+	warn func(text string) // Prints to standard error.
+	// Calls confirm with the command's standard input and error.
+	confirm func(ctx context.Context, what string, inScripts bool) error
 }
 
-// outputs are the values of -o.
+// outputFormats are the valid values of --output.
 var outputs = []string{"table", "json", "yaml"}
 
 func (r *remoteFlags) add(c *cobra.Command) {
@@ -65,14 +66,14 @@ func (r *remoteFlags) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("server", cobra.NoFileCompletions)
 }
 
-// addActor adds the flag of commands that change something.
+// addActor adds --actor, for commands that change something.
 func (r *remoteFlags) addActor(fs *pflag.FlagSet) {
 	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "name of the operator, for others and the audit")
 	r.acts = true
 }
 
-// operator returns the value of --actor. Containers, cron and pipelines often have no USER: there it
-// is the name of the user who runs the command, "" if the system has none.
+// actorName returns the value of --actor, which defaults to $USER. Containers, cron jobs and CI pipelines often do not
+// set USER, so it falls back to the current user's name, or to "" if the system has none.
 func (r *remoteFlags) operator() string {
 	if r.actor != "" || !r.acts {
 		return r.actor
@@ -84,13 +85,13 @@ func (r *remoteFlags) operator() string {
 	return u.Username
 }
 
-// addAt is for commands that show what differs from one EDS server to another.
+// addAt adds --at, for commands whose result differs between EDS servers.
 func (r *remoteFlags) addAt(c *cobra.Command) {
 	c.Flags().StringVar(&r.at, "at", "", "id of another EDS server of the pool that answers through --server (rollcall status -o json lists them)")
 	_ = c.RegisterFlagCompletionFunc("at", cobra.NoFileCompletions)
 }
 
-// client checks the flags.
+// newClient validates the flags and returns an API client.
 func (r *remoteFlags) client() (*client.Client, error) {
 	if !slices.Contains(outputs, r.output) {
 		return nil, cli.Usage(fmt.Errorf("--output is %q: want one of %s", r.output, strings.Join(outputs, ", ")))
@@ -117,10 +118,10 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	return c, nil
 }
 
-// maxToken bounds a file with a token, in bytes.
+// maxTokenBytes limits the size of a token file.
 const maxToken = 4 << 10
 
-// readToken returns the token in a file; "" without one.
+// readToken returns the token in the file at path, or "" if path is empty.
 func readToken(path string) (string, error) {
 	if path == "" {
 		return "", nil
@@ -139,7 +140,7 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// print writes document, or with -o table what table writes.
+// print writes document as JSON or YAML, or calls table, depending on --output.
 func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w io.Writer, now time.Time) error) error {
 	switch r.output {
 	case "json":
@@ -165,7 +166,8 @@ func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w 
 	}
 }
 
-// done confirms a change in table format; scripts have the exit code.
+// printDone confirms a change if the output format is table. Scripts that ask for JSON or YAML use the exit code
+// instead.
 func (r *remoteFlags) done(out io.Writer, said string) error {
 	if r.output != "table" {
 		return nil
@@ -174,7 +176,8 @@ func (r *remoteFlags) done(out io.Writer, said string) error {
 	return err
 }
 
-// asks returns the RunE of a command that sends requests to an EDS server.
+// withClient returns the RunE function of a command that calls an EDS server. It creates the client, passes it to run,
+// and adds a hint to any error.
 func (r *remoteFlags) asks(ask func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		warn := func(said string, _ ...any) { fmt.Fprintln(cmd.ErrOrStderr(), "rollcall: "+said) }

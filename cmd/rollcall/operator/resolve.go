@@ -15,10 +15,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// partOfID matches the beginning of a uuid.
+// idPrefixPattern matches a prefix of a UUID.
 var partOfID = regexp.MustCompile(`^[0-9a-f-]{4,35}$`)
 
-// resolve returns the uuid or ip:port of the endpoint that an operator has named.
+// resolveEndpoint returns the UUID or ip:port of the endpoint that host refers to. host may be an ip:port, an IP
+// address, a UUID, a UUID prefix or a container name.
 func resolve(ctx context.Context, c *client.Client, service, host string) (string, error) {
 	name := strings.ToLower(host)
 	if addr, err := netip.ParseAddrPort(name); err == nil {
@@ -46,7 +47,7 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 	}
 	ids := matching(name, got.Value.Hosts)
 	if len(ids) == 0 {
-		// An override may outlast its process.
+		// An override may outlive its process, so look among the overrides too.
 		decided, err := c.Overrides(ctx, service)
 		if err != nil {
 			return "", err
@@ -69,7 +70,7 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 
 // resolveContainer returns the ip:port of the container with this name.
 func resolveContainer(ctx context.Context, c *client.Client, service, name string) (string, error) {
-	got, _ := c.Service(ctx, service) // without an answer it is as unknown as any other word
+	got, _ := c.Service(ctx, service) // If the request fails, the name is reported as unknown.
 	var addrs []string
 	for _, h := range got.Value.Hosts {
 		if has, is := h.Tags.Further[agentproto.TagContainer]; is && has == name {
@@ -86,7 +87,7 @@ func resolveContainer(ctx context.Context, c *client.Client, service, name strin
 	}
 }
 
-// matching returns the ids that begin with prefix, each once, sorted.
+// idsWithPrefix returns the sorted, distinct ids of the hosts whose id starts with prefix.
 func matching(prefix string, hosts []client.Host) []string {
 	var ids []string
 	for _, h := range hosts {

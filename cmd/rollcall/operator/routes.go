@@ -79,7 +79,7 @@ and --reason give others. Refused if another operator changes the route meanwhil
 	return c
 }
 
-// parseShares reads a service, or several with their weights.
+// parseShares parses either a single service name or several SERVICE=WEIGHT pairs.
 func parseShares(args []string) (map[string]uint32, error) {
 	if len(args) == 1 && !strings.Contains(args[0], "=") {
 		return map[string]uint32{args[0]: 1}, nil
@@ -132,7 +132,7 @@ func (d *overrideFlags) setRoute(ctx context.Context, c *client.Client, out io.W
 	})
 }
 
-// exists refuses a service that is unknown, unless the command is ahead of it.
+// requireServiceUnlessAhead returns an error for an unknown service, unless --ahead was given.
 func (d *overrideFlags) exists(ctx context.Context, c *client.Client, service string) error {
 	if d.ahead {
 		return nil
@@ -144,8 +144,8 @@ func (d *overrideFlags) exists(ctx context.Context, c *client.Client, service st
 	return err
 }
 
-// inPlaceOf returns the terms of an override: by default the end and the reason of the one that it
-// replaces, as long as that is still the same; was is nil without one.
+// replacementTerms returns the terms for an override that replaces previous, which may be nil. The expiry and the
+// reason default to those of previous, and the write fails if another operator has changed it in the meantime.
 func (d *overrideFlags) inPlaceOf(ctx context.Context, c *client.Client, was *client.Override) (client.Terms, error) {
 	terms := d.condition()
 	terms.Ahead = d.ahead
@@ -164,9 +164,9 @@ func (d *overrideFlags) inPlaceOf(ctx context.Context, c *client.Client, was *cl
 	return terms, nil
 }
 
-// routeOverride returns the operators' override for a route, or nil.
+// findRouteOverride returns the override for a route, or nil if there is none.
 func routeOverride(ctx context.Context, c *client.Client, r fleet.Route) (*client.Override, error) {
-	got, err := c.Overrides(ctx, "") // GET /routes has it a moment later
+	got, err := c.Overrides(ctx, "") // GET /routes would show a new override only a moment later.
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +206,8 @@ func newRouteRemove() *cobra.Command {
 	return c
 }
 
-// completeRoute offers routes, only those of operators if set says so, then services.
+// completeRoute completes the first argument with routes and the rest with service names. If onlyOverrides is set, it
+// offers just the routes that operators have set, and no services.
 func (r *remoteFlags) completeRoute(set bool) completion {
 	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
 		if len(args) > 0 {

@@ -15,13 +15,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// auto revokes a setting.
+// auto is the argument that revokes a setting.
 const auto = "auto"
 
-// settingNames are the fields that the settings of a service have in the API and in files.
+// settingNames are the field names of a service's settings in the API and in override files.
 var settingNames = []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
 
-// settings returns a command for each setting of a service.
+// settingCommands returns one command for each service setting.
 func settings() []*cobra.Command {
 	return []*cobra.Command{newProtocol(), newPolicy(), newNear(), newWarmup(), newAperture()}
 }
@@ -66,7 +66,8 @@ ignore_health_on_host_removal, or they keep endpoints that have left their part.
 		"  rollcall aperture payments 1000\n  rollcall aperture payments auto")
 }
 
-// newSetting returns a command that changes a setting of a service. A first value in capitals stands for any that the EDS server takes.
+// newSetting returns a command that changes one setting of a service. values lists the accepted arguments. If the first
+// is in capitals, such as DURATION, it is a placeholder: any value is accepted, and the EDS server validates it.
 func newSetting(field string, values []string, short, long, example string) *cobra.Command {
 	var flags overrideFlags
 	what := strings.Join(values, "|")

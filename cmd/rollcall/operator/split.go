@@ -83,7 +83,8 @@ for 10 minutes, 25 % for 30 minutes, and then all. rollcall ramp pauses it or ta
 	return c
 }
 
-// parseSplit reads groups such as version=2:5%, and rest: for what remains.
+// parseSplit parses groups such as version=2:5%. The group "rest:" stands for all other endpoints. Without an explicit
+// share, it gets whatever the other groups leave.
 func parseSplit(args []string) (client.Split, error) {
 	s, sum := client.Split{Shares: make(map[string]float64)}, 0.0
 	for _, arg := range args {
@@ -126,7 +127,7 @@ func parseSplit(args []string) (client.Split, error) {
 	return s, nil
 }
 
-// remaining is what remains of 100 %, without what binary fractions add.
+// remainingPercent returns 100 - percent, rounded to remove floating-point error.
 func remaining(percent float64) float64 { return math.Round((100-percent)*1000) / 1000 }
 
 func (d *overrideFlags) split(ctx context.Context, c *client.Client, out io.Writer, service string, s client.Split) error {
@@ -142,7 +143,7 @@ func (d *overrideFlags) split(ctx context.Context, c *client.Client, out io.Writ
 		return err
 	}
 	if len(s.Ramp) > 0 {
-		terms.Until = time.Time{} // that of the split before
+		terms.Until = time.Time{} // A ramp does not inherit the expiry of the previous split.
 	}
 	got, made, err := preview(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.SetSplit(ctx, service, s, t)
@@ -172,7 +173,7 @@ func (d *overrideFlags) unsplit(ctx context.Context, c *client.Client, out io.Wr
 	return d.done(out, service+": endpoints share the requests by their own weights again")
 }
 
-// splitOverride returns the override for the split of a service, or nil.
+// findSplitOverride returns the service's split override, or nil if there is none.
 func splitOverride(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
 	got, err := c.Overrides(ctx, service)
 	if err != nil {

@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	maxState = 1 << 20 // bytes, which is what the server takes
-	maxDepth = 20      // of values in each other; a declared state has 7
-	maxShown = 100     // mistakes
+	maxState = 1 << 20 // The largest request body that the server accepts.
+	maxDepth = 20      // The deepest nesting of values. A valid file needs 7 levels.
+	maxShown = 100     // The largest number of validation errors to print.
 )
 
-// stateFile is a file in YAML, and the same as JSON. The server checks it, and names a mistake by a
-// pointer, for which this has the line.
+// stateFile is a YAML file of declared overrides, together with its JSON form. The server validates the JSON and
+// identifies each error by a JSON pointer, which stateFile maps back to a line of the YAML.
 type stateFile struct {
 	path string
 	root *yaml.Node
 	json json.RawMessage
 }
 
-// readStateFile reads a file, or with "-" standard input.
+// readStateFile reads the file at path, or stdin if path is "-".
 func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 	root, err := cli.ReadYAML(path, stdin)
 	if err != nil {
@@ -48,19 +48,21 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 	return &stateFile{path, root, b.Bytes()}, nil
 }
 
-// texts are the fields that have a text, whatever it looks like. So have all tags but two.
+// stringFields are the fields whose values are always strings, even if they look like a number or a boolean.
 var texts = append([]string{"state", "reason", "until", "for", "tag", "service", "ip_address"}, settingNames...)
 
+// isStringField reports whether the field name inside the field parent always holds a string. That includes all tags
+// except canary and load_balancing_weight.
 func isText(in, name string) bool {
-	if in == "services" || in == "shares" { // names that people choose, each with a number
+	if in == "services" || in == "shares" { // These keys are chosen by users and have numeric values.
 		return false
 	}
 	ofTags := in == "tags" && name != "canary" && name != "load_balancing_weight"
 	return ofTags || in == "selector" || in == "routes" || slices.Contains(texts, name)
 }
 
-// encode writes the value of the field name, in the field in, as JSON. Names and texts stay as they are written, so
-// that off and 1.10 do.
+// encodeJSON writes n as JSON. n is the value of the field name inside the field parent. Keys and string fields keep
+// their spelling, so that off does not become false and 1.10 does not become 1.1.
 func encode(b *bytes.Buffer, n *yaml.Node, in, name string, depth int) error {
 	switch n = yamlfile.Value(n); {
 	case b.Len() > maxState:
@@ -108,11 +110,11 @@ func scalar(n *yaml.Node, isText bool) []byte {
 }
 
 func quoted(s string) []byte {
-	b, _ := json.Marshal(s) // a text
+	b, _ := json.Marshal(s) // Marshalling a string cannot fail.
 	return b
 }
 
-// line returns the line of the value that a JSON pointer names, or of the nearest one around it.
+// lineOf returns the line of the value at a JSON pointer or, if that value does not exist, of its nearest ancestor.
 func (d *stateFile) line(pointer string) int {
 	n, line := d.root, d.root.Line
 	for token := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
@@ -121,7 +123,7 @@ func (d *stateFile) line(pointer string) int {
 		switch n = yamlfile.Value(n); n.Kind {
 		case yaml.MappingNode:
 			for i := 0; i+1 < len(n.Content); i += 2 {
-				if yamlfile.Value(n.Content[i]).Value == token { // the last of two
+				if yamlfile.Value(n.Content[i]).Value == token { // If a key is duplicated, the last one wins.
 					next, line = i+1, n.Content[i].Line
 				}
 			}
@@ -138,7 +140,8 @@ func (d *stateFile) line(pointer string) int {
 	return line
 }
 
-// located says in which lines the mistakes are that the server has found.
+// withLineNumbers turns the server's validation errors into a usage error that gives the file and line of each. It
+// returns other errors unchanged.
 func (d *stateFile) located(err error) error {
 	p, ok := errors.AsType[*client.Problem](err)
 	if !ok || len(p.Errors) == 0 {

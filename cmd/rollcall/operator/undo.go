@@ -39,6 +39,8 @@ of a rollcall drain, such as --zone, it revokes that one.`,
 	return c
 }
 
+// undrain removes the state (drain, exclude or force) from an endpoint's override. An endpoint can have one override
+// for its UUID and another for its address, so undrain clears the other one too.
 func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
 	if p, ok := placeOf(host); ok && p.port == 0 {
 		return d.undrainAt(ctx, c, out, service, p)
@@ -133,7 +135,7 @@ func (d *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Write
 	return d.done(out, fmt.Sprintf("%s %s: overrides revoked", service, name))
 }
 
-// undoAll removes all overrides of a service, and shows first what that changes.
+// undoAll revokes all overrides of a service, after showing what that will change.
 func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Writer, service string) error {
 	if err := misspelt(ctx, c, service); err != nil {
 		return err
@@ -151,7 +153,7 @@ func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Wr
 	return d.done(out, service+": no override is left")
 }
 
-// revoke revokes the override with this id, which name stands for in the answer.
+// revoke revokes the override with this id. name is how the output refers to it.
 func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Writer, id, name string) error {
 	_, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {

@@ -16,13 +16,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// waiting has a command wait until its change has reached every Envoy, so that a script can
-// stop the process that was taken out of service.
+// waitFlags make a command wait until every Envoy has acknowledged its change, so that a script can safely stop the
+// process that it took out of service.
 type waiting struct {
-	wait   bool
-	bound  time.Duration // of waiting; 0: defaultWait
+	wait  bool
+	bound time.Duration // Zero means defaultWaitTimeout.
+	// Extra time to wait after the ACKs, for requests in flight.
 	linger time.Duration
-	waited *client.Waited // of the write; nil: it did not wait
+	waited *client.Waited // The outcome of waiting, or nil if the write did not wait.
 }
 
 const defaultWait = 10 * time.Second
@@ -37,7 +38,7 @@ func (w *waiting) add(c *cobra.Command) {
 	}
 }
 
-// most is how long the server waits; 0: it does not.
+// effectiveWait returns how long the server should wait for ACKs, or zero if it should not wait.
 func (w *waiting) most() time.Duration {
 	if !w.wait && w.bound == 0 && w.linger == 0 {
 		return 0
@@ -45,7 +46,8 @@ func (w *waiting) most() time.Duration {
 	return cmp.Or(w.bound, defaultWait)
 }
 
-// asks is that of remoteFlags for a command that may wait.
+// withClient is like remoteFlags.withClient, but also validates the wait flags, and reports any replaced override and
+// the outcome of waiting.
 func (d *overrideFlags) asks(ask func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
 	return d.remoteFlags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 		switch {
@@ -65,7 +67,8 @@ func (d *overrideFlags) asks(ask func(ctx context.Context, c *client.Client, out
 	})
 }
 
-// settle reports what came of waiting, and lets requests in flight finish.
+// finishWait reports the outcome of waiting for ACKs, and then sleeps for --linger so that requests in flight can
+// finish.
 func (d *overrideFlags) settle(ctx context.Context, out io.Writer) error {
 	if !d.waited.Acked {
 		behind := cmp.Or(strings.Join(d.waited.Behind, "; "), "it was too short to be sure")

@@ -38,7 +38,7 @@ data as in GET /events; a "reset" has the current services in "state".`,
 			w := watch{client: c, server: strings.Join(flags.servers, ","), now: time.Now}
 			if len(args) == 1 {
 				w.service = args[0]
-				// Following reports any other error, and tries again.
+				// Other errors are left to the event stream, which reports them and retries.
 				if err := misspelt(ctx, c, w.service); errors.As(err, new(cli.NotFoundError)) {
 					return err
 				}
@@ -50,22 +50,22 @@ data as in GET /events; a "reset" has the current services in "state".`,
 	return c
 }
 
-// watch follows a server.
+// watcher implements rollcall watch. It subscribes to an EDS server's event stream, and prints or draws the changes.
 type watch struct {
 	client  *client.Client
 	server  string
-	service string // the only one, or ""
+	service string // The service to watch, or "" for all services.
 	now     func() time.Time
 
-	// Used by the goroutine that follows.
-	follows map[xdsClient]bool // whether it follows the service
-	routes  map[string]bool    // whether an operators' route leads to the service, as of its last event
+	// These are used only by the goroutine that reads the event stream.
+	follows map[xdsClient]bool // Whether each client subscribes to the service.
+	routes  map[string]bool    // Whether each operator's route led to the service, as of its last event.
 }
 
 // xdsClient identifies a client in events and in GET /clients.
 type xdsClient struct{ node, transport, peer string }
 
-// run ends without an error when ctx does.
+// run shows changes until ctx is done, in which case it returns nil.
 func (w *watch) run(ctx context.Context, out io.Writer, output string) error {
 	var err error
 	tty, isTerminal := terminal(out)
@@ -83,13 +83,13 @@ func (w *watch) run(ctx context.Context, out io.Writer, output string) error {
 	return err
 }
 
-// terminal returns out as a file if it is a terminal that can be drawn on.
+// asTerminal returns out as a file, and reports whether it is a terminal that supports control sequences.
 func terminal(out io.Writer) (*os.File, bool) {
 	f, ok := out.(*os.File)
 	return f, ok && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb"
 }
 
-// size returns how many columns and lines a terminal has.
+// terminalSize returns the number of columns and rows of tty, or 80 by 24 if they are unknown.
 func size(tty *os.File) (width, height int) {
 	width, height, err := term.GetSize(int(tty.Fd()))
 	if err != nil || width < 1 || height < 1 {
@@ -98,10 +98,10 @@ func size(tty *os.File) (width, height int) {
 	return width, height
 }
 
-// colours reports whether terminals may have any, see no-color.org.
+// coloursEnabled reports whether output may be coloured. See no-color.org.
 func colours() bool { return os.Getenv("NO_COLOR") == "" }
 
-// state returns the current services.
+// fetchServices returns the current state of the watched services.
 func (w *watch) state(ctx context.Context) (map[string]client.Service, error) {
 	if w.service == "" {
 		got, err := w.client.Services(ctx)
@@ -109,12 +109,12 @@ func (w *watch) state(ctx context.Context) (map[string]client.Service, error) {
 	}
 	got, err := w.client.Service(ctx, w.service)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == 404 {
-		return map[string]client.Service{}, nil // it may be registered later
+		return map[string]client.Service{}, nil // The service may register later.
 	}
 	return map[string]client.Service{w.service: got.Value}, err
 }
 
-// concerns reports whether e is about the watched service.
+// isRelevant reports whether e is about the watched service.
 func (w *watch) concerns(ctx context.Context, e client.Event) (bool, error) {
 	c, err := e.Changed()
 	switch {
@@ -129,15 +129,15 @@ func (w *watch) concerns(ctx context.Context, e client.Event) (bool, error) {
 	}
 }
 
-// concernsClient reports whether an xDS client follows the service, or did until it
-// disconnected: the event does not have it.
+// isRelevantClient reports whether an xDS client subscribes to the watched service, or did until it disconnected.
+// Client events do not list subscriptions, so the watcher caches them.
 func (w *watch) concernsClient(ctx context.Context, c client.Changed) (bool, error) {
 	about := xdsClient{c.Node, c.Transport, c.Peer}
 	if c.Change == "removed" {
 		defer delete(w.follows, about)
 		return w.follows[about], nil
 	}
-	if _, known := w.follows[about]; !known { // one answer has all new clients
+	if _, known := w.follows[about]; !known { // One request loads all new clients.
 		if err := w.learn(ctx); err != nil {
 			return false, err
 		}
@@ -145,8 +145,8 @@ func (w *watch) concernsClient(ctx context.Context, c client.Changed) (bool, err
 	return w.follows[about], nil
 }
 
-// concernsRoute reports whether an operators' route leads to the service, or may have done so until
-// now: the event does not have where it led.
+// isRelevantRoute reports whether an operator's route leads to the watched service, or may have done so before this
+// change. The event does not include the route's previous services.
 func (w *watch) concernsRoute(c client.Changed) bool {
 	led, known := w.routes[c.Route]
 	_, leads := c.Services[w.service]
@@ -154,8 +154,8 @@ func (w *watch) concernsRoute(c client.Changed) bool {
 	return leads || led || !known && c.Change == "changed"
 }
 
-// learn asks which clients follow the service. Clients that have disconnected stay until their
-// event.
+// loadSubscribers asks the server which clients subscribe to the watched service. A client that has disconnected stays
+// in the cache until its removal event arrives.
 func (w *watch) learn(ctx context.Context) error {
 	if w.service == "" {
 		return nil
@@ -173,7 +173,7 @@ func (w *watch) learn(ctx context.Context) error {
 	return nil
 }
 
-// sift passes e to reset or to event, or drops it when it is about another service.
+// dispatch calls reset for a reset event and event for any other, dropping events about other services.
 func (w *watch) sift(ctx context.Context, e client.Event, reset func() error, event func(client.Event) error) error {
 	if e.Name == client.Reset {
 		w.follows, w.routes = nil, make(map[string]bool)
@@ -189,7 +189,7 @@ func (w *watch) sift(ctx context.Context, e client.Event, reset func() error, ev
 	return event(e)
 }
 
-// lines writes one change after the other.
+// eventPrinter prints changes line by line, for output that is not a full-screen terminal.
 type lines interface {
 	reset(state map[string]client.Service) error
 	event(e client.Event) error
@@ -210,15 +210,17 @@ func (w *watch) follow(ctx context.Context, to lines) error {
 }
 
 const (
-	holdOff = 100 * time.Millisecond // changes within this time are drawn together
-	redraw  = time.Second            // updates the ages
-	history = 100                    // events remembered
+	holdOff = 100 * time.Millisecond // Changes within this time are coalesced into one refresh.
+	redraw  = time.Second            // Redrawing keeps the displayed ages current.
+	history = 100                    // The number of event lines to keep.
 )
 
-// draw shows a screen on tty. One goroutine follows; this one draws.
+// runScreen shows a full-screen view on tty. It draws in the calling goroutine, while another goroutine reads the event
+// stream.
 func (w *watch) draw(ctx context.Context, tty *os.File) error {
 	ctx, cancel := context.WithCancel(ctx)
-	news := make(chan news) // a slow terminal delays reading, and the server may disconnect
+	// The channel is unbuffered, so a slow terminal delays reading and the server may disconnect.
+	news := make(chan news)
 	var following sync.WaitGroup
 	defer following.Wait()
 	defer cancel()
@@ -249,7 +251,7 @@ func (w *watch) draw(ctx context.Context, tty *os.File) error {
 	}
 }
 
-// news is one event or a lost stream.
+// screenUpdate carries either an event line or the error that ended the stream. The zero value just triggers a refresh.
 type news struct {
 	line string
 	lost error
@@ -265,7 +267,7 @@ func (n news) into(s *show.Screen) {
 	}
 }
 
-// hear passes on the events of the server until ctx ends.
+// streamUpdates sends an update for each relevant event until ctx is done.
 func (w *watch) hear(ctx context.Context, to chan<- news) error {
 	pass := func(n news) error {
 		select {
@@ -279,7 +281,7 @@ func (w *watch) hear(ctx context.Context, to chan<- news) error {
 		Event: func(e client.Event) error {
 			return w.sift(ctx, e, func() error { return pass(news{}) }, func(e client.Event) error {
 				if e.Name == progress {
-					return pass(news{}) // the table has it
+					return pass(news{}) // Progress is shown in the table, not as an event line.
 				}
 				return pass(news{line: show.Event(w.now(), e)})
 			})
@@ -298,16 +300,16 @@ func (w *watch) refresh(ctx context.Context, s *show.Screen) {
 	s.Services, s.Trouble = services, ""
 }
 
-// The control sequences of ECMA-48 and xterm that every terminal in use knows.
+// These ECMA-48 and xterm control sequences are supported by all terminals in common use.
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l" // the alternate screen, without a cursor
+	enterScreen = "\x1b[?1049h\x1b[?25l" // Switches to the alternate screen and hides the cursor.
 	leaveScreen = "\x1b[?25h\x1b[?1049l"
 	home        = "\x1b[H"
 	restOfLine  = "\x1b[K"
 	restOfPage  = "\x1b[J"
 )
 
-// paint draws s over the previous screen, which avoids flicker.
+// paint draws s over the previous screen without clearing it first, which avoids flicker.
 func paint(tty *os.File, s show.Screen, now time.Time) {
 	width, height := size(tty)
 	drawn := strings.Join(s.Lines(now, width, height), restOfLine+"\r\n")
