@@ -16,10 +16,10 @@ import (
 // completionTimeout limits how long shell completion waits for an EDS server.
 const completionTimeout = time.Second
 
-type completion = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective)
+type completionFunc = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective)
 
 // completeWith returns a completion function that offers the results of find, or nothing if no EDS server responds.
-func (r *remoteFlags) completing(find func(ctx context.Context, c *client.Client, args []string) []string) completion {
+func (r *remoteFlags) completeWith(find func(ctx context.Context, c *client.Client, args []string) []string) completionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if cli.FromEnvironment(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -37,45 +37,45 @@ func (r *remoteFlags) completing(find func(ctx context.Context, c *client.Client
 }
 
 // completeService completes the first argument with service names.
-func (r *remoteFlags) completeService() completion {
-	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
+func (r *remoteFlags) completeService() completionFunc {
+	return r.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 		if len(args) > 0 {
 			return nil
 		}
-		return services(ctx, c)
+		return serviceNames(ctx, c)
 	})
 }
 
 // completeEndpoint completes the first argument with service names, and the next maxEndpoints arguments with the
 // endpoints of that service.
-func (r *remoteFlags) completeHost(most int) completion {
-	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
+func (r *remoteFlags) completeEndpoint(maxEndpoints int) completionFunc {
+	return r.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 		switch {
 		case len(args) == 0:
-			return services(ctx, c)
-		case len(args) > most:
+			return serviceNames(ctx, c)
+		case len(args) > maxEndpoints:
 			return nil
 		}
-		got, err := c.Service(ctx, args[0])
+		resp, err := c.Service(ctx, args[0])
 		if err != nil {
 			return nil
 		}
 		var hosts []string
-		for _, h := range got.Value.Hosts {
-			word, _ := show.Condition(h)
-			hosts = append(hosts, cobra.CompletionWithDesc(h.Addr().String(), word))
+		for _, h := range resp.Value.Hosts {
+			state, _ := show.Condition(h)
+			hosts = append(hosts, cobra.CompletionWithDesc(h.Addr().String(), state))
 			if h.ID != "" {
-				hosts = append(hosts, cobra.CompletionWithDesc(h.ID, h.Addr().String()+" "+word))
+				hosts = append(hosts, cobra.CompletionWithDesc(h.ID, h.Addr().String()+" "+state))
 			}
 		}
 		return hosts
 	})
 }
 
-func services(ctx context.Context, c *client.Client) []string {
-	got, err := c.Services(ctx)
+func serviceNames(ctx context.Context, c *client.Client) []string {
+	resp, err := c.Services(ctx)
 	if err != nil {
 		return nil
 	}
-	return slices.Sorted(maps.Keys(got.Value))
+	return slices.Sorted(maps.Keys(resp.Value))
 }

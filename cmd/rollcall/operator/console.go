@@ -23,9 +23,9 @@ import (
 
 func newConsole() *cobra.Command {
 	var (
-		flags  remoteFlags
-		listen = netip.MustParseAddrPort("127.0.0.1:0")
-		stay   bool
+		flags     remoteFlags
+		listen    = netip.MustParseAddrPort("127.0.0.1:0")
+		noBrowser bool
 	)
 	c := &cobra.Command{
 		Use:   "console",
@@ -35,7 +35,7 @@ certificate that rollcall join has fetched: no login, and no warning of the brow
 address counts for any holder of the whole of it, until the command ends.`,
 		Example: "  rollcall console\n  rollcall console --no-browser --listen 127.0.0.1:9000",
 		Args:    cli.NoArgs,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 			if !listen.Addr().IsLoopback() {
 				return cli.Usage(fmt.Errorf("--listen %s can be reached from other machines: want a loopback address", listen))
 			}
@@ -44,16 +44,16 @@ address counts for any holder of the whole of it, until the command ends.`,
 				return err
 			}
 			p := newConsoleProxy(lis.Addr(), c.Forward())
-			at := "http://" + lis.Addr().String() + "/?" + loginParameter + "="
-			if _, err := fmt.Fprintln(out, at+p.secret); err != nil {
+			loginURL := "http://" + lis.Addr().String() + "/?" + loginParameter + "="
+			if _, err := fmt.Fprintln(out, loginURL+p.secret); err != nil {
 				return errors.Join(err, lis.Close())
 			}
-			if !stay {
-				browse(ctx, at+p.ticket)
+			if !noBrowser {
+				openBrowser(ctx, loginURL+p.ticket)
 			}
-			web := &http.Server{Handler: p, ReadHeaderTimeout: 5 * time.Second}
-			defer context.AfterFunc(ctx, func() { _ = web.Close() })()
-			if err := web.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
+			server := &http.Server{Handler: p, ReadHeaderTimeout: 5 * time.Second}
+			defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+			if err := server.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
 				return err
 			}
 			return nil
@@ -61,16 +61,16 @@ address counts for any holder of the whole of it, until the command ends.`,
 	}
 	flags.add(c)
 	cli.AddrPortVar(c.Flags(), &listen, "listen", listen.String(), "loopback address of the page; port 0 picks a free port")
-	c.Flags().BoolVar(&stay, "no-browser", false, "print the address, and open no browser")
+	c.Flags().BoolVar(&noBrowser, "no-browser", false, "print the address, and open no browser")
 	return c
 }
 
 // openBrowser opens the URL in the user's browser, if there is one.
-func browse(ctx context.Context, at string) {
+func openBrowser(ctx context.Context, address string) {
 	for _, program := range []string{"xdg-open", "open"} {
 		if path, err := exec.LookPath(program); err == nil {
 			// A failure is harmless, because the URL is also printed.
-			_ = exec.CommandContext(ctx, path, at).Start()
+			_ = exec.CommandContext(ctx, path, address).Start()
 			return
 		}
 	}
@@ -88,33 +88,33 @@ type consoleProxy struct {
 	secret string
 	// A single-use substitute for secret. It is passed to the browser as an argument, which all users of the machine
 	// can read.
-	ticket string
-	used   atomic.Bool // Whether the ticket has been redeemed.
-	cookie string      // The name includes the port, because browsers share cookies between the ports of a host.
-	next   http.Handler
+	ticket     string
+	ticketUsed atomic.Bool // Whether the ticket has been redeemed.
+	cookieName string      // The name includes the port, because browsers share cookies between the ports of a host.
+	next       http.Handler
 }
 
-func newConsoleProxy(at net.Addr, next http.Handler) *consoleProxy {
-	_, port, _ := net.SplitHostPort(at.String()) // A TCP address always has a port.
-	return &consoleProxy{secret: rand.Text(), ticket: rand.Text(), cookie: loginCookie + "-" + port, next: next}
+func newConsoleProxy(addr net.Addr, next http.Handler) *consoleProxy {
+	_, port, _ := net.SplitHostPort(addr.String()) // A TCP address always has a port.
+	return &consoleProxy{secret: rand.Text(), ticket: rand.Text(), cookieName: loginCookie + "-" + port, next: next}
 }
 
 // ServeHTTP implements http.Handler.
 func (p *consoleProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if shown := r.URL.Query().Get(loginParameter); isSecret(shown, p.secret) || isSecret(shown, p.ticket) && !p.used.Swap(true) {
-		http.SetCookie(w, &http.Cookie{Name: p.cookie, Value: p.secret, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode}) // #nosec G124 -- not Secure: the port is plain HTTP on loopback
+	if presented := r.URL.Query().Get(loginParameter); matchesSecret(presented, p.secret) || matchesSecret(presented, p.ticket) && !p.ticketUsed.Swap(true) {
+		http.SetCookie(w, &http.Cookie{Name: p.cookieName, Value: p.secret, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode}) // #nosec G124 -- not Secure: the port is plain HTTP on loopback
 		w.Header().Set("Referrer-Policy", "no-referrer")
 		http.Redirect(w, r, (&url.URL{Path: "/"}).String(), http.StatusSeeOther)
 		return
 	}
-	cookie, err := r.Cookie(p.cookie)
-	if err != nil || !isSecret(cookie.Value, p.secret) {
+	cookie, err := r.Cookie(p.cookieName)
+	if err != nil || !matchesSecret(cookie.Value, p.secret) {
 		http.Error(w, "open the address that `rollcall console` has printed", http.StatusForbidden)
 		return
 	}
 	p.next.ServeHTTP(w, r)
 }
 
-func isSecret(shown, secret string) bool {
-	return subtle.ConstantTimeCompare([]byte(shown), []byte(secret)) == 1
+func matchesSecret(presented, secret string) bool {
+	return subtle.ConstantTimeCompare([]byte(presented), []byte(secret)) == 1
 }

@@ -20,13 +20,13 @@ import (
 
 // declareFlags are the flags of apply, import and diff, which compare a file of declared overrides with the active
 // ones. Each declared override has an owner: the operator who applied the file.
-type declaring struct {
+type declareFlags struct {
 	overrideFlags
 	file   string
 	others client.Others
 }
 
-func (d *declaring) add(c *cobra.Command) {
+func (d *declareFlags) add(c *cobra.Command) {
 	d.remoteFlags.add(c)
 	d.addActor(c.Flags())
 	c.Flags().StringVarP(&d.file, "file", "f", "", "YAML or JSON file with overrides; - for standard input")
@@ -36,19 +36,19 @@ func (d *declaring) add(c *cobra.Command) {
 }
 
 // addWrite adds the flags of the commands that change overrides (apply and import).
-func (d *declaring) addWrite(c *cobra.Command) {
+func (d *declareFlags) addWrite(c *cobra.Command) {
 	d.add(c)
 	fs := c.Flags()
 	fs.StringVar(&d.terms.IfMatch, "if-match", "", "refuse unless this is still the ETag of all that you have declared")
 	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change, and change nothing")
 	fs.BoolVar(&d.yes, "yes", false, "do not ask; scripts need it to revoke more than half, or to take the last endpoints of a service out of service")
 	_ = c.RegisterFlagCompletionFunc("if-match", cobra.NoFileCompletions)
-	d.waiting.add(c)
+	d.waitFlags.add(c)
 }
 
 func newApply() *cobra.Command {
 	var (
-		flags declaring
+		flags declareFlags
 		force bool
 	)
 	c := &cobra.Command{
@@ -62,7 +62,7 @@ another operator has changed one that the file has, nothing changes, and the exi
   rollcall apply -f fleet.yaml --wait`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.RunE = flags.asks(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
+	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		if force {
 			flags.others = client.ForceOthers
 		}
@@ -74,7 +74,7 @@ another operator has changed one that the file has, nothing changes, and the exi
 }
 
 func newImport() *cobra.Command {
-	flags := declaring{others: client.ImportOthers}
+	flags := declareFlags{others: client.ImportOthers}
 	c := &cobra.Command{
 		Use:   "import -f FILE",
 		Short: "Take over the overrides of others that are in a file",
@@ -84,7 +84,7 @@ rollcall apply changes and revokes them from then on. Nothing is served in anoth
   rollcall import -f fleet.yaml`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.RunE = flags.asks(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
+	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		return flags.apply(ctx, api, c.InOrStdin(), out)
 	})
 	flags.addWrite(c)
@@ -93,7 +93,7 @@ rollcall apply changes and revokes them from then on. Nothing is served in anoth
 
 func newDiff() *cobra.Command {
 	var (
-		flags declaring
+		flags declareFlags
 		owner string
 	)
 	c := &cobra.Command{
@@ -106,22 +106,22 @@ what the file has.`,
   rollcall diff -f fleet.yaml --owner ci`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.RunE = flags.asks(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
-		doc, who, err := flags.read(ctx, api, c.InOrStdin(), owner)
+	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
+		doc, fileOwner, err := flags.readFile(ctx, api, c.InOrStdin(), owner)
 		if err != nil {
 			return err
 		}
-		got, err := api.Diff(ctx, who, doc.json)
+		resp, err := api.Diff(ctx, fileOwner, doc.json)
 		if err != nil {
-			return doc.located(err)
+			return doc.withLineNumbers(err)
 		}
-		if err := flags.warnOf(got.Value); err != nil {
+		if err := flags.printWarnings(resp.Value); err != nil {
 			return err
 		}
-		if err := flags.printPlan(out, got.JSON, got.Value); err != nil {
+		if err := flags.printPlan(out, resp.JSON, resp.Value); err != nil {
 			return err
 		}
-		switch plan := got.Value.Plan; {
+		switch plan := resp.Value.Plan; {
 		case len(plan.Conflicts) > 0:
 			return errConflict
 		case len(plan.Steps) > 0:
@@ -141,7 +141,7 @@ func addOwner(c *cobra.Command, owner *string, usage string) {
 
 // readFile reads the file given by --file, and returns it with the owner of its overrides. If owner is empty, the owner
 // is the caller, as identified by the EDS server.
-func (d *declaring) read(ctx context.Context, c *client.Client, stdin io.Reader, owner string) (*stateFile, string, error) {
+func (d *declareFlags) readFile(ctx context.Context, c *client.Client, stdin io.Reader, owner string) (*stateFile, string, error) {
 	if d.file == "" {
 		return nil, "", cli.Usage(errors.New("--file is missing: name a file, or - for standard input"))
 	}
@@ -160,7 +160,7 @@ func (d *declaring) read(ctx context.Context, c *client.Client, stdin io.Reader,
 }
 
 // printWarnings prints the warnings of a plan. It returns an error if the response has no plan.
-func (d *declaring) warnOf(p client.Preview) error {
+func (d *declareFlags) printWarnings(p client.Preview) error {
 	if p.Plan == nil {
 		return errors.New("the answer has no plan: is this an EDS server?")
 	}
@@ -170,7 +170,7 @@ func (d *declaring) warnOf(p client.Preview) error {
 	return nil
 }
 
-func (d *declaring) printPlan(out io.Writer, doc json.RawMessage, p client.Preview) error {
+func (d *declareFlags) printPlan(out io.Writer, doc json.RawMessage, p client.Preview) error {
 	return d.print(out, doc, func(w io.Writer, _ time.Time) error {
 		if err := show.Plan(w, p); err != nil {
 			return err
@@ -182,24 +182,24 @@ func (d *declaring) printPlan(out io.Writer, doc json.RawMessage, p client.Previ
 
 // apply makes a dry run, shows the plan, asks for confirmation and then applies the file. The write is conditional on
 // the dry run's ETag, so it fails if the declared overrides changed in the meantime.
-func (d *declaring) apply(ctx context.Context, c *client.Client, stdin io.Reader, out io.Writer) error {
-	doc, owner, err := d.read(ctx, c, stdin, "")
+func (d *declareFlags) apply(ctx context.Context, c *client.Client, stdin io.Reader, out io.Writer) error {
+	doc, owner, err := d.readFile(ctx, c, stdin, "")
 	if err != nil {
 		return err
 	}
-	terms := d.condition()
+	terms := d.requestTerms()
 	terms.DryRun = true
-	got, err := c.Declare(ctx, owner, doc.json, d.others, terms)
+	resp, err := c.Declare(ctx, owner, doc.json, d.others, terms)
 	if err != nil {
-		return doc.located(err)
+		return doc.withLineNumbers(err)
 	}
-	planned := *got.Preview
-	if err := d.warnOf(planned); err != nil {
+	planned := *resp.Preview
+	if err := d.printWarnings(planned); err != nil {
 		return err
 	}
-	refused := len(planned.Plan.Conflicts) > 0
-	if refused || d.dryRun {
-		if err := d.printPlan(out, got.JSON, planned); err != nil || !refused {
+	hasConflicts := len(planned.Plan.Conflicts) > 0
+	if hasConflicts || d.dryRun {
+		if err := d.printPlan(out, resp.JSON, planned); err != nil || !hasConflicts {
 			return err
 		}
 		return errConflict
@@ -209,16 +209,16 @@ func (d *declaring) apply(ctx context.Context, c *client.Client, stdin io.Reader
 			return err
 		}
 	}
-	if err := d.agreed(ctx, planned); err != nil {
+	if err := d.confirmPlan(ctx, planned); err != nil {
 		return err
 	}
-	terms = client.Terms{IfMatch: got.ETag, Keep: leastLeft(planned), Wait: d.most()}
-	if got, err = c.Declare(ctx, owner, doc.json, d.others, terms); err != nil {
-		return doc.located(err)
+	terms = client.Terms{IfMatch: resp.ETag, Keep: minEndpointsLeft(planned), Wait: d.effectiveWait()}
+	if resp, err = c.Declare(ctx, owner, doc.json, d.others, terms); err != nil {
+		return doc.withLineNumbers(err)
 	}
-	d.waited = got.Waited
-	return d.print(out, got.JSON, func(w io.Writer, _ time.Time) error {
-		_, err := fmt.Fprintln(w, show.Outcome(got.Value.Plan, true))
+	d.waitResult = resp.Waited
+	return d.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
+		_, err := fmt.Fprintln(w, show.Outcome(resp.Value.Plan, true))
 		return err
 	})
 }
@@ -227,11 +227,11 @@ func (d *declaring) apply(ctx context.Context, c *client.Client, stdin io.Reader
 var errConflict = cli.ExitError{Code: cli.ExitConflict, Why: errors.New("nothing was changed: others have set overrides of the file to something else: change the file, or take them with apply --force")}
 
 // confirmPlan asks for confirmation at a terminal. A script is not asked, but must pass --yes for a dangerous plan.
-func (d *declaring) agreed(ctx context.Context, p client.Preview) error {
+func (d *declareFlags) confirmPlan(ctx context.Context, p client.Preview) error {
 	if d.yes || len(p.Plan.Steps) == 0 {
 		return nil
 	}
-	what, grave := consequence(p)
+	message, dangerous := describeRisk(p)
 	revoked := 0
 	for _, s := range p.Plan.Steps {
 		if s.Action == "revoke" {
@@ -239,9 +239,9 @@ func (d *declaring) agreed(ctx context.Context, p client.Preview) error {
 		}
 	}
 	if 2*revoked > p.Plan.Owned {
-		what, grave = fmt.Sprintf("more than half of what you have applied before would be revoked, %d of %d", revoked, p.Plan.Owned), true
+		message, dangerous = fmt.Sprintf("more than half of what you have applied before would be revoked, %d of %d", revoked, p.Plan.Owned), true
 	}
-	return d.confirm(ctx, cmp.Or(what, "this changes your overrides"), grave)
+	return d.confirm(ctx, cmp.Or(message, "this changes your overrides"), dangerous)
 }
 
 func newExport() *cobra.Command {
@@ -257,20 +257,20 @@ applied. Overrides for a single process, by its id, are left out: they end with 
 		Example: `  rollcall export > fleet.yaml
   rollcall export --owner ci`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-			ask := func() (client.Answer[json.RawMessage], error) { return c.Declared(ctx, owner) }
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			fetch := func() (client.Answer[json.RawMessage], error) { return c.Declared(ctx, owner) }
 			if owner == "" {
-				flags.warnOfProcesses(ctx, c)
-				ask = func() (client.Answer[json.RawMessage], error) { return c.AllDeclared(ctx) }
+				flags.warnOfProcessOverrides(ctx, c)
+				fetch = func() (client.Answer[json.RawMessage], error) { return c.AllDeclared(ctx) }
 			}
-			got, err := ask()
+			resp, err := fetch()
 			if err != nil {
 				return err
 			}
 			if flags.output == "table" { // An export has no table format.
 				flags.output = "yaml"
 			}
-			return flags.print(out, got.JSON, nil)
+			return flags.print(out, resp.JSON, nil)
 		}),
 	}
 	flags.add(c)
@@ -279,19 +279,19 @@ applied. Overrides for a single process, by its id, are left out: they end with 
 }
 
 // warnOfProcessOverrides warns about overrides that an export omits because they target a process id.
-func (r *remoteFlags) warnOfProcesses(ctx context.Context, c *client.Client) {
+func (r *remoteFlags) warnOfProcessOverrides(ctx context.Context, c *client.Client) {
 	all, _ := c.Overrides(ctx, "") // If this fails, the next request reports why.
-	var left []string
+	var omitted []string
 	for _, o := range all.Value {
 		if uuid.Validate(o.Host) == nil {
-			left = append(left, o.Service+" "+o.Host)
+			omitted = append(omitted, o.Service+" "+o.Host)
 		}
 	}
-	if len(left) == 0 {
+	if len(omitted) == 0 {
 		return
 	}
-	if more := len(left) - 5; more > 0 {
-		left = append(left[:5], fmt.Sprintf("and %d more", more))
+	if more := len(omitted) - 5; more > 0 {
+		omitted = append(omitted[:5], fmt.Sprintf("and %d more", more))
 	}
-	r.warn(client.Printable("left out, since a process has a new id at each start: " + strings.Join(left, ", ") + ": override IP:PORT instead to have it in the file"))
+	r.warn(client.Printable("left out, since a process has a new id at each start: " + strings.Join(omitted, ", ") + ": override IP:PORT instead to have it in the file"))
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
-// file writes a file for the command.
-func (r *rig) file(text string) string {
+// writeFile writes a file for the command.
+func (r *testAPI) writeFile(text string) string {
 	r.Helper()
 	path := filepath.Join(r.TempDir(), "fleet.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -37,8 +37,8 @@ routes:
 `
 
 func TestApplyMakesTheOverridesThoseOfTheFile(t *testing.T) {
-	r := newRig(t)
-	path := r.file(fleetFile)
+	r := newTestAPI(t)
+	path := r.writeFile(fleetFile)
 	for _, step := range []struct {
 		args string
 		code int
@@ -65,29 +65,29 @@ func TestApplyMakesTheOverridesThoseOfTheFile(t *testing.T) {
 }
 
 func TestApplyKeepsWhatOthersChanged(t *testing.T) {
-	r := newRig(t)
-	path := r.file(fleetFile)
-	r.must("apply", "-f", path)
-	r.must("force", "web", "127.0.0.1:8081", "--actor", "bob")
+	r := newTestAPI(t)
+	path := r.writeFile(fleetFile)
+	r.mustRun("apply", "-f", path)
+	r.mustRun("force", "web", "127.0.0.1:8081", "--actor", "bob")
 	for _, command := range []string{"diff", "apply", "apply --dry-run"} {
 		got := rollcall(t.Context(), append(strings.Fields(command), "-f", path)...)
 		if got.code != cli.ExitConflict || !strings.Contains(got.out, "conflict  web      127.0.0.1:8081  drain     force  bob  disk") || !strings.Contains(got.out, "1 conflict, 4 as in the file") {
 			t.Errorf("%s ends with %d (%v) and %s", command, got.code, got.err, got.out)
 		}
 	}
-	if out := r.must("overrides"); !strings.Contains(out, "bob, not as applied by ann") {
+	if out := r.mustRun("overrides"); !strings.Contains(out, "bob, not as applied by ann") {
 		t.Error(out)
 	}
-	if out := r.must("apply", "-f", path, "--force"); !strings.Contains(out, "1 changed, 4 as in the file") {
+	if out := r.mustRun("apply", "-f", path, "--force"); !strings.Contains(out, "1 changed, 4 as in the file") {
 		t.Error(out)
 	}
 }
 
 func TestViewersCompareAFileAndDoNotApplyIt(t *testing.T) {
-	r := newRig(t)
-	address, dir := r.lock()
-	file := " -f " + r.file(fleetFile) + " --server " + address + " --ca " + dir + "/ca.pem --token-file " + dir
-	r.play(
+	r := newTestAPI(t)
+	address, dir := r.enableAuth()
+	file := " -f " + r.writeFile(fleetFile) + " --server " + address + " --ca " + dir + "/ca.pem --token-file " + dir
+	r.runSteps(
 		step{"diff" + file + "/vera.token", cli.ExitProblem, ""},
 		step{"apply" + file + "/vera.token", cli.ExitFailed, "want role operator"},
 		step{"apply --dry-run" + file + "/vera.token", cli.ExitFailed, "want role operator"},
@@ -97,24 +97,24 @@ func TestViewersCompareAFileAndDoNotApplyIt(t *testing.T) {
 }
 
 func TestApplyRevokesMoreThanHalfOnlyIfToldSo(t *testing.T) {
-	r := newRig(t)
-	r.must("apply", "-f", r.file(fleetFile))
+	r := newTestAPI(t)
+	r.mustRun("apply", "-f", r.writeFile(fleetFile))
 	for _, rest := range []string{"", "# nothing\n", "routes: {web.test: web}"} {
-		got := rollcall(t.Context(), "apply", "-f", r.file(rest))
+		got := rollcall(t.Context(), "apply", "-f", r.writeFile(rest))
 		if got.code != cli.ExitUsage || !strings.Contains(got.err.Error(), "--yes") {
 			t.Errorf("%q ends with %d (%v)", rest, got.code, got.err)
 		}
 	}
-	if out := r.must("apply", "-f", r.file(strings.Replace(fleetFile, "    near: off\n", "", 1))); !strings.Contains(out, "1 revoked, 4 as in the file") {
+	if out := r.mustRun("apply", "-f", r.writeFile(strings.Replace(fleetFile, "    near: off\n", "", 1))); !strings.Contains(out, "1 revoked, 4 as in the file") {
 		t.Error(out)
 	}
-	if out := r.must("apply", "-f", r.file(""), "--yes"); !strings.Contains(out, "4 revoked") || len(r.overrides()) != 0 {
+	if out := r.mustRun("apply", "-f", r.writeFile(""), "--yes"); !strings.Contains(out, "4 revoked") || len(r.overrides()) != 0 {
 		t.Error(out)
 	}
 }
 
 func TestApplyNamesTheLinesOfMistakes(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	for text, want := range map[string]string{
 		"services:\n  web:\n    nera: zone\n  other:\n\n    near: here": `:6: near is "here": want one of zone, region, off`,
 		"services:\n  web:\n    near: zone\n    near: off":              ":4: it is given twice",
@@ -126,7 +126,7 @@ func TestApplyNamesTheLinesOfMistakes(t *testing.T) {
 		"services:\n  web:\n    pin:\n      hosts:\n      - 127.0.0.1:8083\n      - 127.0.0.1:8084\n      - 127.0.0.1:8083": ":7: hosts[2]: address 127.0.0.1:8083 is already hosts[0]",
 		"- a": ":1: want services, routes or hosts, such as services: {web: {near: zone}}",
 	} {
-		got := rollcall(t.Context(), "apply", "-f", r.file(text))
+		got := rollcall(t.Context(), "apply", "-f", r.writeFile(text))
 		if got.code != cli.ExitUsage || !strings.Contains(got.err.Error(), want) {
 			t.Errorf("%q ends with %d and %v, want %s", text, got.code, got.err, want)
 		}
@@ -150,22 +150,22 @@ func TestAStateIsTheSameHoweverItsFileIsSaved(t *testing.T) {
 }
 
 func TestManyMistakesAreInTheOrderOfTheirLines(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	for _, tt := range []struct{ mistakes, more int }{{1, 0}, {100, 0}, {999, 899}, {3000, 901}} {
 		var text strings.Builder
 		text.WriteString("routes:\n")
 		for i := range tt.mistakes {
 			text.WriteString(fmt.Sprintf("  %d.test: []\n", tt.mistakes-i))
 		}
-		got := rollcall(t.Context(), "diff", "-f", r.file(text.String()+"services:\n  web: {near: zone}\n"))
+		got := rollcall(t.Context(), "diff", "-f", r.writeFile(text.String()+"services:\n  web: {near: zone}\n"))
 		lines := strings.Split(got.err.Error(), "\n")
-		if tt.more > 0 && lines[len(lines)-1] != fmt.Sprintf("and %d more", tt.more) || len(lines) != min(tt.mistakes, maxShown)+min(tt.more, 1) {
+		if tt.more > 0 && lines[len(lines)-1] != fmt.Sprintf("and %d more", tt.more) || len(lines) != min(tt.mistakes, maxShownErrors)+min(tt.more, 1) {
 			t.Errorf("of %d mistakes it has %d lines, and at last %q", tt.mistakes, len(lines), lines[len(lines)-1])
 		}
 		if tt.mistakes == 3000 && !strings.HasSuffix(lines[0], ":1: reading ended after 1000 mistakes") {
 			t.Errorf("it begins with %q", lines[0])
 		}
-		for i, line := range lines[:min(len(lines), maxShown)] {
+		for i, line := range lines[:min(len(lines), maxShownErrors)] {
 			if want := fmt.Sprintf("fleet.yaml:%d: ", i+2); tt.mistakes < 3000 && !strings.Contains(line, want) {
 				t.Fatalf("%q is in line %d, want %s", line, i, want)
 			}
@@ -195,23 +195,23 @@ hosts:
 
 // What export writes is what apply reads.
 func TestExportIsAFileForApply(t *testing.T) {
-	r := newRig(t)
-	r.must("apply", "-f", r.file(fleetFile))
-	r.must("drain", "web", secondID[:8], "--yes")
+	r := newTestAPI(t)
+	r.mustRun("apply", "-f", r.writeFile(fleetFile))
+	r.mustRun("drain", "web", secondID[:8], "--yes")
 	for _, args := range [][]string{{"export"}, {"export", "--owner", "ann"}, {"export", "-o", "json"}} {
-		if out := r.must("diff", "-f", r.file(r.must(args...))); !strings.Contains(out, "nothing to change, 5 as in the file") {
+		if out := r.mustRun("diff", "-f", r.writeFile(r.mustRun(args...))); !strings.Contains(out, "nothing to change, 5 as in the file") {
 			t.Errorf("%q: %s", args, out)
 		}
 	}
-	if out := r.must("export", "--owner", "bob"); out != "{}\n" {
+	if out := r.mustRun("export", "--owner", "bob"); out != "{}\n" {
 		t.Errorf("another owner has %s", out)
 	}
 }
 
 func TestExportNamesWhatItLeavesOut(t *testing.T) {
-	r := newRig(t)
-	r.must("drain", "web", secondID[:8], "--yes")
-	r.must("force", "other", "127.0.0.1:8083")
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", secondID[:8], "--yes")
+	r.mustRun("force", "other", "127.0.0.1:8083")
 	var out, said bytes.Buffer
 	root := newRoot()
 	root.SetOut(&out)
@@ -223,13 +223,13 @@ func TestExportNamesWhatItLeavesOut(t *testing.T) {
 }
 
 func TestFileHasAnOwnerWithoutUSER(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	me, err := user.Current()
 	if err != nil {
 		t.Skip("this user has no name:", err)
 	}
 	t.Setenv("USER", "")
-	if got := rollcall(t.Context(), "apply", "-f", r.file(fleetFile)); got.err != nil {
+	if got := rollcall(t.Context(), "apply", "-f", r.writeFile(fleetFile)); got.err != nil {
 		t.Fatal(got.err)
 	}
 	if by := r.overrides()[0].Actor; by != me.Username {

@@ -17,10 +17,10 @@ import (
 
 func newGuards() *cobra.Command {
 	var flags remoteFlags
-	c := newLook(&flags, "guards", "List the services whose endpoints are kept in service by a guard", "  rollcall guards\n  rollcall guards release myservice",
-		func(ctx context.Context, c *client.Client) (json.RawMessage, drawing, error) {
-			got, err := c.Guards(ctx)
-			return got.JSON, func(w io.Writer, now time.Time) error { return show.Guards(w, now, got.Value) }, err
+	c := newListCommand(&flags, "guards", "List the services whose endpoints are kept in service by a guard", "  rollcall guards\n  rollcall guards release myservice",
+		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
+			resp, err := c.Guards(ctx)
+			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Guards(w, now, resp.Value) }, err
 		})
 	c.Long = "Lists the services with endpoints that are served although they are silent, by the guard\nof the EDS server that answers: each server has its own."
 	flags.addAt(c)
@@ -42,9 +42,9 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 		Example:           "  rollcall guards release myservice\n  rollcall guards release myservice --server 10.0.0.5",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			// If this request fails, the next one reports why.
-			if got, err := c.Service(ctx, args[0]); err == nil && !yes && onlyHeld(got.Value) {
+			if resp, err := c.Service(ctx, args[0]); err == nil && !yes && isServedOnlyByGuard(resp.Value) {
 				if err := flags.confirm(ctx, fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false); err != nil {
 					return err
 				}
@@ -52,7 +52,7 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 			if err := c.ReleaseGuard(ctx, args[0]); err != nil {
 				return err
 			}
-			return flags.done(out, args[0]+": guard released")
+			return flags.printDone(out, args[0]+": guard released")
 		}),
 	}
 	flags.add(c)
@@ -65,6 +65,6 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 
 // isServedOnlyByGuard reports whether every served endpoint of s is kept in service by the guard, which keeps
 // unreachable endpoints when too many stop responding at once.
-func onlyHeld(s client.Service) bool {
+func isServedOnlyByGuard(s client.Service) bool {
 	return s.Served > 0 && !slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Served && !h.Held })
 }

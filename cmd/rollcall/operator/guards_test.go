@@ -22,7 +22,7 @@ func TestReleaseOfAGuardThatKeepsTheLastEndpointsAsks(t *testing.T) {
 	t.Setenv("ROLLCALL_SERVER", server.URL)
 	release := func(answer string, asks bool, want int, args ...string) {
 		t.Helper()
-		said, err := answered(t, answer, append([]string{"guards", "release", "web"}, args...)...)
+		said, err := runAtTerminal(t, answer, append([]string{"guards", "release", "web"}, args...)...)
 		if strings.Contains(said, `no endpoint of service "web" would be served any more. Continue?`) != asks || released != want {
 			t.Errorf("%q: %v, %d are released, want %d; it says %q", answer, err, released, want, said)
 		}

@@ -30,27 +30,27 @@ const (
 	otherID  = "77ab0000-2222-4333-8444-555555555555"
 )
 
-// rig is the API on a real store, with two hosts of "web" and one of "other".
-type rig struct {
+// testAPI is the API on a real store, with two hosts of "web" and one of "other".
+type testAPI struct {
 	*testing.T
 	*edstest.Server
 }
 
-func newRig(t *testing.T) *rig {
+func newTestAPI(t *testing.T) *testAPI {
 	t.Helper()
-	return rigOf(t, member(firstID, "web", 8081), member(secondID, "web", 8082), member(otherID, "other", 8083))
+	return newTestAPIWith(t, member(firstID, "web", 8081), member(secondID, "web", 8082), member(otherID, "other", 8083))
 }
 
-func rigOf(t *testing.T, members ...*fleet.Member) *rig {
+func newTestAPIWith(t *testing.T, members ...*fleet.Member) *testAPI {
 	t.Helper()
-	r := &rig{t, edstest.Start(t, members...)}
+	r := &testAPI{t, edstest.Start(t, members...)}
 	t.Setenv("ROLLCALL_SERVER", r.URL)
 	t.Setenv("USER", "ann")
 	return r
 }
 
 // overrides are those in force, as the API has them.
-func (r *rig) overrides() []client.Override {
+func (r *testAPI) overrides() []client.Override {
 	r.Helper()
 	c, err := client.New(client.Options{Servers: []string{r.URL}})
 	if err != nil {
@@ -104,8 +104,8 @@ func rollcallTo(ctx context.Context, out io.Writer, args ...string) error {
 	return root.ExecuteContext(ctx)
 }
 
-// must is rollcall for runs that have to end well.
-func (r *rig) must(args ...string) string {
+// mustRun is rollcall for runs that have to end well.
+func (r *testAPI) mustRun(args ...string) string {
 	r.Helper()
 	got := rollcall(r.Context(), args...)
 	if got.err != nil {

@@ -14,15 +14,15 @@ import (
 
 // withHint appends advice to err, such as a flag that may help. sentCert reports whether a client certificate was sent
 // to the server.
-func hinted(err error, shown bool) error {
-	if hint := hintOf(err, shown); hint != "" {
+func withHint(err error, sentCert bool) error {
+	if hint := hintFor(err, sentCert); hint != "" {
 		return fmt.Errorf("%w (%s)", err, hint)
 	}
 	return err
 }
 
 // hintFor returns the advice for err, or "" if there is none.
-func hintOf(err error, shown bool) string {
+func hintFor(err error, sentCert bool) string {
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		if p.Status == http.StatusUnauthorized {
 			return "pass --token-file, or --cert and --key"
@@ -41,20 +41,20 @@ func hintOf(err error, shown bool) string {
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return "pass --server with a name that is in the certificate"
 	}
-	const server = "set --server or ROLLCALL_SERVER to its address"
+	const serverHint = "set --server or ROLLCALL_SERVER to its address"
 	switch {
 	case errors.Is(err, client.ErrNotTheAPI):
-		return server
+		return serverHint
 	case !errors.Is(err, client.ErrUnreachable):
 		return ""
 	}
 	// A server that rejects a client certificate closes the connection, and the client may notice that before it reads
 	// the TLS alert.
-	if op, ok := errors.AsType[*net.OpError](err); shown && !(ok && op.Op == "dial") && !errors.Is(err, context.DeadlineExceeded) {
+	if op, ok := errors.AsType[*net.OpError](err); sentCert && !(ok && op.Op == "dial") && !errors.Is(err, context.DeadlineExceeded) {
 		return "the server may not trust the CA of --cert, or this machine is revoked"
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return "start one with rollcall eds, or " + server
+		return "start one with rollcall eds, or " + serverHint
 	}
-	return server
+	return serverHint
 }

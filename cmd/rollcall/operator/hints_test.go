@@ -19,40 +19,40 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// lock puts TLS, tokens and roles before r's API, and returns the address and the folder with certificates
+// enableAuth puts TLS, tokens and roles before r's API, and returns the address and the folder with certificates
 // and the tokens ann.token of an operator and vera.token of a viewer.
-func (r *rig) lock() (address, dir string) {
+func (r *testAPI) enableAuth() (address, dir string) {
 	r.Helper()
-	dir = r.folder()
+	dir = r.newCertDir()
 	var lines []string
 	for name, role := range map[string]auth.Role{"ann": auth.Operator, "vera": auth.Viewer} {
 		token, line, err := auth.NewToken(auth.Identity{Name: name, Role: role})
-		r.no(err)
-		r.no(os.WriteFile(filepath.Join(dir, name+".token"), []byte(token), 0o600))
+		r.check(err)
+		r.check(os.WriteFile(filepath.Join(dir, name+".token"), []byte(token), 0o600))
 		lines = append(lines, line)
 	}
-	r.no(os.WriteFile(filepath.Join(dir, "tokens"), []byte(strings.Join(lines, "\n")), 0o600))
+	r.check(os.WriteFile(filepath.Join(dir, "tokens"), []byte(strings.Join(lines, "\n")), 0o600))
 	who, err := auth.New(auth.Options{TokenFile: filepath.Join(dir, "tokens"), ClientCA: true, Files: new(reload.Follower)})
-	r.no(err)
+	r.check(err)
 	s := httptest.NewUnstartedServer(r.Locked(who))
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	files := certs.Files{Cert: filepath.Join(dir, "eds.pem"), Key: filepath.Join(dir, "eds-key.pem"), PeerCA: filepath.Join(dir, "ca.pem")}
 	s.TLS, err = certs.Server(files, tls.VerifyClientCertIfGiven, new(reload.Follower), "h2", "http/1.1")
-	r.no(err)
+	r.check(err)
 	s.StartTLS()
 	r.Cleanup(s.Close)
 	return s.Listener.Addr().String(), dir
 }
 
-// folder has certificates of a CA of its own.
-func (r *rig) folder() string {
+// newCertDir has certificates of a CA of its own.
+func (r *testAPI) newCertDir() string {
 	r.Helper()
 	dir := r.TempDir()
-	r.no(certs.Init(certs.InitOptions{Dir: dir, Life: time.Hour}))
+	r.check(certs.Init(certs.InitOptions{Dir: dir, Life: time.Hour}))
 	return dir
 }
 
-func (r *rig) no(err error) {
+func (r *testAPI) check(err error) {
 	r.Helper()
 	if err != nil {
 		r.Fatal(err)
@@ -60,12 +60,12 @@ func (r *rig) no(err error) {
 }
 
 func TestALockedServerIsOpenedWithTheFlagsThatErrorsName(t *testing.T) {
-	r := newRig(t)
-	address, dir := r.lock()
-	other := r.folder()
+	r := newTestAPI(t)
+	address, dir := r.enableAuth()
+	other := r.newCertDir()
 	ca, token := " --ca "+dir+"/ca.pem", " --token-file "+dir+"/ann.token"
 	const unlocked = "services --server "
-	r.play(
+	r.runSteps(
 		step{unlocked + "http://" + address, cli.ExitUsage, "speaks TLS, give its URL as https://" + address},
 		step{unlocked + "https://" + address, cli.ExitFailed, "unknown authority (pass --ca"},
 		step{unlocked + address + " --ca " + other + "/ca.pem", cli.ExitFailed, "(pass --ca"},
@@ -79,11 +79,11 @@ func TestALockedServerIsOpenedWithTheFlagsThatErrorsName(t *testing.T) {
 }
 
 func TestCertificateThatCannotBeReadIsNamedAndTheOthersCount(t *testing.T) {
-	r := newRig(t)
-	address, dir := r.lock()
+	r := newTestAPI(t)
+	address, dir := r.enableAuth()
 	ca, err := os.ReadFile(dir + "/ca.pem")
-	r.no(err)
-	r.no(os.WriteFile(dir+"/bundle.pem", append(bytes.Replace(ca, []byte("\nM"), []byte("\n"), 1), ca...), 0o600))
+	r.check(err)
+	r.check(os.WriteFile(dir+"/bundle.pem", append(bytes.Replace(ca, []byte("\nM"), []byte("\n"), 1), ca...), 0o600))
 	root, warned := newRoot(), new(bytes.Buffer)
 	root.SetOut(io.Discard)
 	root.SetErr(warned)
@@ -94,23 +94,23 @@ func TestCertificateThatCannotBeReadIsNamedAndTheOthersCount(t *testing.T) {
 }
 
 func TestHintsOnTheCertificateOfAServer(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	ca, err := certs.NewCA("test", time.Hour)
-	r.no(err)
+	r.check(err)
 	for hint, leaf := range map[string]certs.Leaf{
 		"(pass --server with a name that is in the certificate)":               {Name: "eds", Hosts: []string{"eds.test"}},
 		"(put a new certificate into the file of the server's --http-cert, or": {Name: "eds", Hosts: []string{"127.0.0.1"}, Life: -time.Minute},
 	} {
 		cert, key, err := ca.Issue(leaf)
-		r.no(err)
+		r.check(err)
 		dir := r.TempDir()
-		r.no(errors.Join(os.WriteFile(dir+"/ca.pem", ca.PEM, 0o600), os.WriteFile(dir+"/eds.pem", cert, 0o600), os.WriteFile(dir+"/key.pem", key, 0o600)))
+		r.check(errors.Join(os.WriteFile(dir+"/ca.pem", ca.PEM, 0o600), os.WriteFile(dir+"/eds.pem", cert, 0o600), os.WriteFile(dir+"/key.pem", key, 0o600)))
 		s := httptest.NewUnstartedServer(r.Config.Handler)
 		s.Config.ErrorLog = log.New(io.Discard, "", 0)
 		s.TLS, err = certs.Server(certs.Files{Cert: dir + "/eds.pem", Key: dir + "/key.pem"}, tls.NoClientCert, new(reload.Follower), "h2")
-		r.no(err)
+		r.check(err)
 		s.StartTLS()
 		defer s.Close()
-		r.play(step{"services --server " + s.Listener.Addr().String() + " --ca " + dir + "/ca.pem", cli.ExitFailed, hint})
+		r.runSteps(step{"services --server " + s.Listener.Addr().String() + " --ca " + dir + "/ca.pem", cli.ExitFailed, hint})
 	}
 }

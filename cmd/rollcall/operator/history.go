@@ -26,25 +26,25 @@ that answers saw it, over its restarts too. For an endpoint that was removed it 
 how long Envoys could still use it.`,
 		Example:           "  rollcall history --since 1h\n  rollcall history myservice 10.0.0.7:8081",
 		Args:              cli.NArgs(0, 2),
-		ValidArgsFunction: flags.completeHost(1),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		ValidArgsFunction: flags.completeEndpoint(1),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			if query.Limit < 1 {
 				return cli.Usage(fmt.Errorf("--limit is %d: want 1 or more", query.Limit))
 			}
-			if err := about(ctx, c, &query, args); err != nil {
+			if err := setHistoryFilter(ctx, c, &query, args); err != nil {
 				return err
 			}
-			got, err := c.History(ctx, query)
+			resp, err := c.History(ctx, query)
 			if err != nil {
 				return err
 			}
-			if len(got.Value) == 0 && query.Service != "" {
-				if err := misspelt(ctx, c, query.Service); err != nil {
+			if len(resp.Value) == 0 && query.Service != "" {
+				if err := requireService(ctx, c, query.Service); err != nil {
 					return err
 				}
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-				if err := show.History(w, now, got.Value, query.Service == ""); err != nil || len(got.Value) < query.Limit {
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				if err := show.History(w, now, resp.Value, query.Service == ""); err != nil || len(resp.Value) < query.Limit {
 					return err
 				}
 				_, err := fmt.Fprintf(w, "only the latest %d: --limit shows more\n", query.Limit)
@@ -59,12 +59,12 @@ how long Envoys could still use it.`,
 }
 
 // setHistoryFilter sets the service and endpoint of query from the command's arguments.
-func about(ctx context.Context, c *client.Client, query *client.HistoryQuery, args []string) (err error) {
+func setHistoryFilter(ctx context.Context, c *client.Client, query *client.HistoryQuery, args []string) (err error) {
 	if len(args) > 0 {
 		query.Service = args[0]
 	}
 	if len(args) > 1 {
-		query.Host, err = resolve(ctx, c, args[0], args[1])
+		query.Host, err = resolveEndpoint(ctx, c, args[0], args[1])
 	}
 	return err
 }

@@ -16,10 +16,10 @@ import (
 
 func newInvite() *cobra.Command {
 	var (
-		flags remoteFlags
-		i     client.Invite
-		yes   bool
-		lasts time.Duration
+		flags    remoteFlags
+		invite   client.Invite
+		yes      bool
+		validFor time.Duration
 	)
 	c := &cobra.Command{
 		Use:   "invite",
@@ -35,24 +35,24 @@ machine may do follows from its role:
   rollcall invite --uses 20 --for 1d
   rollcall invite --role eds --from 10.0.0.6`,
 		Args: cli.NoArgs,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-			if lasts != 0 {
-				i.For = lasts.String()
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			if validFor != 0 {
+				invite.For = validFor.String()
 			}
 			// Without --from there is nothing to confirm, because the server rejects the request.
-			if i.Role == string(joinclient.EDS) && i.From != "" && !yes {
-				if err := flags.confirm(ctx, "The machine at "+i.From+" gets the key of the fleet's CA, and can let others in.", true); err != nil {
+			if invite.Role == string(joinclient.EDS) && invite.From != "" && !yes {
+				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA, and can let others in.", true); err != nil {
 					return err
 				}
 			}
-			made, err := c.Invite(ctx, i)
+			applied, err := c.Invite(ctx, invite)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, made.JSON, func(w io.Writer, now time.Time) error {
-				v := made.Value
-				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d", v.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"), v.Role, v.Uses))
-				_, err := fmt.Fprintf(w, "rollcall join %s %s\n", strings.TrimSuffix(v.Server, ":8080"), v.Token)
+			return flags.print(out, applied.JSON, func(w io.Writer, now time.Time) error {
+				invitation := applied.Value
+				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d", invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"), invitation.Role, invitation.Uses))
+				_, err := fmt.Fprintf(w, "rollcall join %s %s\n", strings.TrimSuffix(invitation.Server, ":8080"), invitation.Token)
 				return err
 			})
 		}),
@@ -60,13 +60,13 @@ machine may do follows from its role:
 	flags.add(c)
 	fs := c.Flags()
 	roles := make([]string, len(joinclient.Roles))
-	for i, r := range joinclient.Roles {
-		roles[i] = string(r)
+	for invite, r := range joinclient.Roles {
+		roles[invite] = string(r)
 	}
-	cli.ChoiceVar(fs, &i.Role, "role", roles[0], "what the machine is for: "+strings.Join(roles, ", "), roles...)
-	fs.DurationVar(&lasts, "for", 0, "for how long the token counts (default 1h; 10m for an EDS server)")
-	fs.IntVar(&i.Uses, "uses", 1, "how many machines may use it")
-	fs.StringVar(&i.From, "from", "", "IP address of the one machine that may use it")
+	cli.ChoiceVar(fs, &invite.Role, "role", roles[0], "what the machine is for: "+strings.Join(roles, ", "), roles...)
+	fs.DurationVar(&validFor, "for", 0, "for how long the token counts (default 1h; 10m for an EDS server)")
+	fs.IntVar(&invite.Uses, "uses", 1, "how many machines may use it")
+	fs.StringVar(&invite.From, "from", "", "IP address of the one machine that may use it")
 	fs.BoolVar(&yes, "yes", false, "do not ask before another machine gets the CA's key")
 	flags.addActor(fs)
 	return c

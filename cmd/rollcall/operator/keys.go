@@ -41,11 +41,11 @@ the key, stops a rotation, unless it is named with --without: then it is locked 
 	c.AddCommand(
 		newKeysCommand("list", "  rollcall keys list", "Show the keys' fingerprints, and which members have and use each", cli.NoArgs,
 			func(ctx context.Context, c *client.Client, _, _ []string) (keysAnswer, error) { return c.Keys(ctx) }),
-		newKeysCommand("use FINGERPRINT", "  rollcall keys use 3f2a", "Make all members encrypt with a key that all have", oneFingerprint,
+		newKeysCommand("use FINGERPRINT", "  rollcall keys use 3f2a", "Make all members encrypt with a key that all have", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.UseKey(ctx, args[0], without...)
 			}),
-		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0", "Make all members forget a key that no member encrypts with", oneFingerprint,
+		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0", "Make all members forget a key that no member encrypts with", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.RemoveKey(ctx, args[0], without...)
 			}),
@@ -57,13 +57,13 @@ the key, stops a rotation, unless it is named with --without: then it is locked 
 }
 
 // fingerprintPrefixPattern matches a prefix of a key's fingerprint.
-var partOfFingerprint = regexp.MustCompile(`^[0-9a-fA-F]{1,16}$`)
+var fingerprintPrefixPattern = regexp.MustCompile(`^[0-9a-fA-F]{1,16}$`)
 
-func oneFingerprint(c *cobra.Command, args []string) error {
+func requireFingerprintArg(c *cobra.Command, args []string) error {
 	if err := cli.NArgs(1, 1)(c, args); err != nil {
 		return err
 	}
-	if !partOfFingerprint.MatchString(args[0]) {
+	if !fingerprintPrefixPattern.MatchString(args[0]) {
 		return cli.Usage(fmt.Errorf("%q is not the beginning of a fingerprint: want one that rollcall keys list shows", args[0]))
 	}
 	return nil
@@ -77,19 +77,19 @@ func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call 
 	)
 	c := &cobra.Command{
 		Use: use, Short: short, Example: example, Args: args,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			if len(without) > 0 && !yes {
 				return cli.Usage(fmt.Errorf("--without locks out %s: pass --yes to confirm", strings.Join(without, ", ")))
 			}
-			got, err := call(ctx, c, args, without)
+			resp, err := call(ctx, c, args, without)
 			if err != nil {
 				return err
 			}
-			if err := flags.print(out, got.JSON, func(w io.Writer, _ time.Time) error { return show.Keys(w, got.Value) }); err != nil {
+			if err := flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error { return show.Keys(w, resp.Value) }); err != nil {
 				return err
 			}
-			if n := troubled(got.Value, without); n > 0 {
-				return fmt.Errorf("%d of %d members have a problem with their keys", n, got.Value.Members)
+			if n := countMembersWithProblems(resp.Value, without); n > 0 {
+				return fmt.Errorf("%d of %d members have a problem with their keys", n, resp.Value.Members)
 			}
 			return nil
 		}),
@@ -105,7 +105,7 @@ func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call 
 }
 
 // countMembersWithProblems counts the members that report a problem or did not respond, except those listed in without.
-func troubled(k client.Keys, without []string) (n int) {
+func countMembersWithProblems(k client.Keys, without []string) (n int) {
 	for _, p := range k.Problems {
 		if !slices.Contains(without, p.Member) {
 			n++

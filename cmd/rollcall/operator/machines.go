@@ -23,12 +23,12 @@ func newMachines() *cobra.Command {
 		Short:   "Show which machines have joined, by which invitation and from where",
 		Example: "  rollcall machines\n  rollcall machines revoke web-1",
 		Args:    cli.NoArgs,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-			got, err := c.Machines(ctx)
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			resp, err := c.Machines(ctx)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Machines(w, now, got.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Machines(w, now, resp.Value) })
 		}),
 	}
 	flags.add(c)
@@ -48,22 +48,22 @@ minute; then the old one is removed, and the machine has left the pool. A machin
 off meanwhile gets the new key when it is back.`,
 		Example: "  rollcall machines revoke web-1",
 		Args:    cli.NArgs(1, 1),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			got, err := c.RevokeMachine(ctx, args[0])
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			resp, err := c.RevokeMachine(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			if got.Value.Key != "" {
-				flags.warn(got.Value.Machine.Name + " is refused from now on. Waiting until the other members have a new key")
-				if err := replaceKeys(ctx, c, got.Value, wait); err != nil {
+			if resp.Value.Key != "" {
+				flags.warn(resp.Value.Machine.Name + " is refused from now on. Waiting until the other members have a new key")
+				if err := rotateGossipKey(ctx, c, resp.Value, wait); err != nil {
 					return err
 				}
 			}
-			if got.Value.Machine.Role == string(joinclient.EDS) {
-				flags.warn(got.Value.Machine.Name + " had the key of the fleet's CA, with which its thief can let machines in: docs/security.md#machines-that-join has how to begin with another one")
+			if resp.Value.Machine.Role == string(joinclient.EDS) {
+				flags.warn(resp.Value.Machine.Name + " had the key of the fleet's CA, with which its thief can let machines in: docs/security.md#machines-that-join has how to begin with another one")
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, _ time.Time) error {
-				_, err := fmt.Fprintf(w, "%s is revoked\n", got.Value.Machine.Name)
+			return flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
+				_, err := fmt.Fprintf(w, "%s is revoked\n", resp.Value.Machine.Name)
 				return err
 			})
 		}),
@@ -76,10 +76,10 @@ off meanwhile gets the new key when it is back.`,
 
 // rotateGossipKey waits until every member except those on the revoked machine has the new key. It then makes them
 // encrypt with that key, and removes all other keys.
-func replaceKeys(ctx context.Context, c *client.Client, r client.Revocation, wait time.Duration) error {
-	end, key, without := time.Now().Add(wait), r.Key, []string(nil)
+func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation, wait time.Duration) error {
+	deadline, key, without := time.Now().Add(wait), r.Key, []string(nil)
 	for {
-		got, err := c.Keys(ctx)
+		resp, err := c.Keys(ctx)
 		if err != nil {
 			return err
 		}
@@ -87,24 +87,24 @@ func replaceKeys(ctx context.Context, c *client.Client, r client.Revocation, wai
 		if err != nil {
 			return err
 		}
-		lack := lacking(got.Value, key)
+		missing := membersWithoutKey(resp.Value, key)
 		without = nil
 		for _, m := range members.Value {
-			if m.Gossip.Addr().String() == r.Machine.Address && slices.Contains(lack, m.ID.String()) {
+			if m.Gossip.Addr().String() == r.Machine.Address && slices.Contains(missing, m.ID.String()) {
 				without = append(without, m.ID.String())
 			}
 		}
-		if lack = slices.DeleteFunc(lack, func(id string) bool { return slices.Contains(without, id) }); len(lack) == 0 {
+		if missing = slices.DeleteFunc(missing, func(id string) bool { return slices.Contains(without, id) }); len(missing) == 0 {
 			break
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			for _, m := range members.Value {
-				if i := slices.Index(lack, m.ID.String()); i >= 0 {
-					lack[i] += " at " + m.Gossip.Addr().String()
+				if i := slices.Index(missing, m.ID.String()); i >= 0 {
+					missing[i] += " at " + m.Gossip.Addr().String()
 				}
 			}
 			return fmt.Errorf("these members have no new key yet, so %s can still serve: %s. Run rollcall join on their machines, then this again; or rollcall keys use %s --without them, then rollcall keys remove the others",
-				r.Machine.Name, strings.Join(lack, ", "), key)
+				r.Machine.Name, strings.Join(missing, ", "), key)
 		}
 		select {
 		case <-time.After(time.Second):
@@ -128,12 +128,12 @@ func replaceKeys(ctx context.Context, c *client.Client, r client.Revocation, wai
 }
 
 // membersWithoutKey returns the ids of the members that lack the key or did not respond.
-func lacking(keys client.Keys, key string) []string {
-	lack := slices.Clone(keys.Silent)
+func membersWithoutKey(keys client.Keys, key string) []string {
+	missing := slices.Clone(keys.Silent)
 	for _, h := range keys.Holders {
 		if !slices.Contains(h.Keys, key) {
-			lack = append(lack, h.Member)
+			missing = append(missing, h.Member)
 		}
 	}
-	return lack
+	return missing
 }

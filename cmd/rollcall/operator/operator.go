@@ -20,7 +20,7 @@ func Commands() []*cobra.Command {
 			newDrain(), newExclude(), newForce(), newUndrain(), newWeight(), newSplit(), newRamp(), newUndo(),
 			newPin(), newMerge(), newUnpin(), newRoutes(), newRoute(),
 		},
-		settings(),
+		settingCommands(),
 		[]*cobra.Command{
 			newOverrides(), newApply(), newDiff(), newExport(), newImport(), newHistory(), newAudit(), newGuards(), newKeys(), newPing(), newInvite(), newMachines(), newConsole(),
 		},

@@ -17,7 +17,7 @@ import (
 )
 
 func newPin() *cobra.Command {
-	return newList("pin", "Serve exactly these endpoints, regardless of gossip",
+	return newManualListCommand("pin", "Serve exactly these endpoints, regardless of gossip",
 		`Serves a list in place of the registered endpoints. Endpoints of the service keep their
 weight and tags; any other ip:port gets weight 1, and a warning. A list that exists is replaced
 and keeps its end and its reason unless --for and --reason give others. Refused if
@@ -28,7 +28,7 @@ another operator changes an override of the service meanwhile.`,
 }
 
 func newMerge() *cobra.Command {
-	return newList("merge", "Serve these endpoints in addition to the self-registered ones",
+	return newManualListCommand("merge", "Serve these endpoints in addition to the self-registered ones",
 		`Adds endpoints that do not register themselves, such as machines without rollcall. They are
 named by ip:port, and the service need not exist yet. Refused if the service has a
 list already: rollcall unpin removes it.`,
@@ -39,7 +39,7 @@ list already: rollcall unpin removes it.`,
 
 // newManualListCommand returns a command that stores a service's manual list of endpoints. A pinned list replaces the
 // registered endpoints, and a merged list is served in addition to them.
-func newList(name, short, long, example string, store func(d *overrideFlags, ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error) *cobra.Command {
+func newManualListCommand(name, short, long, example string, store func(d *overrideFlags, ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error) *cobra.Command {
 	var (
 		flags overrideFlags
 		probe bool
@@ -47,8 +47,8 @@ func newList(name, short, long, example string, store func(d *overrideFlags, ctx
 	c := &cobra.Command{
 		Use: name + " SERVICE ENDPOINT...", Short: short, Long: long, Example: example,
 		Args:              cli.NArgs(2, -1),
-		ValidArgsFunction: flags.completeHost(1 << 20),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		ValidArgsFunction: flags.completeEndpoint(1 << 20),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return store(&flags, ctx, c, out, args[0], args[1:], probe)
 		}),
 	}
@@ -58,60 +58,60 @@ func newList(name, short, long, example string, store func(d *overrideFlags, ctx
 }
 
 func (d *overrideFlags) pin(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error {
-	had, err := findService(ctx, c, service)
+	current, err := findService(ctx, c, service)
 	if err != nil {
 		return err
 	}
-	list, err := listed(ctx, c, service, names, had.Value.Hosts, probe)
+	list, err := buildManualList(ctx, c, service, names, current.Value.Hosts, probe)
 	if err != nil {
 		return err
 	}
-	terms, err := d.kept(ctx, c, service)
+	terms, err := d.inheritListTerms(ctx, c, service)
 	if err != nil {
 		return err
 	}
-	terms.IfMatch = cmp.Or(terms.IfMatch, had.ETag)
-	return d.store(ctx, c, out, service, terms, func(t client.Terms) (client.Answer[client.Service], error) {
+	terms.IfMatch = cmp.Or(terms.IfMatch, current.ETag)
+	return d.storeList(ctx, c, out, service, terms, func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.Pin(ctx, service, list, t)
 	})
 }
 
 func (d *overrideFlags) merge(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error {
-	list, err := listed(ctx, c, service, names, nil, probe)
+	list, err := buildManualList(ctx, c, service, names, nil, probe)
 	if err != nil {
 		return err
 	}
-	return d.store(ctx, c, out, service, d.condition(), func(t client.Terms) (client.Answer[client.Service], error) {
+	return d.storeList(ctx, c, out, service, d.requestTerms(), func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.Merge(ctx, service, list, t)
 	})
 }
 
 // storeList writes a manual list, and prints the service's resulting endpoints.
-func (d *overrideFlags) store(ctx context.Context, c *client.Client, out io.Writer, service string, terms client.Terms, write func(client.Terms) (client.Answer[client.Service], error)) error {
-	got, made, err := preview(ctx, d, out, terms, write)
+func (d *overrideFlags) storeList(ctx context.Context, c *client.Client, out io.Writer, service string, terms client.Terms, write func(client.Terms) (client.Answer[client.Service], error)) error {
+	resp, applied, err := previewAndWrite(ctx, d, out, terms, write)
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return latest(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	for _, text := range got.Value.Warnings {
+	for _, text := range resp.Value.Warnings {
 		d.warn("warning: " + client.Printable(text))
 	}
-	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-		return show.Hosts(w, now, map[string]client.Service{service: got.Value}, false)
+	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+		return show.Hosts(w, now, map[string]client.Service{service: resp.Value}, false)
 	})
 }
 
 // inheritListTerms returns the terms for writing a manual list. The expiry and the reason default to those of the list
 // being replaced.
-func (d *overrideFlags) kept(ctx context.Context, c *client.Client, service string) (client.Terms, error) {
-	terms := d.condition()
-	decided, err := c.Overrides(ctx, service)
+func (d *overrideFlags) inheritListTerms(ctx context.Context, c *client.Client, service string) (client.Terms, error) {
+	terms := d.requestTerms()
+	overrides, err := c.Overrides(ctx, service)
 	if err != nil {
 		return terms, err
 	}
-	for _, o := range decided.Value {
+	for _, o := range overrides.Value {
 		if o.Host != "" {
 			continue
 		}
@@ -124,10 +124,10 @@ func (d *overrideFlags) kept(ctx context.Context, c *client.Client, service stri
 }
 
 // buildManualList resolves names to the entries of a manual list. Endpoints that are found in hosts keep their tags.
-func listed(ctx context.Context, c *client.Client, service string, names []string, hosts []client.Host, probe bool) ([]client.ListedHost, error) {
+func buildManualList(ctx context.Context, c *client.Client, service string, names []string, hosts []client.Host, probe bool) ([]client.ListedHost, error) {
 	var list []client.ListedHost
 	for _, name := range names {
-		host, err := resolve(ctx, c, service, name)
+		host, err := resolveEndpoint(ctx, c, service, name)
 		if err != nil {
 			return nil, err
 		}
@@ -146,12 +146,12 @@ func listed(ctx context.Context, c *client.Client, service string, names []strin
 }
 
 // findLatestOverride returns the service's most recent override of any kind, or nil if it has none.
-func latest(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
-	got, err := c.Overrides(ctx, service)
-	if err != nil || len(got.Value) == 0 {
+func findLatestOverride(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
+	resp, err := c.Overrides(ctx, service)
+	if err != nil || len(resp.Value) == 0 {
 		return nil, err
 	}
-	last := slices.MaxFunc(got.Value, func(a, b client.Override) int { return a.Since.Compare(b.Since) })
+	last := slices.MaxFunc(resp.Value, func(a, b client.Override) int { return a.Since.Compare(b.Since) })
 	return &last, nil
 }
 
@@ -165,17 +165,17 @@ func newUnpin() *cobra.Command {
   rollcall unpin myservice --reason "deploy rolled back"`,
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			_, made, err := preview(ctx, &flags, out, flags.condition(), func(t client.Terms) (client.Answer[client.Done], error) {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
 				return c.Unpin(ctx, args[0], t)
 			})
 			if err != nil {
-				return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return latest(ctx, c, args[0]) })
+				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, args[0]) })
 			}
-			if !made {
+			if !applied {
 				return nil
 			}
-			return flags.done(out, args[0]+": list revoked")
+			return flags.printDone(out, args[0]+": list revoked")
 		}),
 	}
 	flags.add(c, false)

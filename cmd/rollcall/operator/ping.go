@@ -18,7 +18,7 @@ func newPing() *cobra.Command {
 		Long:    "Prints nothing and ends with code 0 if an EDS server answers, and with code 1 if none does.",
 		Example: "  rollcall ping\n  rollcall ping --server 10.0.0.5",
 		Args:    cli.NoArgs,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, _ io.Writer, _ []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, _ io.Writer, _ []string) error {
 			return c.Ping(ctx)
 		}),
 	}

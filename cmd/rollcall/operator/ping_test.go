@@ -6,7 +6,7 @@ import (
 )
 
 func TestPingSaysWhetherAServerAnswers(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	for server, up := range map[string]bool{r.URL: true, "http://127.0.0.1:1": false} {
 		c := newPing()
 		c.SetOut(io.Discard)

@@ -23,50 +23,50 @@ import (
 // A dangerous change, such as taking a service's last endpoints out of service, must be confirmed. If the write only
 // becomes that dangerous because another operator acted after the dry run, the server rejects it (see
 // minEndpointsLeft).
-func preview[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms client.Terms, write func(client.Terms) (client.Answer[T], error)) (got client.Answer[T], made bool, err error) {
+func previewAndWrite[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms client.Terms, write func(client.Terms) (client.Answer[T], error)) (resp client.Answer[T], applied bool, err error) {
 	terms.DryRun = true
-	if got, err = write(terms); err != nil {
-		return got, false, err
+	if resp, err = write(terms); err != nil {
+		return resp, false, err
 	}
-	planned := *got.Preview
+	planned := *resp.Preview
 	table := func(w io.Writer, _ time.Time) error { return show.Preview(w, planned) }
 	if d.dryRun {
-		return got, false, d.print(out, got.JSON, table)
+		return resp, false, d.print(out, resp.JSON, table)
 	}
-	if d.announce && d.output == "table" {
+	if d.alwaysPreview && d.output == "table" {
 		if err := table(out, time.Time{}); err != nil {
-			return got, false, err
+			return resp, false, err
 		}
 	}
-	if what, grave := consequence(planned); (what != "" || d.announce) && !d.yes {
-		if what == "" {
-			what = "this changes " + changedBy(planned)
+	if message, dangerous := describeRisk(planned); (message != "" || d.alwaysPreview) && !d.yes {
+		if message == "" {
+			message = "this changes " + describeTarget(planned)
 		}
-		if n := len(planned.Changes); d.unnamed && n > 1 && !grave {
-			what, grave = fmt.Sprintf("%s, of %d services", what, n), true
+		if n := len(planned.Changes); d.servicesImplied && n > 1 && !dangerous {
+			message, dangerous = fmt.Sprintf("%s, of %d services", message, n), true
 		}
-		if err := d.confirm(ctx, what, grave); err != nil {
-			return got, false, err
+		if err := d.confirm(ctx, message, dangerous); err != nil {
+			return resp, false, err
 		}
 	}
 	if planned.Replaces != nil {
-		d.warn("this " + d.ends + " what another operator has set: " + show.Override(time.Now(), planned.Replaces))
+		d.warn("this " + d.replaceVerb + " what another operator has set: " + show.Override(time.Now(), planned.Replaces))
 	}
-	terms.DryRun, terms.Keep, terms.Wait = false, leastLeft(planned), d.most()
-	got, err = write(terms)
+	terms.DryRun, terms.Keep, terms.Wait = false, minEndpointsLeft(planned), d.effectiveWait()
+	resp, err = write(terms)
 	// Do not hide an earlier write of this command that is still unacknowledged.
-	if d.waited == nil || d.waited.Acked {
-		d.waited = got.Waited
+	if d.waitResult == nil || d.waitResult.Acked {
+		d.waitResult = resp.Waited
 	}
 	if err == nil {
 		d.replaced = planned.Replaces
 	}
-	return got, err == nil, err
+	return resp, err == nil, err
 }
 
 // minEndpointsLeft returns the value for client.Terms.Keep, which is how many endpoints each affected service must
 // keep. It is 1, or 0 if the preview already leaves a service without endpoints.
-func leastLeft(p client.Preview) int {
+func minEndpointsLeft(p client.Preview) int {
 	if len(p.Changes) == 0 {
 		return min(p.Served.After, 1)
 	}
@@ -81,8 +81,8 @@ func leastLeft(p client.Preview) int {
 
 // describeRisk returns the warning to show before a write, or "" if there is none. If the write is dangerous, a script
 // must pass --yes.
-func consequence(p client.Preview) (what string, grave bool) {
-	var little []string
+func describeRisk(p client.Preview) (message string, dangerous bool) {
+	var depleted []string
 	for _, c := range append([]client.Preview{p}, p.Changes...) {
 		if c.Split != nil && c.Split.Dropped > 0 {
 			return fmt.Sprintf("%v%% of the requests of service %q would fail, since a group has no endpoint in service", c.Split.Dropped, c.Service), true
@@ -90,16 +90,16 @@ func consequence(p client.Preview) (what string, grave bool) {
 	}
 	for _, c := range p.Changes {
 		if 2*c.Served.After < c.Served.Before {
-			little = append(little, fmt.Sprintf("%s %d of %d", c.Service, c.Served.After, c.Served.Before))
+			depleted = append(depleted, fmt.Sprintf("%s %d of %d", c.Service, c.Served.After, c.Served.Before))
 		}
 	}
 	switch {
-	case len(little) > 0:
+	case len(depleted) > 0:
 		more := ""
-		if n := len(little) - mostAlike; n > 0 {
-			little, more = little[:mostAlike], fmt.Sprintf(" and %d more", n)
+		if n := len(depleted) - maxListedNames; n > 0 {
+			depleted, more = depleted[:maxListedNames], fmt.Sprintf(" and %d more", n)
 		}
-		return "less than half of the endpoints in service would be left: " + strings.Join(little, ", ") + more, true
+		return "less than half of the endpoints in service would be left: " + strings.Join(depleted, ", ") + more, true
 	case p.Served.Before > 0 && p.Served.After == 0:
 		return fmt.Sprintf("no endpoint of service %q would be served any more", p.Service), true
 	case len(p.Services.Before) > 0 && len(p.Services.After) == 0:
@@ -110,7 +110,7 @@ func consequence(p client.Preview) (what string, grave bool) {
 }
 
 // describeTarget describes the service or the selected endpoints that a write changes.
-func changedBy(p client.Preview) string {
+func describeTarget(p client.Preview) string {
 	if len(p.Selector) > 0 {
 		return "all endpoints with " + p.Selector.String()
 	}
@@ -119,14 +119,14 @@ func changedBy(p client.Preview) string {
 
 // confirm asks whether to continue if in is a terminal. Otherwise it continues without asking, or returns an error that
 // asks for --yes if requireYes is set.
-func confirm(ctx context.Context, in io.Reader, out io.Writer, what string, inScripts bool) error {
-	switch person := isTerminal(in); {
-	case !person && !inScripts:
+func confirm(ctx context.Context, in io.Reader, out io.Writer, message string, requireYes bool) error {
+	switch interactive := isTerminal(in); {
+	case !interactive && !requireYes:
 		return nil
-	case !person:
-		return cli.Usage(fmt.Errorf("%s: pass --yes if that is intended", what))
+	case !interactive:
+		return cli.Usage(fmt.Errorf("%s: pass --yes if that is intended", message))
 	}
-	fmt.Fprintf(out, "%s. Continue? [y/N] ", what)
+	fmt.Fprintf(out, "%s. Continue? [y/N] ", message)
 	answered := make(chan string, 1)
 	go func() { // If the user never answers, this goroutine ends with the process.
 		line, _ := bufio.NewReader(in).ReadString('\n')

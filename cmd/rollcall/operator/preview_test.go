@@ -15,11 +15,11 @@ import (
 )
 
 func TestDryRunShowsWhatEachCommandWouldChange(t *testing.T) {
-	r := newRig(t)
-	r.must("weight", "web", "1f0c0", "30")
+	r := newTestAPI(t)
+	r.mustRun("weight", "web", "1f0c0", "30")
 	before := r.overrides()
 	const second = "127.0.0.1:8082  yes         no           25%        0%\n"
-	r.play(
+	r.runSteps(
 		step{"drain web 1f0cf --dry-run", 0, "web: 1 of 2 endpoints would be served, now 2; 0 clients of this server would receive the change\nHOST            SERVED NOW  SERVED THEN  SHARE NOW  SHARE THEN\n" + second},
 		step{"exclude web 127.0.0.1:8082 --dry-run", 0, second},
 		step{"force web 10.0.0.9:80 --ahead --dry-run", 0, "web: 2 of 2"},
@@ -33,7 +33,7 @@ func TestDryRunShowsWhatEachCommandWouldChange(t *testing.T) {
 		step{"unpin web --dry-run", cli.ExitNotFound, "no override exists"},
 	)
 	var p client.Preview
-	if err := json.Unmarshal([]byte(r.must("drain", "web", "1f0cf", "--dry-run", "-o", "json")), &p); err != nil || p.Served.After != 1 {
+	if err := json.Unmarshal([]byte(r.mustRun("drain", "web", "1f0cf", "--dry-run", "-o", "json")), &p); err != nil || p.Served.After != 1 {
 		t.Errorf("as JSON it is %+v, %v", p, err)
 	}
 	if now := r.overrides(); len(now) != 1 || now[0].Weight != 30 {
@@ -42,9 +42,9 @@ func TestDryRunShowsWhatEachCommandWouldChange(t *testing.T) {
 }
 
 func TestLastEndpointIsTakenOutOnlyWithYesInAScript(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	const refused = `no endpoint of service "web" would be served any more: pass --yes if that is intended`
-	r.play(
+	r.runSteps(
 		step{"drain web 1f0c0", 0, "1 of 2 endpoints of the service are served\n"},
 		step{"drain web 1f0cf", cli.ExitUsage, refused},
 		step{"exclude web 1f0cf", cli.ExitUsage, refused},
@@ -55,7 +55,7 @@ func TestLastEndpointIsTakenOutOnlyWithYesInAScript(t *testing.T) {
 
 // Another operator drains the other endpoint after the dry run.
 func TestLastEndpointStaysWhereAnotherOperatorWasQuicker(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	c, err := client.New(client.Options{Servers: []string{r.URL}})
 	if err != nil {
 		t.Fatal(err)
@@ -63,9 +63,9 @@ func TestLastEndpointStaysWhereAnotherOperatorWasQuicker(t *testing.T) {
 	defer c.Close()
 	terms := client.Terms{}
 	d := &overrideFlags{}
-	_, made, err := preview(t.Context(), d, os.Stdout, terms, func(terms client.Terms) (client.Answer[client.HostOverride], error) {
+	_, made, err := previewAndWrite(t.Context(), d, os.Stdout, terms, func(terms client.Terms) (client.Answer[client.HostOverride], error) {
 		if !terms.DryRun {
-			r.must("drain", "web", secondID)
+			r.mustRun("drain", "web", secondID)
 		}
 		return c.PatchHost(t.Context(), "web", firstID, client.Change{"state": client.Drain}, terms)
 	})
@@ -75,12 +75,12 @@ func TestLastEndpointStaysWhereAnotherOperatorWasQuicker(t *testing.T) {
 }
 
 func TestAllOverridesOfAServiceAreRemoved(t *testing.T) {
-	r := newRig(t)
-	r.must("drain", "web", "1f0c0")
-	r.must("weight", "web", "1f0cf", "3")
-	r.must("merge", "web", "10.0.0.9:80")
-	r.must("weight", "other", otherID, "3")
-	r.play(
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", "1f0c0")
+	r.mustRun("weight", "web", "1f0cf", "3")
+	r.mustRun("merge", "web", "10.0.0.9:80")
+	r.mustRun("weight", "other", otherID, "3")
+	r.runSteps(
 		step{"undo web 1f0c0 --all", cli.ExitUsage, "omit the endpoint"},
 		step{"undo wbe --all", cli.ExitNotFound, `known services are "web", "other"`},
 		step{"undo web --all --reason done", 0, "web: 2 of 2 endpoints would be served, now 2;"},
@@ -92,8 +92,8 @@ func TestAllOverridesOfAServiceAreRemoved(t *testing.T) {
 }
 
 func TestHostsAreMergedAndAnswersWarn(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"merge new 10.0.0.9:80 --probe --reason legacy", 0, "10.0.0.9:80"},
 		step{"merge new 10.0.0.8:80", cli.ExitConflict, "a manual list already exists"},
 		step{"unpin new --yes", 0, "list revoked"},
@@ -110,9 +110,9 @@ func TestHostsAreMergedAndAnswersWarn(t *testing.T) {
 
 func TestPersonAtATerminalIsAsked(t *testing.T) {
 	for answer, made := range map[string]bool{"y\n": true, "yes\n": true, "n\n": false, "\n": false} {
-		r := newRig(t)
-		r.must("drain", "web", "1f0c0")
-		asked, err := answered(t, answer, "drain", "web", "1f0cf")
+		r := newTestAPI(t)
+		r.mustRun("drain", "web", "1f0c0")
+		asked, err := runAtTerminal(t, answer, "drain", "web", "1f0cf")
 		if (err == nil) != made || len(r.overrides()) == 2 != made || !strings.Contains(asked, `no endpoint of service "web" would be served any more. Continue? [y/N] `) {
 			t.Errorf("after %q: %v, asked %q, in force %+v", answer, err, asked, r.overrides())
 		}
@@ -131,8 +131,8 @@ func TestWhoReplacesAnothersOverrideIsToldOfIt(t *testing.T) {
 		{"route set shop web", "replace", "route set shop other --reason new", "to web by bob, until revoked: disk"},
 		{"route set shop web", "revoke", "route rm shop", "to web by bob, until revoked: disk"},
 	} {
-		r := newRig(t)
-		r.must(strings.Fields(tt.bobs + byBob)...)
+		r := newTestAPI(t)
+		r.mustRun(strings.Fields(tt.bobs + byBob)...)
 		var errs, out bytes.Buffer
 		root := newRoot()
 		root.SetErr(&errs)
@@ -144,8 +144,8 @@ func TestWhoReplacesAnothersOverrideIsToldOfIt(t *testing.T) {
 	}
 }
 
-// answered runs a command at a terminal where a person types answer. It returns what was written on standard error.
-func answered(t *testing.T, answer string, args ...string) (asked string, err error) {
+// runAtTerminal runs a command at a terminal where a person types answer. It returns what was written on standard error.
+func runAtTerminal(t *testing.T, answer string, args ...string) (asked string, err error) {
 	t.Helper()
 	keyboard, tty := terminalPair(t)
 	var errs bytes.Buffer

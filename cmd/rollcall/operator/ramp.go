@@ -28,30 +28,30 @@ steps that follow are counted from then on.`,
 		RunE: cli.Help,
 	}
 	c.AddCommand(
-		newSteer("pause", "Keep the group at its share until rollcall ramp go"),
-		newSteer("go", "Take the next step now, and continue from there"),
-		newSteer("back", "Take all requests from the group, for good"),
+		newRampAction("pause", "Keep the group at its share until rollcall ramp go"),
+		newRampAction("go", "Take the next step now, and continue from there"),
+		newRampAction("back", "Take all requests from the group, for good"),
 	)
 	return c
 }
 
-func newSteer(to, short string) *cobra.Command {
+func newRampAction(action, short string) *cobra.Command {
 	var (
 		flags  remoteFlags
 		reason string
 	)
 	c := &cobra.Command{
-		Use: to + " SERVICE", Short: short,
-		Example:           "  rollcall ramp " + to + " payments",
+		Use: action + " SERVICE", Short: short,
+		Example:           "  rollcall ramp " + action + " payments",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			got, err := c.SteerRamp(ctx, args[0], to, reason)
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			resp, err := c.SteerRamp(ctx, args[0], action, reason)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-				_, err := fmt.Fprintf(w, "%s: %s\n", args[0], show.Ramp(now, got.Value))
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				_, err := fmt.Fprintf(w, "%s: %s\n", args[0], show.Ramp(now, resp.Value))
 				return err
 			})
 		}),
@@ -72,14 +72,14 @@ func parseRamp(args, steps []string) (client.Split, error) {
 	}
 	s := client.Split{Tag: tag, Shares: make(map[string]float64)}
 	for _, text := range steps {
-		share, last, _ := strings.Cut(strings.ReplaceAll(text, " ", ""), "/")
+		share, duration, _ := strings.Cut(strings.ReplaceAll(text, " ", ""), "/")
 		percent, err := strconv.ParseFloat(strings.TrimSuffix(share, "%"), 64)
 		if err != nil || !(percent >= 0 && percent <= 100) {
 			return s, fmt.Errorf("step %q of the ramp has no share: want SHARE/DURATION such as 5%%/10m", text)
 		}
-		s.Ramp = append(s.Ramp, client.Step{Share: percent, For: last})
+		s.Ramp = append(s.Ramp, client.Step{Share: percent, For: duration})
 		s.Shares[value] = percent
-		s.Rest = new(remaining(percent))
+		s.Rest = new(remainingPercent(percent))
 	}
 	return s, nil
 }

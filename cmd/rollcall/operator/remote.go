@@ -27,19 +27,19 @@ import (
 
 // remoteFlags select the EDS server, the credentials and the output format.
 type remoteFlags struct {
-	servers []string
-	at      string // The id of another EDS server that servers forward the request to, or "".
-	actor   string
-	acts    bool // Whether the command has an --actor flag.
-	output  string
-	lines   bool // Whether the output is an endless stream, which rules out YAML.
+	servers      []string
+	at           string // The id of another EDS server that servers forward the request to, or "".
+	actor        string
+	hasActorFlag bool // Whether the command has an --actor flag.
+	output       string
+	streaming    bool // Whether the output is an endless stream, which rules out YAML.
 
-	token string      // The path of the bearer token.
-	certs certs.Files // PeerCA holds the CAs that signed the servers' certificates.
+	tokenFile string      // The path of the bearer token.
+	certs     certs.Files // PeerCA holds the CAs that signed the servers' certificates.
 
 	timeout time.Duration // The request timeout. Zero means the client's default.
 
-	unsettled func(server string) // See client.Options.Unsettled.
+	onUnsettled func(server string) // See client.Options.Unsettled.
 
 	// These are set by withClient.
 	warn func(text string) // Prints to standard error.
@@ -48,34 +48,34 @@ type remoteFlags struct {
 }
 
 // outputFormats are the valid values of --output.
-var outputs = []string{"table", "json", "yaml"}
+var outputFormats = []string{"table", "json", "yaml"}
 
 func (r *remoteFlags) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.StringSliceVar(&r.servers, "server", []string{client.DefaultServer}, "HTTP APIs of EDS servers, as host[:port] or URL, tried in order, comma-separated or repeated; default port 8080; https:// with --ca, --cert or a token for another machine")
-	cli.FileVar(fs, &r.token, "token-file", "file with the bearer token (rollcall keygen token)", cli.Secret)
+	cli.FileVar(fs, &r.tokenFile, "token-file", "file with the bearer token (rollcall keygen token)", cli.Secret)
 	cli.FileVar(fs, &r.certs.PeerCA, "ca", "PEM certificates of the servers' CAs (default the system's CAs)", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Cert, "cert", "PEM client certificate", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Key, "key", "PEM key of --cert", cli.Secret)
-	usage, words := "output format: table, json or yaml; json is the answer of the API", outputs
-	if r.lines {
-		usage, words = "output format: table, or json with one object per line", []string{"table", "json"}
+	usage, formats := "output format: table, json or yaml; json is the answer of the API", outputFormats
+	if r.streaming {
+		usage, formats = "output format: table, or json with one object per line", []string{"table", "json"}
 	}
 	fs.StringVarP(&r.output, "output", "o", "table", usage)
-	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
+	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("server", cobra.NoFileCompletions)
 }
 
 // addActor adds --actor, for commands that change something.
 func (r *remoteFlags) addActor(fs *pflag.FlagSet) {
 	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "name of the operator, for others and the audit")
-	r.acts = true
+	r.hasActorFlag = true
 }
 
 // actorName returns the value of --actor, which defaults to $USER. Containers, cron jobs and CI pipelines often do not
 // set USER, so it falls back to the current user's name, or to "" if the system has none.
-func (r *remoteFlags) operator() string {
-	if r.actor != "" || !r.acts {
+func (r *remoteFlags) actorName() string {
+	if r.actor != "" || !r.hasActorFlag {
 		return r.actor
 	}
 	u, err := user.Current()
@@ -92,9 +92,9 @@ func (r *remoteFlags) addAt(c *cobra.Command) {
 }
 
 // newClient validates the flags and returns an API client.
-func (r *remoteFlags) client() (*client.Client, error) {
-	if !slices.Contains(outputs, r.output) {
-		return nil, cli.Usage(fmt.Errorf("--output is %q: want one of %s", r.output, strings.Join(outputs, ", ")))
+func (r *remoteFlags) newClient() (*client.Client, error) {
+	if !slices.Contains(outputFormats, r.output) {
+		return nil, cli.Usage(fmt.Errorf("--output is %q: want one of %s", r.output, strings.Join(outputFormats, ", ")))
 	}
 	return r.connect(r.timeout)
 }
@@ -107,11 +107,11 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	case err != nil && r.warn != nil:
 		r.warn(err.Error())
 	}
-	token, err := readToken(r.token)
+	token, err := readToken(r.tokenFile)
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--token-file: %w", err))
 	}
-	c, err := client.New(client.Options{Servers: r.servers, At: r.at, Actor: r.operator(), Timeout: timeout, Token: token, TLS: tlsConfig, Unsettled: r.unsettled})
+	c, err := client.New(client.Options{Servers: r.servers, At: r.at, Actor: r.actorName(), Timeout: timeout, Token: token, TLS: tlsConfig, Unsettled: r.onUnsettled})
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--server: %w", err))
 	}
@@ -119,14 +119,14 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 }
 
 // maxTokenBytes limits the size of a token file.
-const maxToken = 4 << 10
+const maxTokenBytes = 4 << 10
 
 // readToken returns the token in the file at path, or "" if path is empty.
 func readToken(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	b, err := reload.ReadFile(path, maxToken)
+	b, err := reload.ReadFile(path, maxTokenBytes)
 	if err != nil {
 		return "", err
 	}
@@ -158,9 +158,9 @@ func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w 
 		_, err = w.Write(b)
 		return err
 	default:
-		if tty, ok := terminal(w); ok {
-			width, _ := size(tty)
-			w = show.Terminal{Writer: w, Width: width, Colours: colours()}
+		if tty, ok := asTerminal(w); ok {
+			width, _ := terminalSize(tty)
+			w = show.Terminal{Writer: w, Width: width, Colours: coloursEnabled()}
 		}
 		return table(w, time.Now())
 	}
@@ -168,37 +168,37 @@ func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w 
 
 // printDone confirms a change if the output format is table. Scripts that ask for JSON or YAML use the exit code
 // instead.
-func (r *remoteFlags) done(out io.Writer, said string) error {
+func (r *remoteFlags) printDone(out io.Writer, text string) error {
 	if r.output != "table" {
 		return nil
 	}
-	_, err := fmt.Fprintln(out, said)
+	_, err := fmt.Fprintln(out, text)
 	return err
 }
 
 // withClient returns the RunE function of a command that calls an EDS server. It creates the client, passes it to run,
 // and adds a hint to any error.
-func (r *remoteFlags) asks(ask func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
+func (r *remoteFlags) withClient(run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		warn := func(said string, _ ...any) { fmt.Fprintln(cmd.ErrOrStderr(), "rollcall: "+said) }
+		warn := func(text string, _ ...any) { fmt.Fprintln(cmd.ErrOrStderr(), "rollcall: "+text) }
 		r.warn = func(text string) { warn(text) }
-		r.confirm = func(ctx context.Context, what string, inScripts bool) error {
-			return confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), what, inScripts)
+		r.confirm = func(ctx context.Context, message string, requireYes bool) error {
+			return confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), message, requireYes)
 		}
 		if err := cli.CheckFiles(warn, false, cmd.Flags()); err != nil {
 			return err
 		}
 		var once sync.Once
-		r.unsettled = func(server string) {
+		r.onUnsettled = func(server string) {
 			once.Do(func() {
 				warn("the EDS server at " + server + " has not settled yet: its lists may be incomplete")
 			})
 		}
-		c, err := r.client()
+		c, err := r.newClient()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		return hinted(ask(cmd.Context(), c, cmd.OutOrStdout(), args), r.certs.Cert != "")
+		return withHint(run(cmd.Context(), c, cmd.OutOrStdout(), args), r.certs.Cert != "")
 	}
 }

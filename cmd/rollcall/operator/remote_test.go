@@ -30,7 +30,7 @@ type step struct {
 	says string
 }
 
-func (r *rig) play(steps ...step) {
+func (r *testAPI) runSteps(steps ...step) {
 	r.Helper()
 	for _, s := range steps {
 		got := rollcall(r.Context(), strings.Fields(s.args)...)
@@ -45,8 +45,8 @@ func (r *rig) play(steps ...step) {
 }
 
 func TestAnOperatorDecidesForOneHost(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain web 1f0c0 --for 1h --reason disk", 0, "web " + firstID + ": drain by ann, 60m left: disk\nout, not served\n"},
 		step{"hosts web", 0, "127.0.0.1:8081  out    0s     no      0/0    10      1f0c0000  z1    60m\n    drained by ann until "},
 		step{"services", 0, "web      auto  1 of 2  1\n"},
@@ -68,8 +68,8 @@ func TestAnOperatorDecidesForOneHost(t *testing.T) {
 }
 
 func TestWhatWentWrongIsInTheExitCode(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain web", cli.ExitUsage, "want rollcall drain SERVICE ENDPOINT | drain IP | drain --zone ZONE (see rollcall drain --help)"},
 		step{"drain web 1f0", cli.ExitUsage, "want an IP address, an ip:port, a uuid, or at least its first 4 characters"},
 		step{"drain web web-1", cli.ExitUsage, "want an IP address, an ip:port, a uuid"},
@@ -105,7 +105,7 @@ func TestWhatWentWrongIsInTheExitCode(t *testing.T) {
 		step{"services --cert none --key none", cli.ExitUsage, "none"},
 	)
 	r.Server.Close()
-	r.play(step{"services", cli.ExitFailed, "(start one with rollcall eds, or set --server or ROLLCALL_SERVER to its address)"})
+	r.runSteps(step{"services", cli.ExitFailed, "(start one with rollcall eds, or set --server or ROLLCALL_SERVER to its address)"})
 }
 
 func TestARefusalIsInTheExitCode(t *testing.T) {
@@ -136,15 +136,15 @@ func TestWhoAsksAnotherServerIsToldSo(t *testing.T) {
 }
 
 func TestServicesCountAddressesAndDecisionsInForce(t *testing.T) {
-	r := newRig(t)
-	r.must("pin", "web", "1f0c0", "1f0cf")
-	r.must("drain", "web", "10.0.0.9:80", "--ahead")
-	r.play(step{"services", 0, "web      pin   2 of 2  2\n    pin by ann, until revoked\n"})
+	r := newTestAPI(t)
+	r.mustRun("pin", "web", "1f0c0", "1f0cf")
+	r.mustRun("drain", "web", "10.0.0.9:80", "--ahead")
+	r.runSteps(step{"services", 0, "web      pin   2 of 2  2\n    pin by ann, until revoked\n"})
 }
 
 func TestWhoWasFirstIsTold(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain web 1f0c0 --if-match auto --reason disk", 0, "drain by ann"},
 		step{"exclude web 1f0c0 --if-match auto --actor bob", cli.ExitConflict, "nothing was changed: another operator was first: drain by ann, until its process ends: disk"},
 		step{"undo web 1f0c0 --if-match auto", cli.ExitConflict, "another operator was first: drain by ann"},
@@ -154,15 +154,15 @@ func TestWhoWasFirstIsTold(t *testing.T) {
 		step{"unpin web --if-match old", cli.ExitConflict, "another operator was first: exclude by ann"},
 	)
 	list := r.overrides()
-	r.play(
+	r.runSteps(
 		step{"undo " + list[0].ID + " --if-match old", cli.ExitConflict, "another operator was first: exclude by ann"},
 		step{"undo " + list[0].ID, 0, list[0].ID + ": revoked\n"},
 	)
 }
 
 func TestAGuardIsLetGo(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"guards", 0, "SERVICE  KEPT  SINCE  ENDS\n"},
 		step{"guards release web", 0, "web: guard released\n"},
 		step{"guards release other --actor bob", cli.ExitNotFound, `no guard is active for service "other"`},
@@ -172,8 +172,8 @@ func TestAGuardIsLetGo(t *testing.T) {
 }
 
 func TestAListIsDecidedOnlyWhileNothingIsIfThatIsAskedFor(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"unpin web --if-match auto", cli.ExitNotFound, "no override exists"},
 		step{"pin web 1f0c0 --if-match auto", 0, "not in the list pinned by ann"},
 		step{"pin web 1f0cf --if-match auto", cli.ExitConflict, "another operator was first: pin by ann"},
@@ -182,10 +182,10 @@ func TestAListIsDecidedOnlyWhileNothingIsIfThatIsAskedFor(t *testing.T) {
 }
 
 func TestUndrainTakesBackWhatWasDecidedUnderEitherName(t *testing.T) {
-	r := newRig(t)
-	r.must("drain", "web", firstID)
-	r.must("exclude", "web", "127.0.0.1:8081")
-	if out := r.must("undrain", "web", firstID); !strings.Contains(out, "up, served with weight 10") {
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", firstID)
+	r.mustRun("exclude", "web", "127.0.0.1:8081")
+	if out := r.mustRun("undrain", "web", firstID); !strings.Contains(out, "up, served with weight 10") {
 		t.Errorf("it says %s", out)
 	}
 	if list := r.overrides(); len(list) > 0 {
@@ -194,17 +194,17 @@ func TestUndrainTakesBackWhatWasDecidedUnderEitherName(t *testing.T) {
 }
 
 func TestADecisionIsFoundByAPrefixWhenItsProcessIsNotShown(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	gone := "abcd0000-2222-4333-8444-555555555555"
 	r.Members(member(gone, "web", 8084))
-	r.must("drain", "web", gone, "--yes")
+	r.mustRun("drain", "web", gone, "--yes")
 	r.Members(member(firstID, "web", 8081))
-	r.play(step{"undo web abcd", 0, gone + ": overrides revoked"})
+	r.runSteps(step{"undo web abcd", 0, gone + ": overrides revoked"})
 }
 
 func TestAPinnedHostKeepsItsTags(t *testing.T) {
-	r := newRig(t)
-	r.play(step{"pin web 1f0c0 10.0.0.9:80 --for 2h --reason deploy --probe", 0, "not in the list pinned by ann"})
+	r := newTestAPI(t)
+	r.runSteps(step{"pin web 1f0c0 10.0.0.9:80 --for 2h --reason deploy --probe", 0, "not in the list pinned by ann"})
 	list := r.overrides()
 	if len(list) != 1 || len(list[0].Hosts) != 2 || list[0].Actor != "ann" || list[0].Reason != "deploy" || time.Until(list[0].Until) < time.Hour {
 		t.Fatalf("in force is %+v", list)
@@ -213,24 +213,24 @@ func TestAPinnedHostKeepsItsTags(t *testing.T) {
 	if known.Tags.Weight != 10 || known.Tags.Further["version"] != "2" || known.Tags.AZ != "z1" || !known.Probe || unknown.Tags.Weight != 1 {
 		t.Errorf("the list is %+v", list[0].Hosts)
 	}
-	r.play(
+	r.runSteps(
 		step{"overrides", 0, "list of 2  pin       ann  0s     2h left  deploy"},
 		step{"unpin web", 0, "web: list revoked\n"},
 	)
 }
 
 func TestAListThatIsPinnedAnewKeepsItsEndAndItsReason(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	pinned := func(line string) client.Override {
 		t.Helper()
-		r.must(strings.Fields(line)...)
+		r.mustRun(strings.Fields(line)...)
 		list := r.overrides()
 		if len(list) != 2 || list[0].Host != "" {
 			t.Fatalf("%s: in force is %+v", line, list)
 		}
 		return list[0]
 	}
-	r.must("drain", "web", firstID, "--for", "1m", "--reason", "of the host alone")
+	r.mustRun("drain", "web", firstID, "--for", "1m", "--reason", "of the host alone")
 	first := pinned("pin web 1f0c0 --for 2h --reason deploy --yes")
 	second := pinned("pin web 1f0c0 1f0cf")
 	if len(second.Hosts) != 2 || !second.Until.Equal(first.Until) || first.Until.IsZero() || second.Reason != "deploy" {
@@ -245,19 +245,19 @@ func TestAListThatIsPinnedAnewKeepsItsEndAndItsReason(t *testing.T) {
 }
 
 func TestAPinIsRefusedWhenSomebodyDecidesMeanwhile(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	r.Before(func(req *http.Request) {
 		if req.Method == http.MethodPut {
 			r.Before(nil)
-			r.must("drain", "web", secondID, "--actor", "bob")
+			r.mustRun("drain", "web", secondID, "--actor", "bob")
 		}
 	})
-	r.play(step{"pin web 1f0c0", cli.ExitConflict, "another operator was first: drain by bob"})
+	r.runSteps(step{"pin web 1f0c0", cli.ExitConflict, "another operator was first: drain by bob"})
 }
 
 func TestAScriptGetsWhatTheAPIAnswers(t *testing.T) {
-	r := newRig(t)
-	drained := r.must("drain", "web", firstID, "-o", "json")
+	r := newTestAPI(t)
+	drained := r.mustRun("drain", "web", firstID, "-o", "json")
 	var decided client.HostOverride
 	if err := json.Unmarshal([]byte(drained), &decided); err != nil || decided.Override == nil || decided.Override.State != client.Drain {
 		t.Errorf("the answer is %s, %v", drained, err)
@@ -266,19 +266,19 @@ func TestAScriptGetsWhatTheAPIAnswers(t *testing.T) {
 		"services": "/edsservice", "hosts": "/edsservice", "hosts web": "/edsservice/web", "overrides": "/overrides",
 		"audit": "/audit", "history": "/history", "history web": "/history?service=web&limit=100", "members": "/members", "clients": "/clients", "guards": "/guards",
 	} {
-		want := document(t, r.get(path), json.Unmarshal)
-		fromJSON := document(t, []byte(r.must(append(strings.Fields(args), "-o", "json")...)), json.Unmarshal)
-		fromYAML := document(t, []byte(r.must(append(strings.Fields(args), "-o", "yaml")...)), func(b []byte, into any) error { return yaml.Unmarshal(b, into) })
+		want := decodeDocument(t, r.get(path), json.Unmarshal)
+		fromJSON := decodeDocument(t, []byte(r.mustRun(append(strings.Fields(args), "-o", "json")...)), json.Unmarshal)
+		fromYAML := decodeDocument(t, []byte(r.mustRun(append(strings.Fields(args), "-o", "yaml")...)), func(b []byte, into any) error { return yaml.Unmarshal(b, into) })
 		if !reflect.DeepEqual(fromJSON, want) || !reflect.DeepEqual(fromYAML, want) {
 			t.Errorf("rollcall %s answers\n%v and\n%v, the API\n%v", args, fromJSON, fromYAML, want)
 		}
 	}
-	if out := r.must("undo", "web", firstID, "-o", "json"); out != "" {
+	if out := r.mustRun("undo", "web", firstID, "-o", "json"); out != "" {
 		t.Errorf("an answer of nothing is %q", out)
 	}
 }
 
-func (r *rig) get(path string) []byte {
+func (r *testAPI) get(path string) []byte {
 	r.Helper()
 	resp, err := r.Server.Client().Get(r.Server.URL + path)
 	if err != nil {
@@ -292,7 +292,7 @@ func (r *rig) get(path string) []byte {
 	return b
 }
 
-func document(t *testing.T, b []byte, unmarshal func([]byte, any) error) (v any) {
+func decodeDocument(t *testing.T, b []byte, unmarshal func([]byte, any) error) (v any) {
 	t.Helper()
 	if err := unmarshal(b, &v); err != nil {
 		t.Fatalf("%s: %v", b, err)
@@ -301,7 +301,7 @@ func document(t *testing.T, b []byte, unmarshal func([]byte, any) error) (v any)
 }
 
 func TestCompletionAsksTheServer(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	for args, want := range map[string][]string{
 		"drain|":        {"other", "web"},
 		"unpin|":        {"other", "web"},
@@ -316,31 +316,31 @@ func TestCompletionAsksTheServer(t *testing.T) {
 		"drain|--for|":  nil,
 		"weight|other|": {"127.0.0.1:8083\tup", otherID + "\t127.0.0.1:8083 up"},
 	} {
-		out := r.must(append([]string{cobra.ShellCompRequestCmd}, strings.Split(args, "|")...)...)
+		out := r.mustRun(append([]string{cobra.ShellCompRequestCmd}, strings.Split(args, "|")...)...)
 		got := strings.Split(strings.TrimSpace(out), "\n")
 		if last := len(got) - 1; got[last] != ":4" || !slices.Equal(got[:last], want) {
 			t.Errorf("%s is completed by %q", args, got)
 		}
 	}
 	r.Server.Close()
-	if out := r.must(cobra.ShellCompRequestCmd, "drain", ""); out != ":4\n" {
+	if out := r.mustRun(cobra.ShellCompRequestCmd, "drain", ""); out != ":4\n" {
 		t.Errorf("without a server it is completed by %q", out)
 	}
 }
 
 func TestCompletionDoesNotWaitForAServerThatHangs(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	release := make(chan struct{})
 	defer close(release)
 	r.Before(func(*http.Request) { <-release })
 	begun := time.Now()
-	if out := r.must(cobra.ShellCompRequestCmd, "drain", ""); out != ":4\n" || time.Since(begun) > 10*completionTimeout {
+	if out := r.mustRun(cobra.ShellCompRequestCmd, "drain", ""); out != ":4\n" || time.Since(begun) > 10*completionTimeout {
 		t.Errorf("after %s it is completed by %q", time.Since(begun), out)
 	}
 }
 
 func TestAServerThatHasNotSettledIsTold(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	for _, line := range []string{"hosts", "hosts web", "services", "hosts -o json"} {
 		for _, settled := range []bool{true, false} {
 			r.Settled(settled)
@@ -357,7 +357,7 @@ func TestAServerThatHasNotSettledIsTold(t *testing.T) {
 }
 
 func TestATokenThatEverybodyCanReadIsToldOf(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	path := filepath.Join(t.TempDir(), "ann.token")
 	if err := errors.Join(os.WriteFile(path, []byte("secret"), 0o600), os.Chmod(path, 0o644)); err != nil {
 		t.Fatal(err)

@@ -16,11 +16,11 @@ import (
 )
 
 // idPrefixPattern matches a prefix of a UUID.
-var partOfID = regexp.MustCompile(`^[0-9a-f-]{4,35}$`)
+var idPrefixPattern = regexp.MustCompile(`^[0-9a-f-]{4,35}$`)
 
 // resolveEndpoint returns the UUID or ip:port of the endpoint that host refers to. host may be an ip:port, an IP
 // address, a UUID, a UUID prefix or a container name.
-func resolve(ctx context.Context, c *client.Client, service, host string) (string, error) {
+func resolveEndpoint(ctx context.Context, c *client.Client, service, host string) (string, error) {
 	name := strings.ToLower(host)
 	if addr, err := netip.ParseAddrPort(name); err == nil {
 		return addr.String(), nil
@@ -28,7 +28,7 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 	if id, err := uuid.Parse(name); err == nil && len(name) == len(id.String()) {
 		return name, nil
 	}
-	if p, ok := placeOf(name); ok {
+	if p, ok := parseAddrFilter(name); ok {
 		names, err := endpointsAt(ctx, c, service, p)
 		if err == nil && len(names) > 1 {
 			err = cli.Usage(fmt.Errorf("%s has several endpoints of service %q: name one of %s", p, service, strings.Join(names, ", ")))
@@ -38,21 +38,21 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 		}
 		return names[0], nil
 	}
-	if !partOfID.MatchString(name) {
+	if !idPrefixPattern.MatchString(name) {
 		return resolveContainer(ctx, c, service, host)
 	}
-	got, err := findService(ctx, c, service)
+	resp, err := findService(ctx, c, service)
 	if err != nil {
 		return "", err
 	}
-	ids := matching(name, got.Value.Hosts)
+	ids := idsWithPrefix(name, resp.Value.Hosts)
 	if len(ids) == 0 {
 		// An override may outlive its process, so look among the overrides too.
-		decided, err := c.Overrides(ctx, service)
+		overrides, err := c.Overrides(ctx, service)
 		if err != nil {
 			return "", err
 		}
-		for _, o := range decided.Value {
+		for _, o := range overrides.Value {
 			if strings.HasPrefix(o.Host, name) && uuid.Validate(o.Host) == nil {
 				ids = append(ids, o.Host)
 			}
@@ -60,7 +60,7 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 	}
 	switch len(ids) {
 	case 0:
-		return "", cli.NotFound(fmt.Errorf("no endpoint of service %q has an id that begins with %s: %s", service, name, nearby(name, got.Value.Hosts)))
+		return "", cli.NotFound(fmt.Errorf("no endpoint of service %q has an id that begins with %s: %s", service, name, suggestEndpoints(name, resp.Value.Hosts)))
 	case 1:
 		return ids[0], nil
 	default:
@@ -70,10 +70,10 @@ func resolve(ctx context.Context, c *client.Client, service, host string) (strin
 
 // resolveContainer returns the ip:port of the container with this name.
 func resolveContainer(ctx context.Context, c *client.Client, service, name string) (string, error) {
-	got, _ := c.Service(ctx, service) // If the request fails, the name is reported as unknown.
+	resp, _ := c.Service(ctx, service) // If the request fails, the name is reported as unknown.
 	var addrs []string
-	for _, h := range got.Value.Hosts {
-		if has, is := h.Tags.Further[agentproto.TagContainer]; is && has == name {
+	for _, h := range resp.Value.Hosts {
+		if container, ok := h.Tags.Further[agentproto.TagContainer]; ok && container == name {
 			addrs = append(addrs, netip.AddrPortFrom(h.IPAddress, h.Port).String())
 		}
 	}
@@ -88,7 +88,7 @@ func resolveContainer(ctx context.Context, c *client.Client, service, name strin
 }
 
 // idsWithPrefix returns the sorted, distinct ids of the hosts whose id starts with prefix.
-func matching(prefix string, hosts []client.Host) []string {
+func idsWithPrefix(prefix string, hosts []client.Host) []string {
 	var ids []string
 	for _, h := range hosts {
 		if h.ID != "" && strings.HasPrefix(h.ID, prefix) {

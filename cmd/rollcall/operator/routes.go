@@ -21,10 +21,10 @@ import (
 )
 
 func newRoutes() *cobra.Command {
-	c := newLook(new(remoteFlags), "routes", "List which service answers which host and path, by whose claim", "  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
-		func(ctx context.Context, c *client.Client) (json.RawMessage, drawing, error) {
-			got, err := c.Routes(ctx)
-			return got.JSON, func(w io.Writer, now time.Time) error { return show.Routes(w, now, got.Value) }, err
+	c := newListCommand(new(remoteFlags), "routes", "List which service answers which host and path, by whose claim", "  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
+		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
+			resp, err := c.Routes(ctx)
+			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Routes(w, now, resp.Value) }, err
 		})
 	c.Long = `Lists the routes that Envoys with --dynamic have, and the claims of services that are not
 followed, since another service has the host or the path. rollcall route changes them.`
@@ -46,7 +46,7 @@ all of them.`,
 	return c
 }
 
-const yesToRoute = "do not ask before a route is left without a service"
+const routeYesUsage = "do not ask before a route is left without a service"
 
 func newRouteSet() *cobra.Command {
 	var flags overrideFlags
@@ -61,7 +61,7 @@ and --reason give others. Refused if another operator changes the route meanwhil
   rollcall route set shop.example.org/api shop=95 shop-next=5 --for 1h --reason canary`,
 		Args:              cli.NArgs(2, -1),
 		ValidArgsFunction: flags.completeRoute(false),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			r, err := fleet.ParseRoute(args[0])
 			if err != nil {
 				return cli.Usage(err)
@@ -73,8 +73,8 @@ and --reason give others. Refused if another operator changes the route meanwhil
 			return flags.setRoute(ctx, c, out, r, services)
 		}),
 	}
-	flags.addWrite(c, true, yesToRoute)
-	flags.waiting.add(c)
+	flags.addWrite(c, true, routeYesUsage)
+	flags.waitFlags.add(c)
 	flags.addAhead(c)
 	return c
 }
@@ -105,39 +105,39 @@ func parseShares(args []string) (map[string]uint32, error) {
 
 func (d *overrideFlags) setRoute(ctx context.Context, c *client.Client, out io.Writer, r fleet.Route, services map[string]uint32) error {
 	for name := range services {
-		if err := d.exists(ctx, c, name); err != nil {
+		if err := d.requireServiceUnlessAhead(ctx, c, name); err != nil {
 			return err
 		}
 	}
-	was, err := routeOverride(ctx, c, r)
+	previous, err := findRouteOverride(ctx, c, r)
 	if err != nil {
 		return err
 	}
-	terms, err := d.inPlaceOf(ctx, c, was)
+	terms, err := d.replacementTerms(ctx, c, previous)
 	if err != nil {
 		return err
 	}
-	got, made, err := preview(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Route], error) {
+	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Route], error) {
 		return c.SetRoute(ctx, r, services, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return routeOverride(ctx, c, r) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findRouteOverride(ctx, c, r) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-		_, err := fmt.Fprintf(w, "%s: %s\n", r, show.Override(now, got.Value.Override))
+	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+		_, err := fmt.Fprintf(w, "%s: %s\n", r, show.Override(now, resp.Value.Override))
 		return err
 	})
 }
 
 // requireServiceUnlessAhead returns an error for an unknown service, unless --ahead was given.
-func (d *overrideFlags) exists(ctx context.Context, c *client.Client, service string) error {
+func (d *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client.Client, service string) error {
 	if d.ahead {
 		return nil
 	}
-	err := misspelt(ctx, c, service)
+	err := requireService(ctx, c, service)
 	if _, unknown := errors.AsType[cli.NotFoundError](err); unknown {
 		return fmt.Errorf("%w; with --ahead the override waits for it", err)
 	}
@@ -146,32 +146,32 @@ func (d *overrideFlags) exists(ctx context.Context, c *client.Client, service st
 
 // replacementTerms returns the terms for an override that replaces previous, which may be nil. The expiry and the
 // reason default to those of previous, and the write fails if another operator has changed it in the meantime.
-func (d *overrideFlags) inPlaceOf(ctx context.Context, c *client.Client, was *client.Override) (client.Terms, error) {
-	terms := d.condition()
+func (d *overrideFlags) replacementTerms(ctx context.Context, c *client.Client, previous *client.Override) (client.Terms, error) {
+	terms := d.requestTerms()
 	terms.Ahead = d.ahead
-	if was == nil {
+	if previous == nil {
 		terms.IfMatch = cmp.Or(terms.IfMatch, `"auto"`)
 		return terms, nil
 	}
-	seen, err := c.Override(ctx, was.ID)
+	current, err := c.Override(ctx, previous.ID)
 	if err != nil {
 		return terms, err
 	}
 	if terms.For == "" {
-		terms.Until = seen.Value.Until
+		terms.Until = current.Value.Until
 	}
-	terms.Reason, terms.IfMatch = cmp.Or(terms.Reason, seen.Value.Reason), cmp.Or(terms.IfMatch, seen.ETag)
+	terms.Reason, terms.IfMatch = cmp.Or(terms.Reason, current.Value.Reason), cmp.Or(terms.IfMatch, current.ETag)
 	return terms, nil
 }
 
 // findRouteOverride returns the override for a route, or nil if there is none.
-func routeOverride(ctx context.Context, c *client.Client, r fleet.Route) (*client.Override, error) {
-	got, err := c.Overrides(ctx, "") // GET /routes would show a new override only a moment later.
+func findRouteOverride(ctx context.Context, c *client.Client, r fleet.Route) (*client.Override, error) {
+	resp, err := c.Overrides(ctx, "") // GET /routes would show a new override only a moment later.
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(got.Value, func(o client.Override) bool { return o.Route == r.String() }); i >= 0 {
-		return &got.Value[i], nil
+	if i := slices.IndexFunc(resp.Value, func(o client.Override) bool { return o.Route == r.String() }); i >= 0 {
+		return &resp.Value[i], nil
 	}
 	return nil, nil
 }
@@ -184,45 +184,45 @@ func newRouteRemove() *cobra.Command {
 		Example:           "  rollcall route rm shop.example.org/api",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeRoute(true),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			r, err := fleet.ParseRoute(args[0])
 			if err != nil {
 				return cli.Usage(err)
 			}
-			_, made, err := preview(ctx, &flags, out, flags.condition(), func(t client.Terms) (client.Answer[client.Done], error) {
+			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
 				return c.DeleteRoute(ctx, r, t)
 			})
 			if err != nil {
-				return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return routeOverride(ctx, c, r) })
+				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findRouteOverride(ctx, c, r) })
 			}
-			if !made {
+			if !applied {
 				return nil
 			}
-			return flags.done(out, r.String()+": route revoked")
+			return flags.printDone(out, r.String()+": route revoked")
 		}),
 	}
-	flags.addWrite(c, false, yesToRoute)
-	flags.waiting.add(c)
+	flags.addWrite(c, false, routeYesUsage)
+	flags.waitFlags.add(c)
 	return c
 }
 
 // completeRoute completes the first argument with routes and the rest with service names. If onlyOverrides is set, it
 // offers just the routes that operators have set, and no services.
-func (r *remoteFlags) completeRoute(set bool) completion {
-	return r.completing(func(ctx context.Context, c *client.Client, args []string) []string {
+func (r *remoteFlags) completeRoute(onlyOverrides bool) completionFunc {
+	return r.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 		if len(args) > 0 {
-			if set {
+			if onlyOverrides {
 				return nil
 			}
-			return services(ctx, c)
+			return serviceNames(ctx, c)
 		}
-		got, err := c.Routes(ctx)
+		resp, err := c.Routes(ctx)
 		if err != nil {
 			return nil
 		}
 		var names []string
-		for _, route := range got.Value.Routes {
-			if !set || route.Override != nil {
+		for _, route := range resp.Value.Routes {
+			if !onlyOverrides || route.Override != nil {
 				names = append(names, route.String())
 			}
 		}

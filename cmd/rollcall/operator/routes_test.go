@@ -16,8 +16,8 @@ import (
 )
 
 func TestAnOperatorSetsWhoAnswersARoute(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"routes", 0, "other  /     other    its name  0/0    0s     -\nweb    /     web      its name"},
 		step{"route set shop.example.org/api web --dry-run", 0, "shop.example.org/api: web would answer, now no service\n"},
 		step{"route set shop.example.org/api web --for 1h --reason new", 0, "shop.example.org/api: to web by ann, 60m left: new\n"},
@@ -38,8 +38,8 @@ func TestAnOperatorSetsWhoAnswersARoute(t *testing.T) {
 	}
 }
 
-// between has another operator make a request right before the first write of the commands that follow.
-func (r *rig) between(method, path, body string) {
+// beforeFirstWrite has another operator make a request right before the first write of the commands that follow.
+func (r *testAPI) beforeFirstWrite(method, path, body string) {
 	r.Helper()
 	behind, err := url.Parse(r.URL)
 	if err != nil {
@@ -72,19 +72,19 @@ func (r *rig) between(method, path, body string) {
 }
 
 func TestSlowerOperatorReplacesNoRouteUnseen(t *testing.T) {
-	r := newRig(t)
-	r.between("PUT", "/routes/shop", `{"service":"web"}`)
-	r.play(step{"route set shop other", cli.ExitConflict, "another operator was first: to web by bob"})
-	r.between("PUT", "/routes/shop", `{"services":{"web":1,"other":1}}`)
-	r.play(
+	r := newTestAPI(t)
+	r.beforeFirstWrite("PUT", "/routes/shop", `{"service":"web"}`)
+	r.runSteps(step{"route set shop other", cli.ExitConflict, "another operator was first: to web by bob"})
+	r.beforeFirstWrite("PUT", "/routes/shop", `{"services":{"web":1,"other":1}}`)
+	r.runSteps(
 		step{"route set shop other", cli.ExitConflict, "another operator was first: to other=1 web=1 by bob"},
 		step{"route set shop other", 0, "shop: to other by ann"},
 	)
 }
 
 func TestBadRouteIsRefusedBeforeItIsSent(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"route set shop wep", cli.ExitNotFound, `known services are "web", "other"; with --ahead the override waits for it`},
 		step{"route set shop wep --ahead", 0, "shop: to wep by ann"},
 		step{"route set shop:80 web", cli.ExitUsage, "no port"},
@@ -96,8 +96,8 @@ func TestBadRouteIsRefusedBeforeItIsSent(t *testing.T) {
 }
 
 func TestAnOperatorSetsHowEnvoysReachAService(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"protocol web h2 --dry-run", 0, "protocol: h2, now http1\n"},
 		step{"protocol web h2 --reason gRPC", 0, "web: h2 by ann, until revoked: gRPC\n"},
 		step{"lb-policy web ring_hash --for 1h", 0, "web: h2 ring_hash by ann, 60m left: gRPC\n"},
@@ -114,8 +114,8 @@ func TestAnOperatorSetsHowEnvoysReachAService(t *testing.T) {
 }
 
 func TestRoutesAreCompletedAndPrintedAsJSON(t *testing.T) {
-	r := newRig(t)
-	r.must("route", "set", "shop/api", "web")
+	r := newTestAPI(t)
+	r.mustRun("route", "set", "shop/api", "web")
 	for args, want := range map[string]string{
 		"route set ":          "other\nshop/api\nweb\n",
 		"route set shop ":     "other\nweb\n",
@@ -124,12 +124,12 @@ func TestRoutesAreCompletedAndPrintedAsJSON(t *testing.T) {
 		"lb-policy ":          "other\nweb\n",
 		"route rm shop/api x": "",
 	} {
-		if got, _, _ := strings.Cut(r.must(append([]string{"__complete"}, strings.Split(args, " ")...)...), ":"); got != want {
+		if got, _, _ := strings.Cut(r.mustRun(append([]string{"__complete"}, strings.Split(args, " ")...)...), ":"); got != want {
 			t.Errorf("%s is completed by %q, want %q", args, got, want)
 		}
 	}
 	var got client.Routes
-	if err := json.Unmarshal([]byte(r.must("routes", "-o", "json")), &got); err != nil || len(got.Routes) != 3 || got.Routes[1].String() != "shop/api" || got.Routes[1].Override == nil {
+	if err := json.Unmarshal([]byte(r.mustRun("routes", "-o", "json")), &got); err != nil || len(got.Routes) != 3 || got.Routes[1].String() != "shop/api" || got.Routes[1].Override == nil {
 		t.Errorf("as JSON it is %+v, %v", got, err)
 	}
 }

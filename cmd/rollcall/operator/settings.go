@@ -22,7 +22,7 @@ const auto = "auto"
 var settingNames = []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
 
 // settingCommands returns one command for each service setting.
-func settings() []*cobra.Command {
+func settingCommands() []*cobra.Command {
 	return []*cobra.Command{newProtocol(), newPolicy(), newNear(), newWarmup(), newAperture()}
 }
 
@@ -70,64 +70,64 @@ ignore_health_on_host_removal, or they keep endpoints that have left their part.
 // is in capitals, such as DURATION, it is a placeholder: any value is accepted, and the EDS server validates it.
 func newSetting(field string, values []string, short, long, example string) *cobra.Command {
 	var flags overrideFlags
-	what := strings.Join(values, "|")
-	free := values[0] == strings.ToUpper(values[0])
-	if free {
+	message := strings.Join(values, "|")
+	freeForm := values[0] == strings.ToUpper(values[0])
+	if freeForm {
 		values = values[1:]
 	}
 	c := &cobra.Command{
-		Use:   strings.ReplaceAll(field, "_", "-") + " SERVICE " + what,
+		Use:   strings.ReplaceAll(field, "_", "-") + " SERVICE " + message,
 		Short: short, Long: long, Example: example,
 		Args: cli.NArgs(2, 2),
-		ValidArgsFunction: flags.completing(func(ctx context.Context, c *client.Client, args []string) []string {
+		ValidArgsFunction: flags.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 			switch len(args) {
 			case 0:
-				return services(ctx, c)
+				return serviceNames(ctx, c)
 			case 1:
 				return values
 			default:
 				return nil
 			}
 		}),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			change := client.Change{field: args[1]}
-			if !slices.Contains(values, args[1]) && !free {
+			if !slices.Contains(values, args[1]) && !freeForm {
 				return cli.Usage(fmt.Errorf("%s is %q: want one of %s", field, args[1], strings.Join(values, ", ")))
 			}
 			if args[1] == auto {
 				change[field] = nil
 			}
-			return flags.set(ctx, c, out, args[0], change)
+			return flags.changeSetting(ctx, c, out, args[0], change)
 		}),
 	}
 	flags.addWrite(c, true, "do not ask at a terminal before the change")
-	flags.waiting.add(c)
+	flags.waitFlags.add(c)
 	flags.addAhead(c)
 	return c
 }
 
-func (d *overrideFlags) set(ctx context.Context, c *client.Client, out io.Writer, service string, change client.Change) error {
-	if err := d.exists(ctx, c, service); err != nil {
+func (d *overrideFlags) changeSetting(ctx context.Context, c *client.Client, out io.Writer, service string, change client.Change) error {
+	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
-	d.announce = true
-	terms := d.condition()
+	d.alwaysPreview = true
+	terms := d.requestTerms()
 	terms.Ahead = d.ahead
-	got, made, err := preview(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
+	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.PatchService(ctx, service, change, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return latest(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-		said := "no override of its settings"
-		if got.Value.Settings != nil {
-			said = show.Override(now, got.Value.Settings)
+	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+		text := "no override of its settings"
+		if resp.Value.Settings != nil {
+			text = show.Override(now, resp.Value.Settings)
 		}
-		_, err := fmt.Fprintf(w, "%s: %s\n", service, said)
+		_, err := fmt.Fprintf(w, "%s: %s\n", service, text)
 		return err
 	})
 }

@@ -43,20 +43,20 @@ for 10 minutes, 25 % for 30 minutes, and then all. rollcall ramp pauses it or ta
   rollcall split payments version=2 --ramp 5%/10m,25%/30m,100%
   rollcall split payments auto`,
 		Args: cli.NArgs(2, -1),
-		ValidArgsFunction: flags.completing(func(ctx context.Context, c *client.Client, args []string) []string {
+		ValidArgsFunction: flags.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 			switch len(args) {
 			case 0:
-				return services(ctx, c)
+				return serviceNames(ctx, c)
 			case 1:
 				return []string{auto}
 			default:
 				return nil
 			}
 		}),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			flags.announce = true
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			flags.alwaysPreview = true
 			if len(args) == 2 && args[1] == auto {
-				return flags.unsplit(ctx, c, out, args[0])
+				return flags.deleteSplit(ctx, c, out, args[0])
 			}
 			s, err := parseSplit(args[1:])
 			if len(ramp) > 0 {
@@ -68,7 +68,7 @@ for 10 minutes, 25 % for 30 minutes, and then all. rollcall ramp pauses it or ta
 				return cli.Usage(err)
 			}
 			s.Overflow = overflow
-			return flags.split(ctx, c, out, args[0], s)
+			return flags.setSplit(ctx, c, out, args[0], s)
 		}),
 	}
 	flags.add(c, true)
@@ -120,7 +120,7 @@ func parseSplit(args []string) (client.Split, error) {
 		sum += share
 	}
 	if s.Rest != nil && *s.Rest < 0 {
-		if s.Rest = new(remaining(sum)); *s.Rest < 0 {
+		if s.Rest = new(remainingPercent(sum)); *s.Rest < 0 {
 			return s, fmt.Errorf("the shares add up to %v%%: nothing remains for the rest", sum)
 		}
 	}
@@ -128,59 +128,59 @@ func parseSplit(args []string) (client.Split, error) {
 }
 
 // remainingPercent returns 100 - percent, rounded to remove floating-point error.
-func remaining(percent float64) float64 { return math.Round((100-percent)*1000) / 1000 }
+func remainingPercent(percent float64) float64 { return math.Round((100-percent)*1000) / 1000 }
 
-func (d *overrideFlags) split(ctx context.Context, c *client.Client, out io.Writer, service string, s client.Split) error {
-	if err := d.exists(ctx, c, service); err != nil {
+func (d *overrideFlags) setSplit(ctx context.Context, c *client.Client, out io.Writer, service string, s client.Split) error {
+	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
-	was, err := splitOverride(ctx, c, service)
+	previous, err := findSplitOverride(ctx, c, service)
 	if err != nil {
 		return err
 	}
-	terms, err := d.inPlaceOf(ctx, c, was)
+	terms, err := d.replacementTerms(ctx, c, previous)
 	if err != nil {
 		return err
 	}
 	if len(s.Ramp) > 0 {
 		terms.Until = time.Time{} // A ramp does not inherit the expiry of the previous split.
 	}
-	got, made, err := preview(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
+	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.SetSplit(ctx, service, s, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return splitOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findSplitOverride(ctx, c, service) })
 	}
-	if !made || got.Value.Split == nil {
+	if !applied || resp.Value.Split == nil {
 		return nil
 	}
-	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error {
-		_, err := fmt.Fprintf(w, "%s: %s\n", service, show.Override(now, got.Value.Split.Override))
+	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+		_, err := fmt.Fprintf(w, "%s: %s\n", service, show.Override(now, resp.Value.Split.Override))
 		return err
 	})
 }
 
-func (d *overrideFlags) unsplit(ctx context.Context, c *client.Client, out io.Writer, service string) error {
-	_, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Done], error) {
+func (d *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out io.Writer, service string) error {
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
 		return c.DeleteSplit(ctx, service, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return splitOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findSplitOverride(ctx, c, service) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.done(out, service+": endpoints share the requests by their own weights again")
+	return d.printDone(out, service+": endpoints share the requests by their own weights again")
 }
 
 // findSplitOverride returns the service's split override, or nil if there is none.
-func splitOverride(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
-	got, err := c.Overrides(ctx, service)
+func findSplitOverride(ctx context.Context, c *client.Client, service string) (*client.Override, error) {
+	resp, err := c.Overrides(ctx, service)
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(got.Value, func(o client.Override) bool { return o.Split != nil }); i >= 0 {
-		return &got.Value[i], nil
+	if i := slices.IndexFunc(resp.Value, func(o client.Override) bool { return o.Split != nil }); i >= 0 {
+		return &resp.Value[i], nil
 	}
 	return nil, nil
 }

@@ -7,8 +7,8 @@ import (
 )
 
 func TestAnOperatorSplitsAService(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"split web version=2:5% rest: --dry-run", 0, "version=2"},
 		step{"split web version=2:5% rest:", cli.ExitUsage, `95% of the requests of service "web" would fail, since a group has no endpoint in service: pass --yes`},
 		step{"split web version=2:5% rest: --reason canary --for 1h --yes", 0, "web: version=2:5% rest:95% by ann, 60m left: canary\n"},
@@ -23,9 +23,9 @@ func TestAnOperatorSplitsAService(t *testing.T) {
 func TestADrainThatEmptiesAGroupHasToBeConfirmed(t *testing.T) {
 	old := member(otherID, "web", 8083)
 	old.Endpoint.Tags = map[string]string{"version": "1"}
-	r := rigOf(t, member(firstID, "web", 8081), member(secondID, "web", 8082), old)
+	r := newTestAPIWith(t, member(firstID, "web", 8081), member(secondID, "web", 8082), old)
 	const fail = `95% of the requests of service "web" would fail, since a group has no endpoint in service: pass --yes`
-	r.play(
+	r.runSteps(
 		step{"split web version=2:5% version=1:95%", 0, ""},
 		step{"drain web 127.0.0.1:8083", cli.ExitUsage, fail},
 		step{"drain --tag version=1", cli.ExitUsage, fail},
@@ -35,8 +35,8 @@ func TestADrainThatEmptiesAGroupHasToBeConfirmed(t *testing.T) {
 }
 
 func TestABadSplitIsRefusedBeforeItIsSent(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"split wep version=2:5% rest:", cli.ExitNotFound, "known services are"},
 		step{"split web version=2", cli.ExitUsage, `"version=2" has no share: want TAG=VALUE:SHARE`},
 		step{"split web version:5%", cli.ExitUsage, `"version:5%" is no group`},
@@ -49,8 +49,8 @@ func TestABadSplitIsRefusedBeforeItIsSent(t *testing.T) {
 }
 
 func TestAnOperatorSteersARamp(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"ramp pause web", cli.ExitNotFound, `service "web" has no ramp`},
 		step{"split web version=2:100% --for 1h", 0, "60m left"},
 		step{"split web version=2 --ramp 5%/10m,100% --for 1h --yes", cli.ExitUsage, "a ramp has no end"},

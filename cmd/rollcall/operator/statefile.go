@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	maxState = 1 << 20 // The largest request body that the server accepts.
-	maxDepth = 20      // The deepest nesting of values. A valid file needs 7 levels.
-	maxShown = 100     // The largest number of validation errors to print.
+	maxStateBytes  = 1 << 20 // The largest request body that the server accepts.
+	maxDepth       = 20      // The deepest nesting of values. A valid file needs 7 levels.
+	maxShownErrors = 100     // The largest number of validation errors to print.
 )
 
 // stateFile is a YAML file of declared overrides, together with its JSON form. The server validates the JSON and
@@ -42,35 +42,35 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 		return nil, cli.InFile(path, yamlfile.Wrong(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
 	}
 	var b bytes.Buffer
-	if err := encode(&b, root, "", "", 0); err != nil {
+	if err := encodeJSON(&b, root, "", "", 0); err != nil {
 		return nil, cli.InFile(path, err)
 	}
 	return &stateFile{path, root, b.Bytes()}, nil
 }
 
 // stringFields are the fields whose values are always strings, even if they look like a number or a boolean.
-var texts = append([]string{"state", "reason", "until", "for", "tag", "service", "ip_address"}, settingNames...)
+var stringFields = append([]string{"state", "reason", "until", "for", "tag", "service", "ip_address"}, settingNames...)
 
 // isStringField reports whether the field name inside the field parent always holds a string. That includes all tags
 // except canary and load_balancing_weight.
-func isText(in, name string) bool {
-	if in == "services" || in == "shares" { // These keys are chosen by users and have numeric values.
+func isStringField(parent, name string) bool {
+	if parent == "services" || parent == "shares" { // These keys are chosen by users and have numeric values.
 		return false
 	}
-	ofTags := in == "tags" && name != "canary" && name != "load_balancing_weight"
-	return ofTags || in == "selector" || in == "routes" || slices.Contains(texts, name)
+	isStringTag := parent == "tags" && name != "canary" && name != "load_balancing_weight"
+	return isStringTag || parent == "selector" || parent == "routes" || slices.Contains(stringFields, name)
 }
 
 // encodeJSON writes n as JSON. n is the value of the field name inside the field parent. Keys and string fields keep
 // their spelling, so that off does not become false and 1.10 does not become 1.1.
-func encode(b *bytes.Buffer, n *yaml.Node, in, name string, depth int) error {
+func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) error {
 	switch n = yamlfile.Value(n); {
-	case b.Len() > maxState:
-		return yamlfile.Wrong(n, "the file is longer than %d bytes as JSON", maxState)
+	case b.Len() > maxStateBytes:
+		return yamlfile.Wrong(n, "the file is longer than %d bytes as JSON", maxStateBytes)
 	case depth > maxDepth:
 		return yamlfile.Wrong(n, "more than %d values are in each other", maxDepth)
 	case n.Kind == yaml.ScalarNode:
-		b.Write(scalar(n, isText(in, name)))
+		b.Write(scalarJSON(n, isStringField(parent, name)))
 		return nil
 	case n.Kind == yaml.SequenceNode:
 		b.WriteByte('[')
@@ -78,7 +78,7 @@ func encode(b *bytes.Buffer, n *yaml.Node, in, name string, depth int) error {
 			if i > 0 {
 				b.WriteByte(',')
 			}
-			if err := encode(b, v, name, "", depth+1); err != nil {
+			if err := encodeJSON(b, v, name, "", depth+1); err != nil {
 				return err
 			}
 		}
@@ -90,8 +90,8 @@ func encode(b *bytes.Buffer, n *yaml.Node, in, name string, depth int) error {
 		if field != yamlfile.Value(n.Content[0]) {
 			b.WriteByte(',')
 		}
-		b.Write(append(quoted(field.Value), ':'))
-		if err := encode(b, v, name, field.Value, depth+1); err != nil {
+		b.Write(append(stringJSON(field.Value), ':'))
+		if err := encodeJSON(b, v, name, field.Value, depth+1); err != nil {
 			return err
 		}
 	}
@@ -99,23 +99,23 @@ func encode(b *bytes.Buffer, n *yaml.Node, in, name string, depth int) error {
 	return nil
 }
 
-func scalar(n *yaml.Node, isText bool) []byte {
+func scalarJSON(n *yaml.Node, isString bool) []byte {
 	switch tag := n.ShortTag(); {
 	case tag == "!!null":
 		return []byte("null")
-	case !isText && (tag == "!!bool" || tag == "!!int" || tag == "!!float") && json.Valid([]byte(n.Value)):
+	case !isString && (tag == "!!bool" || tag == "!!int" || tag == "!!float") && json.Valid([]byte(n.Value)):
 		return []byte(n.Value)
 	}
-	return quoted(n.Value)
+	return stringJSON(n.Value)
 }
 
-func quoted(s string) []byte {
+func stringJSON(s string) []byte {
 	b, _ := json.Marshal(s) // Marshalling a string cannot fail.
 	return b
 }
 
 // lineOf returns the line of the value at a JSON pointer or, if that value does not exist, of its nearest ancestor.
-func (d *stateFile) line(pointer string) int {
+func (d *stateFile) lineOf(pointer string) int {
 	n, line := d.root, d.root.Line
 	for token := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
 		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token)
@@ -142,21 +142,21 @@ func (d *stateFile) line(pointer string) int {
 
 // withLineNumbers turns the server's validation errors into a usage error that gives the file and line of each. It
 // returns other errors unchanged.
-func (d *stateFile) located(err error) error {
+func (d *stateFile) withLineNumbers(err error) error {
 	p, ok := errors.AsType[*client.Problem](err)
 	if !ok || len(p.Errors) == 0 {
 		return err
 	}
 	errs := make([]*textfile.LineError, len(p.Errors))
 	for i, m := range p.Errors {
-		errs[i] = &textfile.LineError{Line: d.line(m.Pointer), Err: errors.New(m.Detail)}
+		errs[i] = &textfile.LineError{Line: d.lineOf(m.Pointer), Err: errors.New(m.Detail)}
 	}
 	slices.SortStableFunc(errs, func(a, b *textfile.LineError) int { return a.Line - b.Line })
 	var shown []error
-	for _, e := range errs[:min(len(errs), maxShown)] {
+	for _, e := range errs[:min(len(errs), maxShownErrors)] {
 		shown = append(shown, cli.InFile(d.path, e))
 	}
-	if more := len(errs) - maxShown; more > 0 {
+	if more := len(errs) - maxShownErrors; more > 0 {
 		shown = append(shown, fmt.Errorf("and %d more", more))
 	}
 	return cli.Usage(errors.Join(shown...))

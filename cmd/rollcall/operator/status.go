@@ -25,13 +25,13 @@ EDS server answers.`,
 		Example:           "  rollcall status\n  rollcall status -o json | jq .problems",
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-			got, err := c.Verdict(ctx)
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			resp, err := c.Verdict(ctx)
 			if err != nil {
 				return err
 			}
-			err = flags.print(out, got.JSON, func(w io.Writer, _ time.Time) error { return show.Verdict(w, got.Value) })
-			if err == nil && len(got.Value.Problems) > 0 {
+			err = flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error { return show.Verdict(w, resp.Value) })
+			if err == nil && len(resp.Value.Problems) > 0 {
 				return cli.ExitError{Code: cli.ExitProblem}
 			}
 			return err
@@ -51,17 +51,17 @@ func newWhy() *cobra.Command {
 overrides that led to the result, in the order in which they counted.`,
 		Example:           "  rollcall why myservice 127.0.0.1:8081",
 		Args:              cli.NArgs(2, 2),
-		ValidArgsFunction: flags.completeHost(1),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			host, err := resolve(ctx, c, args[0], args[1])
+		ValidArgsFunction: flags.completeEndpoint(1),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			host, err := resolveEndpoint(ctx, c, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			got, err := c.Why(ctx, args[0], host)
+			resp, err := c.Why(ctx, args[0], host)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Why(w, now, got.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Why(w, now, resp.Value) })
 		}),
 	}
 	flags.add(c)

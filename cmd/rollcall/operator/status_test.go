@@ -24,8 +24,8 @@ func TestStatusEndsWithTheExitCodeOfWhatItFinds(t *testing.T) {
 	if lines := strings.Count(got.out, "\n"); lines > 24 {
 		t.Errorf("%d lines are more than a screen", lines)
 	}
-	r := newRig(t)
-	if got := r.must("status"); !strings.Contains(got, "all is well") || !strings.Contains(got, "endpoints  3 of 3 in service") {
+	r := newTestAPI(t)
+	if got := r.mustRun("status"); !strings.Contains(got, "all is well") || !strings.Contains(got, "endpoints  3 of 3 in service") {
 		t.Error(got)
 	}
 	if got := rollcall(r.Context(), "status", "--server", "127.0.0.1:1"); got.code != cli.ExitFailed {
@@ -37,9 +37,9 @@ func TestStatusEndsWithTheExitCodeOfWhatItFinds(t *testing.T) {
 }
 
 func TestWhyNamesTheRulesInOrder(t *testing.T) {
-	r := newRig(t)
-	r.must("drain", "web", "127.0.0.1:8081", "--reason", "disk errors")
-	got := r.must("why", "web", "1f0c0")
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", "127.0.0.1:8081", "--reason", "disk errors")
+	got := r.mustRun("why", "web", "1f0c0")
 	for _, want := range []string{"web 127.0.0.1:8081 is out: drained by ann: disk errors", "state        healthy", "gossip       alive for 60m, at 127.0.0.1:7946", "1. evidence  it answers", "2. override  drain by ann: disk errors"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nlacks %q", got, want)

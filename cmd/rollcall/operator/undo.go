@@ -27,13 +27,13 @@ of a rollcall drain, such as --zone, it revokes that one.`,
   rollcall undrain 10.0.0.7 --reason "new disk"
   rollcall undrain --zone eu-1a`,
 		Args:              cli.NArgs(2, 2),
-		ValidArgsFunction: flags.completeHost(1),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		ValidArgsFunction: flags.completeEndpoint(1),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return flags.undrain(ctx, c, out, args[0], args[1])
 		}),
 	}
 	flags.add(c, false)
-	flags.orSelected(c, flags.readmit, func(ctx context.Context, c *client.Client, out io.Writer, p place) error {
+	flags.acceptSelectors(c, flags.undrainSelected, func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
 		return flags.undrainAt(ctx, c, out, "", p)
 	})
 	return c
@@ -42,39 +42,39 @@ of a rollcall drain, such as --zone, it revokes that one.`,
 // undrain removes the state (drain, exclude or force) from an endpoint's override. An endpoint can have one override
 // for its UUID and another for its address, so undrain clears the other one too.
 func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
-	if p, ok := placeOf(host); ok && p.port == 0 {
+	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
 		return d.undrainAt(ctx, c, out, service, p)
 	}
-	name, err := resolve(ctx, c, service, host)
+	name, err := resolveEndpoint(ctx, c, service, host)
 	if err != nil {
 		return err
 	}
-	if err := expected(ctx, c, service, name); err != nil {
+	if err := requireEndpoint(ctx, c, service, name); err != nil {
 		return err
 	}
-	if err := decided(ctx, c, service, name); err != nil {
+	if err := requireEndpointOrOverride(ctx, c, service, name); err != nil {
 		return err
 	}
-	now, err := c.Host(ctx, service, name)
+	current, err := c.Host(ctx, service, name)
 	if err != nil {
 		return err
 	}
-	if e := now.Value.Endpoint; e != nil && e.Override != nil && len(e.Override.Selector) > 0 {
-		return drainedWith(host, e.Override)
+	if e := current.Value.Endpoint; e != nil && e.Override != nil && len(e.Override.Selector) > 0 {
+		return drainedBySelectorError(host, e.Override)
 	}
-	stateless := client.Change{"state": nil}
-	got, made, err := d.patch(ctx, c, out, service, name, stateless)
-	if err != nil || !made {
+	clearState := client.Change{"state": nil}
+	resp, applied, err := d.patchEndpoint(ctx, c, out, service, name, clearState)
+	if err != nil || !applied {
 		return err
 	}
-	if e := got.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
-		other, err := c.PatchHost(ctx, service, e.Override.Host, stateless, client.Terms{Reason: d.terms.Reason, Wait: d.most()})
+	if e := resp.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
+		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState, client.Terms{Reason: d.terms.Reason, Wait: d.effectiveWait()})
 		if err != nil {
 			return fmt.Errorf("the override of %s is still in force: %w", e.Override.Host, err)
 		}
-		got, d.waited = other, other.Waited
+		resp, d.waitResult = other, other.Waited
 	}
-	return d.told(out, got)
+	return d.printHostOverride(out, resp)
 }
 
 func newUndo() *cobra.Command {
@@ -94,8 +94,8 @@ rollcall drain, such as --zone, it revokes that one.`,
   rollcall undo 3f2a9c5d71e08b46
   rollcall undo myservice --all`,
 		Args:              cli.NArgs(1, 2),
-		ValidArgsFunction: flags.completeHost(1),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		ValidArgsFunction: flags.completeEndpoint(1),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			switch {
 			case all && len(args) == 2:
 				return cli.Usage(fmt.Errorf("--all revokes all overrides of service %q: omit the endpoint %s", args[0], args[1]))
@@ -109,69 +109,69 @@ rollcall drain, such as --zone, it revokes that one.`,
 	}
 	flags.add(c, false)
 	c.Flags().BoolVar(&all, "all", false, "remove all overrides of the service")
-	flags.orSelected(c, flags.readmit, func(ctx context.Context, c *client.Client, out io.Writer, p place) error {
+	flags.acceptSelectors(c, flags.undrainSelected, func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
 		return flags.undoAt(ctx, c, out, "", p)
 	})
 	return c
 }
 
 func (d *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
-	if p, ok := placeOf(host); ok && p.port == 0 {
+	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
 		return d.undoAt(ctx, c, out, service, p)
 	}
-	name, err := resolve(ctx, c, service, host)
+	name, err := resolveEndpoint(ctx, c, service, host)
 	if err != nil {
 		return err
 	}
-	_, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Done], error) {
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
 		return c.Undo(ctx, service, name, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return hostOverride(ctx, c, service, name) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findHostOverride(ctx, c, service, name) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.done(out, fmt.Sprintf("%s %s: overrides revoked", service, name))
+	return d.printDone(out, fmt.Sprintf("%s %s: overrides revoked", service, name))
 }
 
 // undoAll revokes all overrides of a service, after showing what that will change.
 func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Writer, service string) error {
-	if err := misspelt(ctx, c, service); err != nil {
+	if err := requireService(ctx, c, service); err != nil {
 		return err
 	}
-	d.announce = true
-	_, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Done], error) {
+	d.alwaysPreview = true
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
 		return c.UndoAll(ctx, service, t)
 	})
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) { return latest(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.done(out, service+": no override is left")
+	return d.printDone(out, service+": no override is left")
 }
 
 // revoke revokes the override with this id. name is how the output refers to it.
 func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Writer, id, name string) error {
-	_, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
-		if _, unknown := c.Service(ctx, id); unknown == nil {
+		if _, serviceErr := c.Service(ctx, id); serviceErr == nil {
 			return fmt.Errorf("%w, but %[2]q is a service: rollcall undo %[2]s --all revokes all of its overrides, rollcall undo %[2]s ENDPOINT those of an endpoint", err, id)
 		}
 	}
 	if err != nil {
-		return first(ctx, err, func(ctx context.Context) (*client.Override, error) {
-			got, err := c.Override(ctx, id)
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			resp, err := c.Override(ctx, id)
 			if err != nil {
 				return nil, err
 			}
-			return &got.Value, nil
+			return &resp.Value, nil
 		})
 	}
-	if !made {
+	if !applied {
 		return nil
 	}
-	return d.done(out, name+": revoked")
+	return d.printDone(out, name+": revoked")
 }

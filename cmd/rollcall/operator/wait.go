@@ -18,20 +18,20 @@ import (
 
 // waitFlags make a command wait until every Envoy has acknowledged its change, so that a script can safely stop the
 // process that it took out of service.
-type waiting struct {
-	wait  bool
-	bound time.Duration // Zero means defaultWaitTimeout.
+type waitFlags struct {
+	wait        bool
+	waitTimeout time.Duration // Zero means defaultWaitTimeout.
 	// Extra time to wait after the ACKs, for requests in flight.
-	linger time.Duration
-	waited *client.Waited // The outcome of waiting, or nil if the write did not wait.
+	linger     time.Duration
+	waitResult *client.Waited // The outcome of waiting, or nil if the write did not wait.
 }
 
-const defaultWait = 10 * time.Second
+const defaultWaitTimeout = 10 * time.Second
 
-func (w *waiting) add(c *cobra.Command) {
+func (w *waitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.BoolVar(&w.wait, "wait", false, "return once every Envoy has acknowledged the change; exit code 5 if one has not in time, and the change stays")
-	fs.DurationVar(&w.bound, "wait-timeout", 0, "longest time to wait for that, at most 10m; implies --wait (default 10s)")
+	fs.DurationVar(&w.waitTimeout, "wait-timeout", 0, "longest time to wait for that, at most 10m; implies --wait (default 10s)")
 	fs.DurationVar(&w.linger, "linger", 0, "time to wait after that, for requests in flight to finish; implies --wait")
 	for _, name := range []string{"wait-timeout", "linger"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
@@ -39,46 +39,46 @@ func (w *waiting) add(c *cobra.Command) {
 }
 
 // effectiveWait returns how long the server should wait for ACKs, or zero if it should not wait.
-func (w *waiting) most() time.Duration {
-	if !w.wait && w.bound == 0 && w.linger == 0 {
+func (w *waitFlags) effectiveWait() time.Duration {
+	if !w.wait && w.waitTimeout == 0 && w.linger == 0 {
 		return 0
 	}
-	return cmp.Or(w.bound, defaultWait)
+	return cmp.Or(w.waitTimeout, defaultWaitTimeout)
 }
 
 // withClient is like remoteFlags.withClient, but also validates the wait flags, and reports any replaced override and
 // the outcome of waiting.
-func (d *overrideFlags) asks(ask func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
-	return d.remoteFlags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+func (d *overrideFlags) withClient(run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
+	return d.remoteFlags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 		switch {
-		case d.bound < 0 || d.linger < 0:
+		case d.waitTimeout < 0 || d.linger < 0:
 			return cli.Usage(errors.New("--wait-timeout and --linger want a duration above 0, such as 5s"))
-		case d.dryRun && d.most() > 0:
+		case d.dryRun && d.effectiveWait() > 0:
 			return cli.Usage(errors.New("--dry-run changes nothing that --wait could wait for: leave one out"))
 		}
-		err := ask(ctx, c, out, args)
+		err := run(ctx, c, out, args)
 		if err == nil && d.replaced != nil {
-			err = d.done(out, strings.TrimSuffix(d.ends, "s")+"d: "+show.Override(time.Now(), d.replaced))
+			err = d.printDone(out, strings.TrimSuffix(d.replaceVerb, "s")+"d: "+show.Override(time.Now(), d.replaced))
 		}
-		if err != nil || d.waited == nil {
+		if err != nil || d.waitResult == nil {
 			return err
 		}
-		return d.settle(ctx, out)
+		return d.finishWait(ctx, out)
 	})
 }
 
 // finishWait reports the outcome of waiting for ACKs, and then sleeps for --linger so that requests in flight can
 // finish.
-func (d *overrideFlags) settle(ctx context.Context, out io.Writer) error {
-	if !d.waited.Acked {
-		behind := cmp.Or(strings.Join(d.waited.Behind, "; "), "it was too short to be sure")
-		return cli.ExitError{Code: cli.ExitProblem, Why: fmt.Errorf("the change is in force, but not every Envoy has acknowledged it within %v: %s", d.most(), client.Printable(behind))}
+func (d *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
+	if !d.waitResult.Acked {
+		behind := cmp.Or(strings.Join(d.waitResult.Behind, "; "), "it was too short to be sure")
+		return cli.ExitError{Code: cli.ExitProblem, Why: fmt.Errorf("the change is in force, but not every Envoy has acknowledged it within %v: %s", d.effectiveWait(), client.Printable(behind))}
 	}
-	said := "acknowledged by every Envoy"
-	if d.waited.By == 0 {
-		said = "nothing to wait for: no Envoy is connected that uses this"
+	text := "acknowledged by every Envoy"
+	if d.waitResult.By == 0 {
+		text = "nothing to wait for: no Envoy is connected that uses this"
 	}
-	if err := d.done(out, said); err != nil {
+	if err := d.printDone(out, text); err != nil {
 		return err
 	}
 	timer := time.NewTimer(d.linger)

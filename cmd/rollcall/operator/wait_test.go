@@ -10,8 +10,8 @@ import (
 )
 
 func TestChangeIsWaitedFor(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain web 1f0c0 --wait", 0, "1 of 2 endpoints of the service are served\nacknowledged by every Envoy\n"},
 		step{"drain web 1f0c0 --wait -o json", 0, `"acked": true`},
 		step{"undrain web 1f0c0 --wait-timeout 2s", 0, "acknowledged by every Envoy\n"},
@@ -19,12 +19,12 @@ func TestChangeIsWaitedFor(t *testing.T) {
 		step{"drain web 1f0c0 --wait-timeout 11m", cli.ExitUsage, "at most 10m"},
 		step{"drain web 1f0c0 --linger -1s", cli.ExitUsage, "--linger"},
 	)
-	r.play(step{"protocol web h2 --wait", 0, "acknowledged by every Envoy\n"})
+	r.runSteps(step{"protocol web h2 --wait", 0, "acknowledged by every Envoy\n"})
 	r.Clients(0)
-	r.play(step{"drain web 1f0c0 --wait", 0, "nothing to wait for: no Envoy is connected that uses this\n"})
+	r.runSteps(step{"drain web 1f0c0 --wait", 0, "nothing to wait for: no Envoy is connected that uses this\n"})
 	r.Behind("edge-7", "EDS server x: no answer")
 	const late = "the change is in force, but not every Envoy has acknowledged it within 10s: edge-7; EDS server x: no answer"
-	r.play(
+	r.runSteps(
 		step{"drain web 1f0c0", 0, "1 of 2 endpoints of the service are served\n"},
 		step{"undrain web 1f0c0 --wait", cli.ExitProblem, late},
 		step{"drain web 1f0c0 --wait --linger 1h", cli.ExitProblem, late}, // at once
@@ -36,9 +36,9 @@ func TestChangeIsWaitedFor(t *testing.T) {
 }
 
 func TestRequestsInFlightHaveTimeToFinish(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	began := time.Now()
-	r.play(step{"drain web 1f0c0 --linger 50ms", 0, "acknowledged by every Envoy\n"})
+	r.runSteps(step{"drain web 1f0c0 --linger 50ms", 0, "acknowledged by every Envoy\n"})
 	if took := time.Since(began); took < 50*time.Millisecond {
 		t.Errorf("it returned after %v", took)
 	}

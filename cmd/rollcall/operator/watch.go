@@ -20,7 +20,7 @@ import (
 )
 
 func newWatch() *cobra.Command {
-	flags := remoteFlags{lines: true}
+	flags := remoteFlags{streaming: true}
 	c := &cobra.Command{
 		Use:   "watch [SERVICE]",
 		Short: "Show changes until Ctrl-C",
@@ -31,15 +31,15 @@ data as in GET /events; a "reset" has the current services in "state".`,
   rollcall watch myservice -o json | jq 'select(.event == "override")'`,
 		Args:              cli.NArgs(0, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			if flags.output == "yaml" {
 				return cli.Usage(errors.New("--output is yaml: want table or json"))
 			}
-			w := watch{client: c, server: strings.Join(flags.servers, ","), now: time.Now}
+			w := watcher{client: c, server: strings.Join(flags.servers, ","), now: time.Now}
 			if len(args) == 1 {
 				w.service = args[0]
 				// Other errors are left to the event stream, which reports them and retries.
-				if err := misspelt(ctx, c, w.service); errors.As(err, new(cli.NotFoundError)) {
+				if err := requireService(ctx, c, w.service); errors.As(err, new(cli.NotFoundError)) {
 					return err
 				}
 			}
@@ -51,31 +51,31 @@ data as in GET /events; a "reset" has the current services in "state".`,
 }
 
 // watcher implements rollcall watch. It subscribes to an EDS server's event stream, and prints or draws the changes.
-type watch struct {
+type watcher struct {
 	client  *client.Client
 	server  string
 	service string // The service to watch, or "" for all services.
 	now     func() time.Time
 
 	// These are used only by the goroutine that reads the event stream.
-	follows map[xdsClient]bool // Whether each client subscribes to the service.
-	routes  map[string]bool    // Whether each operator's route led to the service, as of its last event.
+	subscribers map[xdsClient]bool // Whether each client subscribes to the service.
+	routes      map[string]bool    // Whether each operator's route led to the service, as of its last event.
 }
 
 // xdsClient identifies a client in events and in GET /clients.
 type xdsClient struct{ node, transport, peer string }
 
 // run shows changes until ctx is done, in which case it returns nil.
-func (w *watch) run(ctx context.Context, out io.Writer, output string) error {
+func (w *watcher) run(ctx context.Context, out io.Writer, output string) error {
 	var err error
-	tty, isTerminal := terminal(out)
+	tty, isTerminal := asTerminal(out)
 	switch {
 	case output == "json":
-		err = w.follow(ctx, &jsonLines{out})
+		err = w.printEvents(ctx, &jsonPrinter{out})
 	case isTerminal:
-		err = w.draw(ctx, tty)
+		err = w.runScreen(ctx, tty)
 	default:
-		err = w.follow(ctx, &plainLines{out, w.now})
+		err = w.printEvents(ctx, &textPrinter{out, w.now})
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -84,13 +84,13 @@ func (w *watch) run(ctx context.Context, out io.Writer, output string) error {
 }
 
 // asTerminal returns out as a file, and reports whether it is a terminal that supports control sequences.
-func terminal(out io.Writer) (*os.File, bool) {
+func asTerminal(out io.Writer) (*os.File, bool) {
 	f, ok := out.(*os.File)
 	return f, ok && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb"
 }
 
 // terminalSize returns the number of columns and rows of tty, or 80 by 24 if they are unknown.
-func size(tty *os.File) (width, height int) {
+func terminalSize(tty *os.File) (width, height int) {
 	width, height, err := term.GetSize(int(tty.Fd()))
 	if err != nil || width < 1 || height < 1 {
 		return 80, 24
@@ -99,31 +99,31 @@ func size(tty *os.File) (width, height int) {
 }
 
 // coloursEnabled reports whether output may be coloured. See no-color.org.
-func colours() bool { return os.Getenv("NO_COLOR") == "" }
+func coloursEnabled() bool { return os.Getenv("NO_COLOR") == "" }
 
 // fetchServices returns the current state of the watched services.
-func (w *watch) state(ctx context.Context) (map[string]client.Service, error) {
+func (w *watcher) fetchServices(ctx context.Context) (map[string]client.Service, error) {
 	if w.service == "" {
-		got, err := w.client.Services(ctx)
-		return got.Value, err
+		resp, err := w.client.Services(ctx)
+		return resp.Value, err
 	}
-	got, err := w.client.Service(ctx, w.service)
+	resp, err := w.client.Service(ctx, w.service)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == 404 {
 		return map[string]client.Service{}, nil // The service may register later.
 	}
-	return map[string]client.Service{w.service: got.Value}, err
+	return map[string]client.Service{w.service: resp.Value}, err
 }
 
 // isRelevant reports whether e is about the watched service.
-func (w *watch) concerns(ctx context.Context, e client.Event) (bool, error) {
+func (w *watcher) isRelevant(ctx context.Context, e client.Event) (bool, error) {
 	c, err := e.Changed()
 	switch {
 	case w.service == "" || err != nil:
 		return true, nil
 	case e.Name == "client":
-		return w.concernsClient(ctx, c)
+		return w.isRelevantClient(ctx, c)
 	case c.Route != "":
-		return w.concernsRoute(c), nil
+		return w.isRelevantRoute(c), nil
 	default:
 		return c.Service == "" || c.Service == w.service, nil
 	}
@@ -131,23 +131,23 @@ func (w *watch) concerns(ctx context.Context, e client.Event) (bool, error) {
 
 // isRelevantClient reports whether an xDS client subscribes to the watched service, or did until it disconnected.
 // Client events do not list subscriptions, so the watcher caches them.
-func (w *watch) concernsClient(ctx context.Context, c client.Changed) (bool, error) {
-	about := xdsClient{c.Node, c.Transport, c.Peer}
+func (w *watcher) isRelevantClient(ctx context.Context, c client.Changed) (bool, error) {
+	key := xdsClient{c.Node, c.Transport, c.Peer}
 	if c.Change == "removed" {
-		defer delete(w.follows, about)
-		return w.follows[about], nil
+		defer delete(w.subscribers, key)
+		return w.subscribers[key], nil
 	}
-	if _, known := w.follows[about]; !known { // One request loads all new clients.
-		if err := w.learn(ctx); err != nil {
+	if _, known := w.subscribers[key]; !known { // One request loads all new clients.
+		if err := w.loadSubscribers(ctx); err != nil {
 			return false, err
 		}
 	}
-	return w.follows[about], nil
+	return w.subscribers[key], nil
 }
 
 // isRelevantRoute reports whether an operator's route leads to the watched service, or may have done so before this
 // change. The event does not include the route's previous services.
-func (w *watch) concernsRoute(c client.Changed) bool {
+func (w *watcher) isRelevantRoute(c client.Changed) bool {
 	led, known := w.routes[c.Route]
 	_, leads := c.Services[w.service]
 	w.routes[c.Route] = leads
@@ -156,94 +156,94 @@ func (w *watch) concernsRoute(c client.Changed) bool {
 
 // loadSubscribers asks the server which clients subscribe to the watched service. A client that has disconnected stays
 // in the cache until its removal event arrives.
-func (w *watch) learn(ctx context.Context) error {
+func (w *watcher) loadSubscribers(ctx context.Context) error {
 	if w.service == "" {
 		return nil
 	}
-	got, err := w.client.Clients(ctx, client.FollowerQuery{})
+	resp, err := w.client.Clients(ctx, client.FollowerQuery{})
 	if err != nil {
 		return err
 	}
-	if w.follows == nil {
-		w.follows = make(map[xdsClient]bool)
+	if w.subscribers == nil {
+		w.subscribers = make(map[xdsClient]bool)
 	}
-	for _, f := range got.Value {
-		w.follows[xdsClient{f.Node, f.Transport, f.Peer}] = slices.ContainsFunc(f.Services, func(s client.Followed) bool { return s.Name == w.service })
+	for _, f := range resp.Value {
+		w.subscribers[xdsClient{f.Node, f.Transport, f.Peer}] = slices.ContainsFunc(f.Services, func(s client.Followed) bool { return s.Name == w.service })
 	}
 	return nil
 }
 
 // dispatch calls reset for a reset event and event for any other, dropping events about other services.
-func (w *watch) sift(ctx context.Context, e client.Event, reset func() error, event func(client.Event) error) error {
+func (w *watcher) dispatch(ctx context.Context, e client.Event, reset func() error, event func(client.Event) error) error {
 	if e.Name == client.Reset {
-		w.follows, w.routes = nil, make(map[string]bool)
-		if err := w.learn(ctx); err != nil {
+		w.subscribers, w.routes = nil, make(map[string]bool)
+		if err := w.loadSubscribers(ctx); err != nil {
 			return err
 		}
 		return reset()
 	}
-	concerns, err := w.concerns(ctx, e)
-	if err != nil || !concerns {
+	relevant, err := w.isRelevant(ctx, e)
+	if err != nil || !relevant {
 		return err
 	}
 	return event(e)
 }
 
 // eventPrinter prints changes line by line, for output that is not a full-screen terminal.
-type lines interface {
+type eventPrinter interface {
 	reset(state map[string]client.Service) error
 	event(e client.Event) error
 }
 
-func (w *watch) follow(ctx context.Context, to lines) error {
+func (w *watcher) printEvents(ctx context.Context, printer eventPrinter) error {
 	reset := func() error {
-		state, err := w.state(ctx)
+		state, err := w.fetchServices(ctx)
 		if err != nil {
 			return err
 		}
-		return to.reset(state)
+		return printer.reset(state)
 	}
 	return w.client.Follow(ctx, client.Listener{
-		Event: func(e client.Event) error { return w.sift(ctx, e, reset, to.event) },
+		Event: func(e client.Event) error { return w.dispatch(ctx, e, reset, printer.event) },
 		Lost:  func(err error) { fmt.Fprintln(os.Stderr, "rollcall:", err) },
 	})
 }
 
 const (
-	holdOff = 100 * time.Millisecond // Changes within this time are coalesced into one refresh.
-	redraw  = time.Second            // Redrawing keeps the displayed ages current.
-	history = 100                    // The number of event lines to keep.
+	refreshDelay   = 100 * time.Millisecond // Changes within this time are coalesced into one refresh.
+	redrawInterval = time.Second            // Redrawing keeps the displayed ages current.
+	maxEventLines  = 100                    // The number of event lines to keep.
 )
 
 // runScreen shows a full-screen view on tty. It draws in the calling goroutine, while another goroutine reads the event
 // stream.
-func (w *watch) draw(ctx context.Context, tty *os.File) error {
+func (w *watcher) runScreen(ctx context.Context, tty *os.File) error {
 	ctx, cancel := context.WithCancel(ctx)
 	// The channel is unbuffered, so a slow terminal delays reading and the server may disconnect.
-	news := make(chan news)
-	var following sync.WaitGroup
-	defer following.Wait()
+	updates := make(chan screenUpdate)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
 	ended := make(chan error, 1)
-	following.Go(func() { ended <- w.hear(ctx, news) })
+	wg.Go(func() { ended <- w.streamUpdates(ctx, updates) })
 
 	fmt.Fprint(tty, enterScreen)
 	defer fmt.Fprint(tty, leaveScreen)
-	s := show.Screen{Server: w.server, Colours: colours(), Trouble: "not connected yet"}
-	tick := time.NewTicker(redraw)
+	s := show.Screen{Server: w.server, Colours: coloursEnabled(), Trouble: "not connected yet"}
+	tick := time.NewTicker(redrawInterval)
 	defer tick.Stop()
-	var due <-chan time.Time
+	var refreshDue <-chan time.Time
 	for {
 		select {
 		case err := <-ended:
 			return err
-		case n := <-news:
-			n.into(&s)
-			if n.lost == nil && due == nil {
-				due = time.After(holdOff)
+		case n := <-updates:
+			n.applyTo(&s)
+			if n.streamErr == nil && refreshDue == nil {
+				refreshDue = time.After(refreshDelay)
 			}
-		case <-due:
-			due = nil
+		case <-refreshDue:
+			refreshDue = nil
 			w.refresh(ctx, &s)
 		case <-tick.C:
 		}
@@ -252,26 +252,26 @@ func (w *watch) draw(ctx context.Context, tty *os.File) error {
 }
 
 // screenUpdate carries either an event line or the error that ended the stream. The zero value just triggers a refresh.
-type news struct {
-	line string
-	lost error
+type screenUpdate struct {
+	line      string
+	streamErr error
 }
 
-func (n news) into(s *show.Screen) {
-	if n.lost != nil {
-		s.Trouble = n.lost.Error()
+func (n screenUpdate) applyTo(s *show.Screen) {
+	if n.streamErr != nil {
+		s.Trouble = n.streamErr.Error()
 	}
 	if n.line != "" {
 		s.Events = append(s.Events, n.line)
-		s.Events = s.Events[max(0, len(s.Events)-history):]
+		s.Events = s.Events[max(0, len(s.Events)-maxEventLines):]
 	}
 }
 
 // streamUpdates sends an update for each relevant event until ctx is done.
-func (w *watch) hear(ctx context.Context, to chan<- news) error {
-	pass := func(n news) error {
+func (w *watcher) streamUpdates(ctx context.Context, updates chan<- screenUpdate) error {
+	send := func(n screenUpdate) error {
 		select {
-		case to <- n:
+		case updates <- n:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -279,20 +279,20 @@ func (w *watch) hear(ctx context.Context, to chan<- news) error {
 	}
 	return w.client.Follow(ctx, client.Listener{
 		Event: func(e client.Event) error {
-			return w.sift(ctx, e, func() error { return pass(news{}) }, func(e client.Event) error {
-				if e.Name == progress {
-					return pass(news{}) // Progress is shown in the table, not as an event line.
+			return w.dispatch(ctx, e, func() error { return send(screenUpdate{}) }, func(e client.Event) error {
+				if e.Name == progressEvent {
+					return send(screenUpdate{}) // Progress is shown in the table, not as an event line.
 				}
-				return pass(news{line: show.Event(w.now(), e)})
+				return send(screenUpdate{line: show.Event(w.now(), e)})
 			})
 		},
-		Opened: func() { _ = pass(news{}) },
-		Lost:   func(err error) { _ = pass(news{lost: err}) },
+		Opened: func() { _ = send(screenUpdate{}) },
+		Lost:   func(err error) { _ = send(screenUpdate{streamErr: err}) },
 	})
 }
 
-func (w *watch) refresh(ctx context.Context, s *show.Screen) {
-	services, err := w.state(ctx)
+func (w *watcher) refresh(ctx context.Context, s *show.Screen) {
+	services, err := w.fetchServices(ctx)
 	if err != nil {
 		s.Trouble = err.Error()
 		return
@@ -302,16 +302,16 @@ func (w *watch) refresh(ctx context.Context, s *show.Screen) {
 
 // These ECMA-48 and xterm control sequences are supported by all terminals in common use.
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l" // Switches to the alternate screen and hides the cursor.
-	leaveScreen = "\x1b[?25h\x1b[?1049l"
-	home        = "\x1b[H"
-	restOfLine  = "\x1b[K"
-	restOfPage  = "\x1b[J"
+	enterScreen      = "\x1b[?1049h\x1b[?25l" // Switches to the alternate screen and hides the cursor.
+	leaveScreen      = "\x1b[?25h\x1b[?1049l"
+	cursorHome       = "\x1b[H"
+	eraseToLineEnd   = "\x1b[K"
+	eraseToScreenEnd = "\x1b[J"
 )
 
 // paint draws s over the previous screen without clearing it first, which avoids flicker.
 func paint(tty *os.File, s show.Screen, now time.Time) {
-	width, height := size(tty)
-	drawn := strings.Join(s.Lines(now, width, height), restOfLine+"\r\n")
-	fmt.Fprint(tty, home+drawn+restOfLine+restOfPage)
+	width, height := terminalSize(tty)
+	drawn := strings.Join(s.Lines(now, width, height), eraseToLineEnd+"\r\n")
+	fmt.Fprint(tty, cursorHome+drawn+eraseToLineEnd+eraseToScreenEnd)
 }

@@ -49,9 +49,9 @@ func (s *screen) await(t *testing.T, part string) {
 	}
 }
 
-// watching runs rollcall watch until the end that it returns is called, which
+// startWatch runs rollcall watch until the end that it returns is called, which
 // returns its error.
-func watching(t *testing.T, out io.Writer, args ...string) (end func() error) {
+func startWatch(t *testing.T, out io.Writer, args ...string) (end func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var (
@@ -69,12 +69,12 @@ func watching(t *testing.T, out io.Writer, args ...string) (end func() error) {
 }
 
 func TestInAPipeEachChangeIsALine(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	var out screen
-	end := watching(t, &out, "web")
+	end := startWatch(t, &out, "web")
 	out.await(t, "endpoint is      web 127.0.0.1:8082 1f0cffff up, weight 10\n")
-	r.must("drain", "other", otherID, "--yes")
-	r.must("drain", "web", firstID, "--reason", "disk")
+	r.mustRun("drain", "other", otherID, "--yes")
+	r.mustRun("drain", "web", firstID, "--reason", "disk")
 	out.await(t, "override added   web "+firstID+" drain by ann, until revoked: disk\n")
 	out.await(t, "endpoint changed web 127.0.0.1:8081 1f0c0000 out\n")
 	if err := end(); err != nil {
@@ -86,19 +86,19 @@ func TestInAPipeEachChangeIsALine(t *testing.T) {
 }
 
 func TestOnlyRoutesOfTheServiceAreWatched(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	var out, all screen
-	end := watching(t, io.MultiWriter(&out, &all), "web")
+	end := startWatch(t, io.MultiWriter(&out, &all), "web")
 	out.await(t, "endpoint is      web 127.0.0.1:8082")
-	r.must("route", "set", "a", "other")
-	r.must("route", "set", "a", "web")
+	r.mustRun("route", "set", "a", "other")
+	r.mustRun("route", "set", "a", "web")
 	out.await(t, "override changed a to web by ann, until revoked\n")
-	r.must("route", "set", "a", "other")
+	r.mustRun("route", "set", "a", "other")
 	out.await(t, "override changed a to other by ann, until revoked\n") // it led to web
-	r.must("route", "set", "a", "web=1", "other=1")
-	r.must("route", "rm", "a")
+	r.mustRun("route", "set", "a", "web=1", "other=1")
+	r.mustRun("route", "rm", "a")
 	out.await(t, "override removed a to other=1 web=1\n")
-	r.must("protocol", "web", "h2")
+	r.mustRun("protocol", "web", "h2")
 	out.await(t, "override added   web settings h2 by ann, until revoked\n")
 	if err := end(); err != nil || strings.Contains(all.text.String(), "added   a") {
 		t.Errorf("it says %q and ends with %v", &all.text, err)
@@ -106,7 +106,7 @@ func TestOnlyRoutesOfTheServiceAreWatched(t *testing.T) {
 }
 
 func TestOnlyWhoFollowsTheServiceIsTold(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	polls := func(node, service string) {
 		t.Helper()
 		body := `{"node":{"id":"` + node + `","cluster":"c"},"resource_names":["` + service + `"]}`
@@ -119,7 +119,7 @@ func TestOnlyWhoFollowsTheServiceIsTold(t *testing.T) {
 		}
 	}
 	var out, all screen
-	end := watching(t, io.MultiWriter(&out, &all), "web")
+	end := startWatch(t, io.MultiWriter(&out, &all), "web")
 	out.await(t, "endpoint is      web 127.0.0.1:8082")
 	polls("a-stranger", "other")
 	polls("b-follower", "web")
@@ -130,9 +130,9 @@ func TestOnlyWhoFollowsTheServiceIsTold(t *testing.T) {
 }
 
 func TestAScriptGetsEachChangeAsAnObject(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	pr, pw := io.Pipe()
-	end := watching(t, pw, "-o", "json")
+	end := startWatch(t, pw, "-o", "json")
 	lines := bufio.NewScanner(pr)
 	next := func() (line jsonLine) {
 		t.Helper()
@@ -151,7 +151,7 @@ func TestAScriptGetsEachChangeAsAnObject(t *testing.T) {
 	if len(line.State) != 2 || len(line.State["web"].Hosts) != 2 {
 		t.Errorf("it begins with %+v", line)
 	}
-	r.must("drain", "web", firstID)
+	r.mustRun("drain", "web", firstID)
 	for line = next(); line.Event != "override"; line = next() {
 	}
 	if !strings.Contains(string(line.Data), `"state":"drain"`) || line.ID == "" {
@@ -163,8 +163,8 @@ func TestAScriptGetsEachChangeAsAnObject(t *testing.T) {
 	}
 }
 
-// terminalFor makes a terminal on which s is what can be seen.
-func terminalFor(t *testing.T, s *screen) *os.File {
+// newTerminal makes a terminal on which s is what can be seen.
+func newTerminal(t *testing.T, s *screen) *os.File {
 	t.Helper()
 	master, tty, err := pty.Open()
 	if err != nil {
@@ -185,13 +185,13 @@ func terminalFor(t *testing.T, s *screen) *os.File {
 }
 
 func TestOnATerminalTheScreenIsDrawnAgain(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	var out screen
-	end := watching(t, terminalFor(t, &out))
+	end := startWatch(t, newTerminal(t, &out))
 	out.await(t, enterScreen)
 	out.await(t, "2 services, 3 of 3 endpoints served")
 	out.await(t, "web      127.0.0.1:8082  up")
-	r.must("drain", "web", firstID, "--for", "1h", "--reason", "disk")
+	r.mustRun("drain", "web", firstID, "--for", "1h", "--reason", "disk")
 	out.await(t, "2 services, 2 of 3 endpoints served")
 	out.await(t, "    drained by ann until ")
 	out.await(t, "endpoint changed web 127.0.0.1:8081 1f0c0000 out")
@@ -205,13 +205,13 @@ func TestOnATerminalTheScreenIsDrawnAgain(t *testing.T) {
 }
 
 func TestOnlyATerminalIsDrawnOn(t *testing.T) {
-	tty := terminalFor(t, &screen{})
+	tty := newTerminal(t, &screen{})
 	file, err := os.Create(t.TempDir() + "/file")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	is := func(out io.Writer) bool { _, ok := terminal(out); return ok }
+	is := func(out io.Writer) bool { _, ok := asTerminal(out); return ok }
 	if !is(tty) || is(file) || is(&bytes.Buffer{}) {
 		t.Errorf("a terminal %t, a file %t, a buffer %t", is(tty), is(file), is(&bytes.Buffer{}))
 	}
@@ -222,12 +222,12 @@ func TestOnlyATerminalIsDrawnOn(t *testing.T) {
 }
 
 func TestTablesHaveColoursOnATerminalUnlessNoColorIsSet(t *testing.T) {
-	r := newRig(t)
-	r.must("drain", "web", firstID)
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", firstID)
 	for noColor, want := range map[string]string{"": "\x1b[90m127.0.0.1:8081", "1": "\n127.0.0.1:8081"} {
 		t.Setenv("NO_COLOR", noColor)
 		var out screen
-		if err := rollcallTo(t.Context(), terminalFor(t, &out), "hosts", "web"); err != nil {
+		if err := rollcallTo(t.Context(), newTerminal(t, &out), "hosts", "web"); err != nil {
 			t.Fatal(err)
 		}
 		out.await(t, want)

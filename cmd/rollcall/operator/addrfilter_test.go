@@ -10,21 +10,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// atTwoAddresses has two endpoints of web and one of other at 10.77.1.12, and one of web elsewhere.
-func atTwoAddresses(t *testing.T) *rig {
+// newTestAPIAtTwoAddresses has two endpoints of web and one of other at 10.77.1.12, and one of web elsewhere.
+func newTestAPIAtTwoAddresses(t *testing.T) *testAPI {
 	at := func(ip string, m *fleet.Member) *fleet.Member {
 		m.Endpoint.Addr = netip.AddrPortFrom(netip.MustParseAddr(ip), m.Endpoint.Addr.Port())
 		return m
 	}
-	return rigOf(t,
+	return newTestAPIWith(t,
 		at("10.77.1.12", member(firstID, "web", 8081)), at("10.77.1.12", member(secondID, "web", 8082)),
 		at("10.77.1.12", member(otherID, "other", 8083)), at("10.77.1.13", member("88ab0000-2222-4333-8444-555555555555", "web", 8081)),
 		at("10.77.1.13", member("99ab0000-2222-4333-8444-555555555555", "other", 8083)))
 }
 
 func TestAnAddressAloneStandsForAllEndpointsThere(t *testing.T) {
-	r := atTwoAddresses(t)
-	r.play(
+	r := newTestAPIAtTwoAddresses(t)
+	r.runSteps(
 		step{"drain 10.77.1.99", cli.ExitNotFound, "no endpoint has ip=10.77.1.99"},
 		step{"drain web", cli.ExitUsage, "want rollcall drain SERVICE ENDPOINT | drain IP | drain --zone ZONE"},
 		step{"drain 10.77.1.12 --zone z1", cli.ExitUsage, "wrong number of arguments"},
@@ -41,8 +41,8 @@ func TestAnAddressAloneStandsForAllEndpointsThere(t *testing.T) {
 }
 
 func TestEndpointsOfOneServiceAtAnAddressAreChangedTogether(t *testing.T) {
-	r := atTwoAddresses(t)
-	r.play(
+	r := newTestAPIAtTwoAddresses(t)
+	r.runSteps(
 		step{"drain web 10.77.1.99", cli.ExitNotFound, `no endpoint of service "web" is at 10.77.1.99: known endpoints are "10.77.1.1`},
 		step{"drain web 10.77.1.12 --dry-run", 0, "web: 1 of 3 endpoints would be served, now 3;"},
 		step{"drain web 10.77.1.12 --if-match auto", cli.ExitUsage, "--if-match is of one endpoint: name one of 10.77.1.12:8081, 10.77.1.12:8082"},
@@ -58,11 +58,11 @@ func TestEndpointsOfOneServiceAtAnAddressAreChangedTogether(t *testing.T) {
 }
 
 func TestWhatIsAtAnAddressIsUndone(t *testing.T) {
-	r := atTwoAddresses(t)
-	r.must("weight", "web", "10.77.1.12:8081", "5")
-	r.must("drain", "10.77.1.12:8083")
-	r.must("exclude", "web", secondID)
-	r.play(
+	r := newTestAPIAtTwoAddresses(t)
+	r.mustRun("weight", "web", "10.77.1.12:8081", "5")
+	r.mustRun("drain", "10.77.1.12:8083")
+	r.mustRun("exclude", "web", secondID)
+	r.runSteps(
 		step{"undrain 10.77.1.12 --dry-run", 0, "other: 2 of 2 endpoints would be served, now 1;"},
 		step{"undrain 10.77.1.12", 0, "other 10.77.1.12:8083: no override\n"},
 		step{"undrain 10.77.1.12", cli.ExitNotFound, "no endpoint at 10.77.1.12 is drained, excluded or forced: rollcall undo 10.77.1.12 revokes"},
@@ -76,7 +76,7 @@ func TestWhatIsAtAnAddressIsUndone(t *testing.T) {
 }
 
 func TestPersonIsAskedBeforeAnAddressIsDrained(t *testing.T) {
-	r := atTwoAddresses(t)
+	r := newTestAPIAtTwoAddresses(t)
 	keyboard, tty := terminalPair(t)
 	if _, err := keyboard.WriteString("n\n"); err != nil {
 		t.Fatal(err)

@@ -15,37 +15,37 @@ import (
 )
 
 // addrFilter selects endpoints by address, as given on the command line: either an IP address or an ip:port.
-type place struct {
+type addrFilter struct {
 	ip   netip.Addr
 	port uint16 // Zero matches any port.
 }
 
-func placeOf(text string) (p place, ok bool) {
+func parseAddrFilter(text string) (p addrFilter, ok bool) {
 	if ip, err := netip.ParseAddr(text); err == nil {
-		return place{ip: ip.Unmap()}, true
+		return addrFilter{ip: ip.Unmap()}, true
 	}
 	addr, err := netip.ParseAddrPort(text)
-	return place{addr.Addr().Unmap(), addr.Port()}, err == nil
+	return addrFilter{addr.Addr().Unmap(), addr.Port()}, err == nil
 }
 
-func (p place) String() string {
+func (p addrFilter) String() string {
 	if p.port == 0 {
 		return p.ip.String()
 	}
 	return netip.AddrPortFrom(p.ip, p.port).String()
 }
 
-func (p place) has(addr netip.AddrPort) bool {
+func (p addrFilter) matches(addr netip.AddrPort) bool {
 	return addr.Addr() == p.ip && (p.port == 0 || addr.Port() == p.port)
 }
 
 // selector returns the selector for all endpoints at p's IP address, in all services.
-func (p place) selector() client.Selector { return client.Selector{"ip": p.ip.String()} }
+func (p addrFilter) selector() client.Selector { return client.Selector{"ip": p.ip.String()} }
 
 // matchingAddrs returns the sorted, distinct addresses of the hosts that match p.
-func (p place) in(hosts []client.Host) (names []string) {
+func (p addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
 	for _, h := range hosts {
-		if p.has(h.Addr()) {
+		if p.matches(h.Addr()) {
 			names = append(names, h.Addr().String())
 		}
 	}
@@ -54,31 +54,31 @@ func (p place) in(hosts []client.Host) (names []string) {
 }
 
 // endpointsAt returns the addresses of the service's endpoints that match p, or an error if there are none.
-func endpointsAt(ctx context.Context, c *client.Client, service string, p place) ([]string, error) {
-	got, err := findService(ctx, c, service)
+func endpointsAt(ctx context.Context, c *client.Client, service string, p addrFilter) ([]string, error) {
+	resp, err := findService(ctx, c, service)
 	if err != nil {
 		return nil, err
 	}
-	names := p.in(got.Value.Hosts)
+	names := p.matchingAddrs(resp.Value.Hosts)
 	if len(names) == 0 {
-		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s", service, p, nearby(p.String(), got.Value.Hosts)))
+		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s", service, p, suggestEndpoints(p.String(), resp.Value.Hosts)))
 	}
 	return names, nil
 }
 
 // drainAt drains the endpoints that match p, whichever service they belong to.
-func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, p place) error {
+func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
 	if p.port == 0 {
-		d.unnamed = true
-		return d.evacuate(ctx, c, out, p.selector())
+		d.servicesImplied = true
+		return d.drainSelected(ctx, c, out, p.selector())
 	}
-	got, err := c.Services(ctx)
+	resp, err := c.Services(ctx)
 	if err != nil {
 		return err
 	}
 	var names []string
-	for name, s := range got.Value {
-		if len(p.in(s.Hosts)) > 0 {
+	for name, s := range resp.Value {
+		if len(p.matchingAddrs(s.Hosts)) > 0 {
 			names = append(names, name)
 		}
 	}
@@ -87,47 +87,47 @@ func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 	case 0:
 		return cli.NotFound(fmt.Errorf("no service has an endpoint at %s: rollcall hosts lists them", p))
 	case 1:
-		return d.override(ctx, c, out, names[0], p.String(), client.Change{"state": client.Drain})
+		return d.overrideEndpoint(ctx, c, out, names[0], p.String(), client.Change{"state": client.Drain})
 	default:
 		return cli.Usage(fmt.Errorf("%s is an endpoint of several services: name one of %s before it", p, strings.Join(names, ", ")))
 	}
 }
 
 // overrideEndpoints applies the same change to several endpoints of a service, with one combined preview.
-func (d *overrideFlags) several(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, change client.Change) error {
+func (d *overrideFlags) overrideEndpoints(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, change client.Change) error {
 	if d.terms.IfMatch != "" {
 		return cli.Usage(fmt.Errorf("--if-match is of one endpoint: name one of %s", strings.Join(names, ", ")))
 	}
 	var all []client.Answer[client.HostOverride]
-	_, _, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (got client.Answer[client.HostOverride], err error) {
+	_, _, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
 		if t.DryRun {
 			t.Also = strings.Join(names[1:], ",")
 			return c.PatchHost(ctx, service, names[0], change, t)
 		}
-		var behind *client.Waited
+		var unacked *client.Waited
 		for _, name := range names {
-			if got, err = c.PatchHost(ctx, service, name, change, t); err != nil {
-				return got, fmt.Errorf("%s: %w", name, err)
+			if resp, err = c.PatchHost(ctx, service, name, change, t); err != nil {
+				return resp, fmt.Errorf("%s: %w", name, err)
 			}
-			all = append(all, got)
-			if got.Waited != nil && !got.Waited.Acked {
-				behind = got.Waited
+			all = append(all, resp)
+			if resp.Waited != nil && !resp.Waited.Acked {
+				unacked = resp.Waited
 			}
 		}
-		if behind != nil {
-			got.Waited = behind
+		if unacked != nil {
+			resp.Waited = unacked
 		}
-		return got, nil
+		return resp, nil
 	})
-	for _, got := range all { // Print the successful writes even if a later one failed.
-		err = errors.Join(err, d.told(out, got))
+	for _, resp := range all { // Print the successful writes even if a later one failed.
+		err = errors.Join(err, d.printHostOverride(out, resp))
 	}
 	return err
 }
 
 // overridesAt returns the overrides of the endpoints that match p, or an error if there are none. An empty service
 // means all services.
-func overridesAt(ctx context.Context, c *client.Client, service string, p place) (there []client.Override, err error) {
+func overridesAt(ctx context.Context, c *client.Client, service string, p addrFilter) (matched []client.Override, err error) {
 	services, err := c.Services(ctx)
 	if err != nil {
 		return nil, err
@@ -137,12 +137,12 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p place)
 		return nil, err
 	}
 	addrs := make(map[string]netip.AddrPort) // Endpoint addresses by process id.
-	var shown *client.Override               // A selector override that covers a matching endpoint, if any.
+	var bySelector *client.Override          // A selector override that covers a matching endpoint, if any.
 	for name, s := range services.Value {
 		for _, h := range s.Hosts {
 			addrs[h.ID] = h.Addr()
-			if o := h.Override; o != nil && len(o.Selector) > 0 && p.has(h.Addr()) && (service == "" || service == name) {
-				shown = o
+			if o := h.Override; o != nil && len(o.Selector) > 0 && p.matches(h.Addr()) && (service == "" || service == name) {
+				bySelector = o
 			}
 		}
 	}
@@ -151,15 +151,15 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p place)
 		if err != nil {
 			addr = addrs[o.Host]
 		}
-		if p.has(addr) || p.port == 0 && maps.Equal(o.Selector, p.selector()) {
-			there = append(there, o)
+		if p.matches(addr) || p.port == 0 && maps.Equal(o.Selector, p.selector()) {
+			matched = append(matched, o)
 		}
 	}
 	switch {
-	case len(there) > 0:
-		return there, nil
-	case shown != nil:
-		return nil, drainedWith(p.String(), shown)
+	case len(matched) > 0:
+		return matched, nil
+	case bySelector != nil:
+		return nil, drainedBySelectorError(p.String(), bySelector)
 	default:
 		return nil, cli.NotFound(fmt.Errorf("no override is for an endpoint at %s: rollcall overrides lists those in force", p))
 	}
@@ -167,28 +167,28 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p place)
 
 // undrainAt revokes the drain, exclude and force overrides of the endpoints that match p. An empty service means all
 // services.
-func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.Writer, service string, p place) error {
-	there, err := overridesAt(ctx, c, service, p)
+func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.Writer, service string, p addrFilter) error {
+	overrides, err := overridesAt(ctx, c, service, p)
 	if err != nil {
 		return err
 	}
-	there = slices.DeleteFunc(there, func(o client.Override) bool { return o.State == "" })
-	if len(there) == 0 {
+	overrides = slices.DeleteFunc(overrides, func(o client.Override) bool { return o.State == "" })
+	if len(overrides) == 0 {
 		return cli.NotFound(fmt.Errorf("no endpoint at %s is drained, excluded or forced: rollcall undo %[1]s revokes its other overrides", p))
 	}
-	for _, o := range there {
+	for _, o := range overrides {
 		if len(o.Selector) > 0 {
 			if err := d.revoke(ctx, c, out, o.ID, o.Selector.String()); err != nil {
 				return err
 			}
 			continue
 		}
-		got, made, err := d.patch(ctx, c, out, o.Service, o.Host, client.Change{"state": nil})
+		resp, applied, err := d.patchEndpoint(ctx, c, out, o.Service, o.Host, client.Change{"state": nil})
 		if err != nil {
 			return err
 		}
-		if made {
-			if err := d.told(out, got); err != nil {
+		if applied {
+			if err := d.printHostOverride(out, resp); err != nil {
 				return err
 			}
 		}
@@ -197,12 +197,12 @@ func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.
 }
 
 // undoAt revokes all overrides of the endpoints that match p. An empty service means all services.
-func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, p place) error {
-	there, err := overridesAt(ctx, c, service, p)
+func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, p addrFilter) error {
+	overrides, err := overridesAt(ctx, c, service, p)
 	if err != nil {
 		return err
 	}
-	for _, o := range there {
+	for _, o := range overrides {
 		name := o.Selector.String()
 		if name == "" {
 			name = o.Service + " " + o.Host
@@ -216,6 +216,6 @@ func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Wri
 
 // drainedBySelectorError returns the error for an endpoint that was drained by a selector, such as --zone, and so
 // cannot be undrained individually.
-func drainedWith(host string, o *client.Override) error {
+func drainedBySelectorError(host string, o *client.Override) error {
 	return cli.Usage(fmt.Errorf("%s is drained with all endpoints that have %s: revoke that with rollcall undo %s, or serve this one with rollcall force", host, o.Selector, o.ID))
 }

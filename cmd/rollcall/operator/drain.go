@@ -34,17 +34,17 @@ func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 	for _, name := range []string{"zone", "region", "member-host", "tag"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
-	_ = c.RegisterFlagCompletionFunc("machine", remote.completing(func(ctx context.Context, c *client.Client, _ []string) []string { return machines(ctx, c) }))
+	_ = c.RegisterFlagCompletionFunc("machine", remote.completeWith(func(ctx context.Context, c *client.Client, _ []string) []string { return machineNames(ctx, c) }))
 }
 
 // machineNames returns the sorted names of the machines whose agents have registered endpoints.
-func machines(ctx context.Context, c *client.Client) []string {
-	got, err := c.Services(ctx)
+func machineNames(ctx context.Context, c *client.Client) []string {
+	resp, err := c.Services(ctx)
 	if err != nil {
 		return nil
 	}
 	names := make(map[string]bool)
-	for _, s := range got.Value {
+	for _, s := range resp.Value {
 		for _, h := range s.Hosts {
 			if name := h.Tags.Further[agentproto.TagMachine]; name != "" {
 				names[name] = true
@@ -83,7 +83,7 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 }
 
 func newDrain() *cobra.Command {
-	c, flags := newState(client.Drain, "Stop new requests to endpoints; those in flight finish", `Envoys send the endpoint no new requests once they have acknowledged the change, and
+	c, flags := newStateCommand(client.Drain, "Stop new requests to endpoints; those in flight finish", `Envoys send the endpoint no new requests once they have acknowledged the change, and
 those in flight finish. The endpoint is named by its ip:port, for whatever runs there, or by the
 first characters of its uuid, for that process alone: such a drain ends with it. With --ahead,
 the ip:port may be one that is still unknown.
@@ -99,75 +99,75 @@ it in service.`,
   rollcall drain --zone eu-1a --for 2h --reason maintenance
   rollcall drain --machine web-1`)
 	c.Use = "drain SERVICE ENDPOINT | drain IP | drain --zone ZONE"
-	flags.orSelected(c, flags.evacuate, flags.drainAt)
+	flags.acceptSelectors(c, flags.drainSelected, flags.drainAt)
 	return c
 }
 
 // acceptSelectors lets c take selector flags or a single address in place of SERVICE ENDPOINT. It runs onSelector for
 // the flags and onAddress for the address. A single argument that parses as an address is never treated as a service
 // name.
-func (d *overrideFlags) orSelected(c *cobra.Command, all func(context.Context, *client.Client, io.Writer, client.Selector) error, here func(context.Context, *client.Client, io.Writer, place) error) {
+func (d *overrideFlags) acceptSelectors(c *cobra.Command, onSelector func(context.Context, *client.Client, io.Writer, client.Selector) error, onAddress func(context.Context, *client.Client, io.Writer, addrFilter) error) {
 	var (
 		flags    selectorFlags
 		selector client.Selector
 	)
 	flags.add(c, &d.remoteFlags)
-	check, one := c.Args, c.RunE
+	checkArgs, runOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, args []string) (err error) {
 		if selector, err = flags.selector(c.Flags()); err != nil {
 			return cli.Usage(err)
 		}
 		if len(selector) > 0 {
-			check = cli.NArgs(0, 0)
-		} else if _, ok := alone(c, args); ok {
+			checkArgs = cli.NArgs(0, 0)
+		} else if _, ok := soleAddressArg(c, args); ok {
 			return nil
 		}
-		return check(c, args)
+		return checkArgs(c, args)
 	}
-	selected := d.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-		return all(ctx, c, out, selector)
+	runSelected := d.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+		return onSelector(ctx, c, out, selector)
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
-		p, ok := alone(c, args)
+		p, ok := soleAddressArg(c, args)
 		switch {
 		case len(selector) > 0:
-			return selected(c, args)
+			return runSelected(c, args)
 		case ok:
-			return d.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-				return here(ctx, c, out, p)
+			return d.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+				return onAddress(ctx, c, out, p)
 			})(c, args)
 		default:
-			return one(c, args)
+			return runOne(c, args)
 		}
 	}
 }
 
 // soleAddressArg returns the only argument if it is an address. With --all, the argument is always a service name.
-func alone(c *cobra.Command, args []string) (p place, ok bool) {
+func soleAddressArg(c *cobra.Command, args []string) (p addrFilter, ok bool) {
 	if len(args) != 1 || c.Flags().Changed("all") {
 		return p, false
 	}
-	return placeOf(args[0])
+	return parseAddrFilter(args[0])
 }
 
 // drainSelected drains the endpoints that match s, in all services.
-func (d *overrideFlags) evacuate(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
-	d.announce = true
-	got, made, err := preview(ctx, d, out, d.condition(), func(t client.Terms) (client.Answer[client.Selected], error) {
-		got, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
-		if err == nil && t.DryRun && got.Preview.Of == 0 && !d.ahead {
-			return got, cli.NotFound(fmt.Errorf("no endpoint has %s; with --ahead the override waits for one", s))
+func (d *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
+	d.alwaysPreview = true
+	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Selected], error) {
+		resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
+		if err == nil && t.DryRun && resp.Preview.Of == 0 && !d.ahead {
+			return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; with --ahead the override waits for one", s))
 		}
-		return got, err
+		return resp, err
 	})
-	if err != nil || !made {
+	if err != nil || !applied {
 		return err
 	}
-	return d.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, got.Value) })
+	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, resp.Value) })
 }
 
 // undrainSelected revokes the override that drainSelected created for the same selector.
-func (d *overrideFlags) readmit(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
+func (d *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	all, err := c.Overrides(ctx, "")
 	if err != nil {
 		return err

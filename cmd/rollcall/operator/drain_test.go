@@ -7,8 +7,8 @@ import (
 )
 
 func TestEndpointsOfAllServicesAreDrainedTogether(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain --zone z9", cli.ExitNotFound, "no endpoint has zone=z9"},
 		step{"drain web 1f0c0 --zone z1", cli.ExitUsage, "wrong number of arguments"},
 		step{"drain", cli.ExitUsage, "wrong number of arguments"},
@@ -27,17 +27,17 @@ func TestEndpointsOfAllServicesAreDrainedTogether(t *testing.T) {
 	)
 	for _, o := range r.overrides() {
 		if len(o.Selector) > 0 {
-			r.must("undo", o.ID)
+			r.mustRun("undo", o.ID)
 		}
 	}
-	r.play(step{"services", 0, "2 of 2"})
+	r.runSteps(step{"services", 0, "2 of 2"})
 }
 
 func TestContainerIsKnownByItsName(t *testing.T) {
 	one, second, third := member(firstID, "web", 8081), member(secondID, "web", 8082), member(otherID, "web", 8083)
 	one.Endpoint.Tags, second.Endpoint.Tags = map[string]string{"container": "Shop-1"}, map[string]string{"container": "shop-2"}
 	third.Endpoint.Tags = second.Endpoint.Tags
-	rigOf(t, one, second, third).play(
+	newTestAPIWith(t, one, second, third).runSteps(
 		step{"why web Shop-1", 0, "127.0.0.1:8081"},
 		step{"drain web shop-2", cli.ExitUsage, "2 containers are called shop-2: name one of 127.0.0.1:8082, 127.0.0.1:8083"},
 		step{"drain web shop-3", cli.ExitUsage, "or the name of a container"},
@@ -48,8 +48,8 @@ func TestContainerIsKnownByItsName(t *testing.T) {
 func TestMachineIsDrainedAndBack(t *testing.T) {
 	one, other := member(firstID, "web", 8081), member(otherID, "other", 8083)
 	one.Endpoint.Tags, other.Endpoint.Tags = map[string]string{"machine": "web-1"}, map[string]string{"machine": "web-2"}
-	r := rigOf(t, one, other)
-	r.play(
+	r := newTestAPIWith(t, one, other)
+	r.runSteps(
 		step{"__complete drain --machine ''", 0, "web-1\nweb-2\n"},
 		step{"undrain --machine web-1", cli.ExitNotFound, "no override is for all endpoints with tag.machine=web-1"},
 		step{"drain --machine web-1 --tag machine=web-2", cli.ExitUsage, "--tag machine is given twice"},

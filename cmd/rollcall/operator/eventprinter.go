@@ -14,16 +14,16 @@ import (
 
 // progressEvent is the name of the events that report how many clients have acknowledged a change. They are not changes
 // themselves.
-const progress = "progress"
+const progressEvent = "progress"
 
 // textPrinter prints a human-readable line for each change.
-type plainLines struct {
+type textPrinter struct {
 	out io.Writer
 	now func() time.Time
 }
 
-func (p *plainLines) event(e client.Event) error {
-	if e.Name == progress {
+func (p *textPrinter) event(e client.Event) error {
+	if e.Name == progressEvent {
 		return nil
 	}
 	_, err := fmt.Fprintln(p.out, show.Event(p.now(), e))
@@ -31,7 +31,7 @@ func (p *plainLines) event(e client.Event) error {
 }
 
 // reset prints a line for each current endpoint.
-func (p *plainLines) reset(state map[string]client.Service) error {
+func (p *textPrinter) reset(state map[string]client.Service) error {
 	for _, name := range slices.Sorted(maps.Keys(state)) {
 		for _, h := range state[name].Hosts {
 			if _, err := fmt.Fprintln(p.out, show.Endpoint(p.now(), name, h)); err != nil {
@@ -43,7 +43,7 @@ func (p *plainLines) reset(state map[string]client.Service) error {
 }
 
 // jsonPrinter prints one JSON object per line for each event.
-type jsonLines struct{ out io.Writer }
+type jsonPrinter struct{ out io.Writer }
 
 type jsonLine struct {
 	Event string                    `json:"event"`
@@ -52,10 +52,10 @@ type jsonLine struct {
 	State map[string]client.Service `json:"state,omitzero"` // The services by name. Set only for a reset event.
 }
 
-func (j *jsonLines) event(e client.Event) error {
+func (j *jsonPrinter) event(e client.Event) error {
 	return json.NewEncoder(j.out).Encode(jsonLine{Event: e.Name, ID: e.ID, Data: e.Data})
 }
 
-func (j *jsonLines) reset(state map[string]client.Service) error {
+func (j *jsonPrinter) reset(state map[string]client.Service) error {
 	return json.NewEncoder(j.out).Encode(jsonLine{Event: client.Reset, State: state})
 }

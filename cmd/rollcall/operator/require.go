@@ -18,34 +18,34 @@ import (
 // findService returns the named service. If the service has neither members nor overrides, the error is a
 // cli.NotFoundError that suggests similar names.
 func findService(ctx context.Context, c *client.Client, name string) (client.Answer[client.Service], error) {
-	got, err := c.Service(ctx, name)
+	resp, err := c.Service(ctx, name)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound {
-		return got, err
+		return resp, err
 	}
-	if decided, e := c.Overrides(ctx, name); e != nil || len(decided.Value) > 0 {
-		return got, err
+	if overrides, e := c.Overrides(ctx, name); e != nil || len(overrides.Value) > 0 {
+		return resp, err
 	}
-	there, listErr := c.Services(ctx)
+	services, listErr := c.Services(ctx)
 	if listErr != nil {
-		return got, err
+		return resp, err
 	}
-	return got, cli.NotFound(fmt.Errorf("%w: %s", err, alike("service", name, slices.Collect(maps.Keys(there.Value)))))
+	return resp, cli.NotFound(fmt.Errorf("%w: %s", err, suggestNames("service", name, slices.Collect(maps.Keys(services.Value)))))
 }
 
 // maxListedNames is the largest number of names that one message lists.
-const mostAlike = 5
+const maxListedNames = 5
 
 // suggestNames returns a phrase that lists the names closest in spelling to name. kind is "service" or "endpoint". It
 // sorts names in place.
-func alike(kind, name string, names []string) string {
+func suggestNames(kind, name string, names []string) string {
 	if len(names) == 0 {
 		return "no " + kind + " is known"
 	}
 	slices.SortFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(spelling.Distance(name, a), spelling.Distance(name, b)), cmp.Compare(a, b))
 	})
-	known := "known " + kind + "s are " + cli.Quoted(names[:min(len(names), mostAlike)], ", ")
-	if more := len(names) - mostAlike; more > 0 {
+	known := "known " + kind + "s are " + cli.Quoted(names[:min(len(names), maxListedNames)], ", ")
+	if more := len(names) - maxListedNames; more > 0 {
 		known += fmt.Sprintf(" and %d more", more)
 	}
 	return known
@@ -54,11 +54,11 @@ func alike(kind, name string, names []string) string {
 // requireEndpoint returns an error if host is an address that has neither an endpoint nor an override in the service.
 // The server would accept a mistyped address and store the override for later, while the intended endpoint kept
 // receiving traffic.
-func expected(ctx context.Context, c *client.Client, service, host string) error {
+func requireEndpoint(ctx context.Context, c *client.Client, service, host string) error {
 	if _, err := netip.ParseAddrPort(host); err != nil {
 		return nil // host is a process id, which the server checks itself.
 	}
-	if err := misspelt(ctx, c, service); err != nil {
+	if err := requireService(ctx, c, service); err != nil {
 		return err
 	}
 	_, err := c.Host(ctx, service, host)
@@ -69,22 +69,22 @@ func expected(ctx context.Context, c *client.Client, service, host string) error
 	if err != nil {
 		return nil // The server cannot tell yet, or the service has no endpoints yet.
 	}
-	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s", service, host, nearby(host, known.Value.Hosts)))
+	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s", service, host, suggestEndpoints(host, known.Value.Hosts)))
 }
 
 // suggestEndpoints returns a phrase that lists the endpoint addresses closest in spelling to name.
-func nearby(name string, hosts []client.Host) string {
+func suggestEndpoints(name string, hosts []client.Host) string {
 	var addrs []string
 	for _, h := range hosts {
 		addrs = append(addrs, h.Addr().String())
 	}
 	slices.Sort(addrs)
-	return alike("endpoint", name, slices.Compact(addrs))
+	return suggestNames("endpoint", name, slices.Compact(addrs))
 }
 
 // requireService returns an error if the service has neither members nor overrides. It returns nil if the server cannot
 // tell yet.
-func misspelt(ctx context.Context, c *client.Client, service string) error {
+func requireService(ctx context.Context, c *client.Client, service string) error {
 	_, err := findService(ctx, c, service)
 	if _, unknown := errors.AsType[cli.NotFoundError](err); unknown {
 		return err
@@ -97,7 +97,7 @@ func misspelt(ctx context.Context, c *client.Client, service string) error {
 
 // requireEndpointOrOverride returns an error if the server knows neither an endpoint nor an override under this name,
 // so that there is nothing to revoke.
-func decided(ctx context.Context, c *client.Client, service, host string) error {
+func requireEndpointOrOverride(ctx context.Context, c *client.Client, service, host string) error {
 	_, err := c.Host(ctx, service, host)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		return err

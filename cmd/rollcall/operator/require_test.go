@@ -13,8 +13,8 @@ import (
 )
 
 func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain wbe 10.0.0.9:80", cli.ExitNotFound, `service "wbe" is unknown: it has no members and no overrides: known services are "web", "other"; with --ahead the override waits for it`},
 		step{"weight wbe 10.0.0.9:80 5", cli.ExitNotFound, `known services are "web", "other"; with --ahead`},
 		step{"undrain wbe 10.0.0.9:80", cli.ExitNotFound, `known services are "web", "other"`},
@@ -25,7 +25,7 @@ func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
 	if list := r.overrides(); len(list) > 0 {
 		t.Errorf("in force is %+v", list)
 	}
-	r.play(
+	r.runSteps(
 		step{"exclude new 10.0.0.9:80 --ahead", 0, "no endpoint has this address yet"},
 		step{"drain new 10.0.0.8:80", cli.ExitNotFound, "with --ahead"}, // an override has heard of the service only
 		step{"drain new 10.0.0.8:80 --ahead", 0, "drain by ann"},
@@ -34,22 +34,22 @@ func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
 }
 
 func TestAServiceOfWhichADecisionIsInForceIsNotMisspelt(t *testing.T) {
-	r := newRig(t)
-	r.play(
+	r := newTestAPI(t)
+	r.runSteps(
 		step{"drain new 10.0.0.9:80 --ahead", 0, "no endpoint has this address yet"},
 		step{"overrides new", 0, "10.0.0.9:80"},
 	)
-	r.play(step{"hosts new", 0, ""}, step{"pin new 10.0.0.9:80", 0, "10.0.0.9:80"})
+	r.runSteps(step{"hosts new", 0, ""}, step{"pin new 10.0.0.9:80", 0, "10.0.0.9:80"})
 }
 
 func TestWhatIsMisspeltIsNotAnsweredWithNothing(t *testing.T) {
-	r := newRig(t)
+	r := newTestAPI(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if got := rollcall(ctx, "watch", "wbe"); got.code != cli.ExitNotFound || !strings.Contains(got.err.Error(), `known services are "web", "other"`) {
 		t.Errorf("watched, exit code %d, %v", got.code, got.err)
 	}
-	r.play(
+	r.runSteps(
 		step{"overrides wbe", cli.ExitNotFound, `known services are "web", "other"`},
 		step{"undrain web 10.0.0.99:80", cli.ExitNotFound, `no endpoint of service "web" has the address 10.0.0.99:80: known endpoints are "127.0.0.1:8081", "127.0.0.1:8082"`},
 		step{"weight web 10.0.0.99:80 auto", cli.ExitNotFound, "no endpoint of service \"web\" has the address 10.0.0.99:80"},
@@ -77,10 +77,10 @@ func TestADecisionIsTakenWhileNobodyCanSayWhetherTheServiceIsThere(t *testing.T)
 
 func TestNamesThatAreMostAlikeAreSuggested(t *testing.T) {
 	names := []string{"payments", "users", "basket", "payment-api", "search", "pay", "orders"}
-	if got, want := alike("service", "paymnets", names), `known services are "payments", "basket", "pay", "orders", "payment-api" and 2 more`; got != want {
+	if got, want := suggestNames("service", "paymnets", names), `known services are "payments", "basket", "pay", "orders", "payment-api" and 2 more`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	if got := alike("service", "x", nil); got != "no service is known" {
+	if got := suggestNames("service", "x", nil); got != "no service is known" {
 		t.Error(got)
 	}
 }

@@ -15,24 +15,24 @@ import (
 )
 
 func newServices() *cobra.Command {
-	return newLook(new(remoteFlags), "services", "List the services, with how many endpoints are served", "  rollcall services\n  rollcall services -o json | jq 'keys'",
-		func(ctx context.Context, c *client.Client) (json.RawMessage, drawing, error) {
-			got, err := c.Services(ctx)
-			return got.JSON, func(w io.Writer, now time.Time) error {
-				decided, err := c.Overrides(ctx, "")
+	return newListCommand(new(remoteFlags), "services", "List the services, with how many endpoints are served", "  rollcall services\n  rollcall services -o json | jq 'keys'",
+		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
+			resp, err := c.Services(ctx)
+			return resp.JSON, func(w io.Writer, now time.Time) error {
+				overrides, err := c.Overrides(ctx, "")
 				if err != nil {
 					return err
 				}
-				return show.Services(w, now, got.Value, decided.Value)
+				return show.Services(w, now, resp.Value, overrides.Value)
 			}, err
 		})
 }
 
 func newMembers() *cobra.Command {
-	return newLook(new(remoteFlags), "members", "List the members of the gossip pool, with refused ones and the reason", "  rollcall members",
-		func(ctx context.Context, c *client.Client) (json.RawMessage, drawing, error) {
-			got, err := c.Members(ctx)
-			return got.JSON, func(w io.Writer, now time.Time) error { return show.Members(w, now, got.Value) }, err
+	return newListCommand(new(remoteFlags), "members", "List the members of the gossip pool, with refused ones and the reason", "  rollcall members",
+		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
+			resp, err := c.Members(ctx)
+			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Members(w, now, resp.Value) }, err
 		})
 }
 
@@ -41,10 +41,10 @@ func newClients() *cobra.Command {
 		flags remoteFlags
 		query client.FollowerQuery
 	)
-	c := newLook(&flags, "clients", "List the Envoys of this EDS server, and which are behind", "  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
-		func(ctx context.Context, c *client.Client) (json.RawMessage, drawing, error) {
-			got, err := c.Clients(ctx, query)
-			return got.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, got.Value) }, err
+	c := newListCommand(&flags, "clients", "List the Envoys of this EDS server, and which are behind", "  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
+		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
+			resp, err := c.Clients(ctx, query)
+			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, resp.Value) }, err
 		})
 	flags.addAt(c)
 	c.Flags().StringVar(&query.Node, "node", "", "only Envoys with this node id")
@@ -53,20 +53,20 @@ func newClients() *cobra.Command {
 }
 
 // tableFunc prints a response as a table.
-type drawing = func(w io.Writer, now time.Time) error
+type tableFunc = func(w io.Writer, now time.Time) error
 
 // newListCommand returns a command that takes no arguments and prints what fetch returns, as a table, JSON or YAML.
-func newLook(flags *remoteFlags, use, short, example string, look func(context.Context, *client.Client) (json.RawMessage, drawing, error)) *cobra.Command {
+func newListCommand(flags *remoteFlags, use, short, example string, fetch func(context.Context, *client.Client) (json.RawMessage, tableFunc, error)) *cobra.Command {
 	c := &cobra.Command{
 		Use: use, Short: short, Example: example,
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-			document, draw, err := look(ctx, c)
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+			document, printTable, err := fetch(ctx, c)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, document, draw)
+			return flags.print(out, document, printTable)
 		}),
 	}
 	flags.add(c)
@@ -83,20 +83,20 @@ have acknowledged their latest update about it, and its override.`,
 		Example:           "  rollcall hosts\n  rollcall hosts myservice -o yaml",
 		Args:              cli.NArgs(0, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			if len(args) == 0 {
-				got, err := c.Services(ctx)
+				resp, err := c.Services(ctx)
 				if err != nil {
 					return err
 				}
-				return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, got.Value, true) })
+				return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, resp.Value, true) })
 			}
-			got, err := findService(ctx, c, args[0])
+			resp, err := findService(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			only := map[string]client.Service{args[0]: got.Value}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, only, false) })
+			only := map[string]client.Service{args[0]: resp.Value}
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, only, false) })
 		}),
 	}
 	flags.add(c)
@@ -111,21 +111,21 @@ func newOverrides() *cobra.Command {
 		Example:           "  rollcall overrides\n  rollcall overrides myservice",
 		Args:              cli.NArgs(0, 1),
 		ValidArgsFunction: flags.completeService(),
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			service := ""
 			if len(args) == 1 {
 				service = args[0]
 			}
-			got, err := c.Overrides(ctx, service)
+			resp, err := c.Overrides(ctx, service)
 			if err != nil {
 				return err
 			}
-			if service != "" && len(got.Value) == 0 {
-				if err := misspelt(ctx, c, service); err != nil {
+			if service != "" && len(resp.Value) == 0 {
+				if err := requireService(ctx, c, service); err != nil {
 					return err
 				}
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Overrides(w, now, got.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Overrides(w, now, resp.Value) })
 		}),
 	}
 	flags.add(c)
@@ -144,15 +144,15 @@ func newAudit() *cobra.Command {
 		Example:           "  rollcall audit --since 24h\n  rollcall audit --since 2026-01-02T15:04:05Z --limit 1000 -o json",
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: flags.asks(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 			if limit < 1 {
 				return cli.Usage(fmt.Errorf("--limit is %d: want 1 or more", limit))
 			}
-			got, err := c.Audit(ctx, since, limit)
+			resp, err := c.Audit(ctx, since, limit)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, got.JSON, func(w io.Writer, now time.Time) error { return show.Audit(w, now, got.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Audit(w, now, resp.Value) })
 		}),
 	}
 	flags.add(c)
