@@ -96,7 +96,7 @@ func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 // overrideEndpoints applies the same change to several endpoints of a service, with one combined preview.
 func (d *overrideFlags) overrideEndpoints(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, change client.Change) error {
 	if d.terms.IfMatch != "" {
-		return cli.Usage(fmt.Errorf("--if-match is of one endpoint: name one of %s", strings.Join(names, ", ")))
+		return cli.Usage(fmt.Errorf("--if-match applies to a single endpoint: name one of %s", strings.Join(names, ", ")))
 	}
 	var all []client.Answer[client.HostOverride]
 	_, _, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
@@ -161,7 +161,8 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p addrFi
 	case bySelector != nil:
 		return nil, drainedBySelectorError(p.String(), bySelector)
 	default:
-		return nil, cli.NotFound(fmt.Errorf("no override is for an endpoint at %s: rollcall overrides lists those in force", p))
+		return nil, cli.NotFound(fmt.Errorf("there is no override for an endpoint at %s: rollcall overrides lists the "+
+			"active ones", p))
 	}
 }
 

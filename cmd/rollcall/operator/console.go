@@ -29,15 +29,18 @@ func newConsole() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "console",
-		Short: "Open the console of an EDS server in the browser of this machine",
-		Long: `Opens the page at an address of this machine, and passes on what it asks, with the
-certificate that rollcall join has fetched: no login, and no warning of the browser. The
-address counts for any holder of the whole of it, until the command ends.`,
+		Short: "Open the web console in this machine's browser",
+		Long: `Serves the web console on a loopback address and forwards its requests to an EDS
+server, using the certificate from "rollcall join". You do not have to log in,
+and the browser shows no certificate warning.
+
+The printed URL contains a secret. Anyone on this machine who has the full URL
+can use the console until the command exits.`,
 		Example: "  rollcall console\n  rollcall console --no-browser --listen 127.0.0.1:9000",
 		Args:    cli.NoArgs,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 			if !listen.Addr().IsLoopback() {
-				return cli.Usage(fmt.Errorf("--listen %s can be reached from other machines: want a loopback address", listen))
+				return cli.Usage(fmt.Errorf("--listen %s can be reached from other machines: use a loopback address", listen))
 			}
 			lis, err := net.Listen("tcp", listen.String())
 			if err != nil {
@@ -60,8 +63,8 @@ address counts for any holder of the whole of it, until the command ends.`,
 		}),
 	}
 	flags.add(c)
-	cli.AddrPortVar(c.Flags(), &listen, "listen", listen.String(), "loopback address of the page; port 0 picks a free port")
-	c.Flags().BoolVar(&noBrowser, "no-browser", false, "print the address, and open no browser")
+	cli.AddrPortVar(c.Flags(), &listen, "listen", listen.String(), "loopback address to serve the console on; port 0 picks a free port")
+	c.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")
 	return c
 }
 

@@ -39,9 +39,10 @@ func (d *declareFlags) add(c *cobra.Command) {
 func (d *declareFlags) addWrite(c *cobra.Command) {
 	d.add(c)
 	fs := c.Flags()
-	fs.StringVar(&d.terms.IfMatch, "if-match", "", "refuse unless this is still the ETag of all that you have declared")
-	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change, and change nothing")
-	fs.BoolVar(&d.yes, "yes", false, "do not ask; scripts need it to revoke more than half, or to take the last endpoints of a service out of service")
+	fs.StringVar(&d.terms.IfMatch, "if-match", "", "fail unless the ETag of your declared overrides still has this value")
+	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change without changing anything")
+	fs.BoolVar(&d.yes, "yes", false, "skip the confirmation; required in scripts to revoke more than half of your "+
+		"overrides or to take a service's last endpoints out of service")
 	_ = c.RegisterFlagCompletionFunc("if-match", cobra.NoFileCompletions)
 	d.waitFlags.add(c)
 }
@@ -53,11 +54,13 @@ func newApply() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Make your overrides those of a file",
-		Long: `Creates and changes the overrides that the file has, and revokes those that you have applied
-before and that are no longer in it, all in one transaction. Overrides of others stay. If
-another operator has changed one that the file has, nothing changes, and the exit code is 4:
---force takes it.`,
+		Short: "Apply the overrides in a file",
+		Long: `Creates or updates the overrides in the file, and revokes any that you applied
+earlier and that are no longer in it, all in one transaction. Other operators'
+overrides are left alone.
+
+If another operator has changed an override that is in the file, nothing is
+applied and the exit code is 4. Use --force to overwrite their change.`,
 		Example: `  rollcall apply -f fleet.yaml --dry-run
   rollcall apply -f fleet.yaml --wait`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
@@ -69,7 +72,8 @@ another operator has changed one that the file has, nothing changes, and the exi
 		return flags.apply(ctx, api, c.InOrStdin(), out)
 	})
 	flags.addWrite(c)
-	c.Flags().BoolVar(&force, "force", false, "take the overrides that others have and the file has otherwise")
+	c.Flags().BoolVar(&force, "force", false, "overwrite and take ownership of other operators' overrides that "+
+		"conflict with the file")
 	return c
 }
 
@@ -77,9 +81,10 @@ func newImport() *cobra.Command {
 	flags := declareFlags{others: client.ImportOthers}
 	c := &cobra.Command{
 		Use:   "import -f FILE",
-		Short: "Take over the overrides of others that are in a file",
-		Long: `Overrides that are in force just as the file has them become yours, also those of others, so that
-rollcall apply changes and revokes them from then on. Nothing is served in another way.`,
+		Short: "Take ownership of existing overrides that match a file",
+		Long: `Makes you the owner of every active override that matches the file exactly, even
+if another operator set it. From then on, "rollcall apply" updates and revokes
+these overrides. Traffic is not affected.`,
 		Example: `  rollcall export > fleet.yaml
   rollcall import -f fleet.yaml`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
@@ -99,9 +104,13 @@ func newDiff() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff -f FILE",
 		Short: "Show what rollcall apply would change",
-		Long: `Changes nothing, and viewers may use it. The exit code is 0 if the overrides are those of the file, 5
-if rollcall apply would change something, and 4 if it would be refused, since others have changed
-what the file has.`,
+		Long: `Compares the file with the active overrides. It changes nothing, so the viewer
+role is enough.
+
+Exit codes:
+  0  the overrides match the file
+  4  "rollcall apply" would fail, because of another operator's changes
+  5  "rollcall apply" would change something`,
 		Example: `  rollcall diff -f fleet.yaml
   rollcall diff -f fleet.yaml --owner ci`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
@@ -130,7 +139,7 @@ what the file has.`,
 		return nil
 	})
 	flags.add(c)
-	addOwner(c, &owner, "who would apply the file: name of a certificate or a token, or the --actor (default you)")
+	addOwner(c, &owner, "who would apply the file: a certificate name, a token name or an --actor (default you)")
 	return c
 }
 
@@ -162,7 +171,7 @@ func (d *declareFlags) readFile(ctx context.Context, c *client.Client, stdin io.
 // printWarnings prints the warnings of a plan. It returns an error if the response has no plan.
 func (d *declareFlags) printWarnings(p client.Preview) error {
 	if p.Plan == nil {
-		return errors.New("the answer has no plan: is this an EDS server?")
+		return errors.New("the response has no plan: is this an EDS server?")
 	}
 	for _, text := range p.Plan.Warnings {
 		d.warn("warning: " + client.Printable(text))
@@ -224,7 +233,8 @@ func (d *declareFlags) apply(ctx context.Context, c *client.Client, stdin io.Rea
 }
 
 // errConflict is returned when other operators have set overrides that differ from those in the file.
-var errConflict = cli.ExitError{Code: cli.ExitConflict, Why: errors.New("nothing was changed: others have set overrides of the file to something else: change the file, or take them with apply --force")}
+var errConflict = cli.ExitError{Code: cli.ExitConflict, Why: errors.New("nothing was changed: other operators have " +
+	"set overrides that conflict with the file; update the file, or overwrite them with apply --force")}
 
 // confirmPlan asks for confirmation at a terminal. A script is not asked, but must pass --yes for a dangerous plan.
 func (d *declareFlags) confirmPlan(ctx context.Context, p client.Preview) error {
@@ -239,7 +249,7 @@ func (d *declareFlags) confirmPlan(ctx context.Context, p client.Preview) error 
 		}
 	}
 	if 2*revoked > p.Plan.Owned {
-		message, dangerous = fmt.Sprintf("more than half of what you have applied before would be revoked, %d of %d", revoked, p.Plan.Owned), true
+		message, dangerous = fmt.Sprintf("more than half of the overrides that you applied earlier would be revoked (%d of %d)", revoked, p.Plan.Owned), true
 	}
 	return d.confirm(ctx, cmp.Or(message, "this changes your overrides"), dangerous)
 }
@@ -251,9 +261,12 @@ func newExport() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "export",
-		Short: "Write the overrides in force as a file for rollcall apply",
-		Long: `Writes all overrides in force as YAML, of all operators, or with --owner those that one has
-applied. Overrides for a single process, by its id, are left out: they end with it.`,
+		Short: "Print the active overrides as a file for rollcall apply",
+		Long: `Prints the active overrides of all operators as YAML. With --owner, prints only
+those that one owner has applied.
+
+Overrides that target a process by its id are omitted, because they expire when
+that process exits.`,
 		Example: `  rollcall export > fleet.yaml
   rollcall export --owner ci`,
 		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
@@ -274,7 +287,8 @@ applied. Overrides for a single process, by its id, are left out: they end with 
 		}),
 	}
 	flags.add(c)
-	addOwner(c, &owner, "name of a certificate or a token, or the --actor, whose overrides to write (default everyone's)")
+	addOwner(c, &owner, "export only this owner's overrides: a certificate name, a token name or an --actor (default "+
+		"everyone's)")
 	return c
 }
 
@@ -293,5 +307,5 @@ func (r *remoteFlags) warnOfProcessOverrides(ctx context.Context, c *client.Clie
 	if more := len(omitted) - 5; more > 0 {
 		omitted = append(omitted[:5], fmt.Sprintf("and %d more", more))
 	}
-	r.warn(client.Printable("left out, since a process has a new id at each start: " + strings.Join(omitted, ", ") + ": override IP:PORT instead to have it in the file"))
+	r.warn(client.Printable("omitted, because a process gets a new id each time it starts: " + strings.Join(omitted, ", ") + "; set the override on IP:PORT to include it in the file"))
 }

@@ -26,11 +26,13 @@ type selectorFlags struct {
 
 func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 	fs := c.Flags()
-	fs.StringVar(&s.zone, "zone", "", "zone of the endpoints, in place of SERVICE ENDPOINT")
-	fs.StringVar(&s.region, "region", "", "region of the endpoints, in place of SERVICE ENDPOINT")
-	fs.StringVar(&s.ip, "member-host", "", "IP address of the endpoints, in place of SERVICE ENDPOINT")
-	fs.StringVar(&s.machine, "machine", "", "name of the machine whose agent has registered the endpoints, in place of SERVICE ENDPOINT; short for --tag machine=NAME")
-	fs.StringArrayVar(&s.tags, "tag", nil, "tag of the endpoints as NAME=VALUE, in place of SERVICE ENDPOINT; may be repeated")
+	fs.StringVar(&s.zone, "zone", "", "select the endpoints in this zone, instead of SERVICE ENDPOINT")
+	fs.StringVar(&s.region, "region", "", "select the endpoints in this region, instead of SERVICE ENDPOINT")
+	fs.StringVar(&s.ip, "member-host", "", "select the endpoints at this IP address, instead of SERVICE ENDPOINT")
+	fs.StringVar(&s.machine, "machine", "", "select the endpoints registered by this machine's agent, instead of "+
+		"SERVICE ENDPOINT; short for --tag machine=NAME")
+	fs.StringArrayVar(&s.tags, "tag", nil, "select the endpoints with the tag NAME=VALUE, instead of SERVICE "+
+		"ENDPOINT; may be repeated")
 	for _, name := range []string{"zone", "region", "member-host", "tag"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
@@ -75,7 +77,7 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 			return nil, fmt.Errorf("--tag %s is not possible: use %s %s", tag, flag, value)
 		}
 		if _, twice := selector["tag."+name]; twice {
-			return nil, fmt.Errorf("--tag %s is given twice: endpoints have one value of it", name)
+			return nil, fmt.Errorf("--tag %s is given twice: an endpoint has only one value for each tag", name)
 		}
 		selector["tag."+name] = value
 	}
@@ -83,16 +85,22 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 }
 
 func newDrain() *cobra.Command {
-	c, flags := newStateCommand(client.Drain, "Stop new requests to endpoints; those in flight finish", `Envoys send the endpoint no new requests once they have acknowledged the change, and
-those in flight finish. The endpoint is named by its ip:port, for whatever runs there, or by the
-first characters of its uuid, for that process alone: such a drain ends with it. With --ahead,
-the ip:port may be one that is still unknown.
+	c, flags := newStateCommand(client.Drain, "Stop sending new requests to endpoints", `Stops new requests to an endpoint as soon as the Envoys have acknowledged the
+change. Requests in flight finish normally.
 
-An IP address alone stands for all endpoints there, of whatever service, and those that join
-later. So do --zone, --region, --machine and --tag for all that meet these conditions. The
-command shows first what that leaves of each service. In a script it wants --yes where an
-address has endpoints of several services. rollcall undrain with the same words ends it. An override for one endpoint comes first: rollcall force keeps
-it in service.`,
+Give ENDPOINT as ip:port to drain whatever runs at that address, or as the first
+characters of its uuid to drain only that process. A drain by uuid expires when
+the process exits. With --ahead, you can drain an ip:port that has not
+registered yet.
+
+To drain endpoints across all services, give just an IP address, or use --zone,
+--region, --machine or --tag. This also covers matching endpoints that register
+later. The command first shows how many endpoints each service would keep. In a
+script, pass --yes if an address has endpoints of several services.
+
+To end the drain, run "rollcall undrain" with the same arguments. An override
+for a single endpoint takes precedence, so "rollcall force" keeps that endpoint
+in service.`,
 		`  rollcall drain myservice 127.0.0.1:8081 --for 1h --reason "disk errors"
   rollcall drain 10.0.0.7 --for 2h --reason "new disk"
   rollcall drain myservice 10.0.0.7:8081 --wait --linger 5s && systemctl stop myservice
@@ -156,7 +164,7 @@ func (d *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out
 	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Selected], error) {
 		resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
 		if err == nil && t.DryRun && resp.Preview.Of == 0 && !d.ahead {
-			return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; with --ahead the override waits for one", s))
+			return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
 		}
 		return resp, err
 	})
@@ -174,7 +182,8 @@ func (d *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, o
 	}
 	i := slices.IndexFunc(all.Value, func(o client.Override) bool { return maps.Equal(o.Selector, s) })
 	if i < 0 {
-		return cli.NotFound(fmt.Errorf("no override is for all endpoints with %s: rollcall overrides lists those in force", s))
+		return cli.NotFound(fmt.Errorf("there is no override for all endpoints with %s: rollcall overrides lists the "+
+			"active ones", s))
 	}
 	return d.revoke(ctx, c, out, all.Value[i].ID, s.String())
 }

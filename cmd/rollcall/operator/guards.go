@@ -17,12 +17,16 @@ import (
 
 func newGuards() *cobra.Command {
 	var flags remoteFlags
-	c := newListCommand(&flags, "guards", "List the services whose endpoints are kept in service by a guard", "  rollcall guards\n  rollcall guards release myservice",
+	c := newListCommand(&flags, "guards", "List the services whose guard is keeping endpoints in service", "  rollcall guards\n  rollcall guards release myservice",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Guards(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Guards(w, now, resp.Value) }, err
 		})
-	c.Long = "Lists the services with endpoints that are served although they are silent, by the guard\nof the EDS server that answers: each server has its own."
+	c.Long = `When too many of a service's endpoints stop responding at once, a network fault
+is more likely than many crashes, so the guard keeps them in service for a
+while. This command lists the services whose guard is active.
+
+Each EDS server has its own guards. The list is that of the server you query.`
 	flags.addAt(c)
 	c.AddCommand(newGuardsRelease())
 	return c
@@ -35,10 +39,13 @@ func newGuardsRelease() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "release SERVICE",
-		Short: "Release the guard of a service whose silent endpoints are dead",
-		Long: `Removes the silent endpoints of a service from the Envoys of the EDS server that answers.
-Each EDS server has a guard of its own: release it at each. Where no other endpoint would be
-left, it asks at a terminal; rollcall hosts shows which ones these are.`,
+		Short: "Release a service's guard and remove its unreachable endpoints",
+		Long: `Confirms that the unreachable endpoints of a service are dead, and removes them
+from the Envoys of the EDS server that you query. "rollcall hosts" shows which
+endpoints the guard is keeping.
+
+Each EDS server has its own guard, so release it on each of them. At a terminal,
+the command asks for confirmation if no other endpoint would be left.`,
 		Example:           "  rollcall guards release myservice\n  rollcall guards release myservice --server 10.0.0.5",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
@@ -58,7 +65,7 @@ left, it asks at a terminal; rollcall hosts shows which ones these are.`,
 	flags.add(c)
 	flags.addAt(c)
 	flags.addActor(c.Flags())
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask before the last endpoints of a service are taken out of service")
+	c.Flags().BoolVar(&yes, "yes", false, "skip the confirmation before taking a service's last endpoints out of service")
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 	return c
 }

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // as long as the process
 }
 
-// The ids of the members in a rig.
+// The ids of the members in a testAPI.
 const (
 	firstID  = "1f0c0000-2222-4333-8444-555555555555"
 	secondID = "1f0cffff-2222-4333-8444-555555555555"
@@ -49,7 +49,7 @@ func newTestAPIWith(t *testing.T, members ...*fleet.Member) *testAPI {
 	return r
 }
 
-// overrides are those in force, as the API has them.
+// overrides returns the active overrides from the API.
 func (r *testAPI) overrides() []client.Override {
 	r.Helper()
 	c, err := client.New(client.Options{Servers: []string{r.URL}})
@@ -76,7 +76,7 @@ func member(id, service string, port uint16) *fleet.Member {
 	}
 }
 
-// newRoot is rollcall with the commands of this package alone.
+// newRoot returns the rollcall command with only this package's subcommands.
 func newRoot() *cobra.Command { return cli.Root(Commands()...) }
 
 // result is how a run of rollcall ended.

@@ -34,9 +34,9 @@ func hintFor(err error, sentCert bool) string {
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		if invalid.Reason == x509.Expired {
-			return "put a new certificate into the file of the server's --http-cert, or set the clock of this machine"
+			return "renew the certificate in the server's --http-cert, or correct this machine's clock"
 		}
-		return "clients do not accept the certificate in the file of the server's --http-cert"
+		return "clients do not accept the certificate in the server's --http-cert"
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return "pass --server with a name that is in the certificate"

@@ -20,10 +20,10 @@ func newHistory() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "history [SERVICE [ENDPOINT]]",
-		Short: "List changes of state and their causes, newest first",
-		Long: `Shows when endpoints, services and guards changed their state, and why, as the EDS server
-that answers saw it, over its restarts too. For an endpoint that was removed it also shows
-how long Envoys could still use it.`,
+		Short: "List state changes and their causes, newest first",
+		Long: `Shows when and why endpoints, services and guards changed state, as seen by the
+EDS server that you query. The history survives restarts of that server. For a
+removed endpoint, it also shows how long Envoys could still send requests to it.`,
 		Example:           "  rollcall history --since 1h\n  rollcall history myservice 10.0.0.7:8081",
 		Args:              cli.NArgs(0, 2),
 		ValidArgsFunction: flags.completeEndpoint(1),
@@ -53,7 +53,8 @@ how long Envoys could still use it.`,
 		}),
 	}
 	flags.add(c)
-	c.Flags().StringVar(&query.Since, "since", "", "a time, or an age such as 90m, 24h or 7d (default as long as it is kept)")
+	c.Flags().StringVar(&query.Since, "since", "", "show changes since this time or age, such as 90m, 24h or 7d "+
+		"(default the whole history)")
 	c.Flags().IntVar(&query.Limit, "limit", 100, "maximum number of entries, up to 10000")
 	return c
 }

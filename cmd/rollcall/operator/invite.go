@@ -23,13 +23,15 @@ func newInvite() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "invite",
-		Short: "Print the line with which another machine joins",
-		Long: `The line has a token, which is worth nothing once it was used, or after an hour. What a
-machine may do follows from its role:
-  upstream  runs programs and registers them, runs Envoys, reads
-  envoy     runs Envoys and gRPC programs, reads
-  operator  is a person's: changes what is served
-  eds       runs another EDS server. It gets the key of the fleet's CA`,
+		Short: "Print a command that another machine runs to join the fleet",
+		Long: `Prints a "rollcall join" command with a token. By default, the token can be used
+once and expires after an hour.
+
+The role determines what the machine may do:
+  upstream  run and register applications, run Envoys, read the API
+  envoy     run Envoys and gRPC applications, read the API
+  operator  change what is served; meant for a person's machine
+  eds       run another EDS server; receives the key of the fleet's CA`,
 		Example: `  rollcall invite
   rollcall invite --role operator
   rollcall invite --uses 20 --for 1d
@@ -41,7 +43,8 @@ machine may do follows from its role:
 			}
 			// Without --from there is nothing to confirm, because the server rejects the request.
 			if invite.Role == string(joinclient.EDS) && invite.From != "" && !yes {
-				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA, and can let others in.", true); err != nil {
+				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA and will be "+
+					"able to admit other machines", true); err != nil {
 					return err
 				}
 			}
@@ -63,11 +66,11 @@ machine may do follows from its role:
 	for invite, r := range joinclient.Roles {
 		roles[invite] = string(r)
 	}
-	cli.ChoiceVar(fs, &invite.Role, "role", roles[0], "what the machine is for: "+strings.Join(roles, ", "), roles...)
-	fs.DurationVar(&validFor, "for", 0, "for how long the token counts (default 1h; 10m for an EDS server)")
-	fs.IntVar(&invite.Uses, "uses", 1, "how many machines may use it")
-	fs.StringVar(&invite.From, "from", "", "IP address of the one machine that may use it")
-	fs.BoolVar(&yes, "yes", false, "do not ask before another machine gets the CA's key")
+	cli.ChoiceVar(fs, &invite.Role, "role", roles[0], "role of the machine: "+strings.Join(roles, ", "), roles...)
+	fs.DurationVar(&validFor, "for", 0, "how long the token is valid (default 1h; 10m for an EDS server)")
+	fs.IntVar(&invite.Uses, "uses", 1, "how many machines may use the token")
+	fs.StringVar(&invite.From, "from", "", "IP address of the only machine that may use the token")
+	fs.BoolVar(&yes, "yes", false, "skip the confirmation before giving another machine the CA's key")
 	flags.addActor(fs)
 	return c
 }

@@ -25,12 +25,20 @@ type keysAnswer = client.Answer[client.Keys]
 func newKeys() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keys",
-		Short: "List and rotate the pool's encryption keys while it runs",
-		Long: `Asks every member of the pool through an EDS server. To rotate: add the new key as a
-second line to the --gossip-key-file of each member, which reads it again; use it; remove
-the old one. A key is named by the beginning of its fingerprint, and never sent. Members
-update their files when a key is used or removed. A member that does not answer, or lacks
-the key, stops a rotation, unless it is named with --without: then it is locked out.`,
+		Short: "List and rotate the gossip encryption keys without downtime",
+		Long: `Manages the keys that encrypt gossip, by querying every member through an EDS
+server. Keys are identified by a prefix of their fingerprint, and are never sent
+over the network.
+
+To rotate a key:
+  1. Add the new key as a second line to each member's --gossip-key-file.
+     Members reload that file.
+  2. Run "rollcall keys use" with the new key's fingerprint.
+  3. Run "rollcall keys remove" with the old key's fingerprint.
+
+Members update their key files in steps 2 and 3. A member that does not respond
+or lacks the new key blocks the rotation. To continue anyway, list it in
+--without, which locks it out of the gossip pool.`,
 		Example: `  (umask 077; rollcall keygen gossip >> gossip.key)   # on each machine, the same key
   rollcall keys list
   rollcall keys use 3f2a
@@ -39,18 +47,18 @@ the key, stops a rotation, unless it is named with --without: then it is locked 
 		RunE: cli.Help,
 	}
 	c.AddCommand(
-		newKeysCommand("list", "  rollcall keys list", "Show the keys' fingerprints, and which members have and use each", cli.NoArgs,
+		newKeysCommand("list", "  rollcall keys list", "List the key fingerprints and which members have and use each key", cli.NoArgs,
 			func(ctx context.Context, c *client.Client, _, _ []string) (keysAnswer, error) { return c.Keys(ctx) }),
-		newKeysCommand("use FINGERPRINT", "  rollcall keys use 3f2a", "Make all members encrypt with a key that all have", requireFingerprintArg,
+		newKeysCommand("use FINGERPRINT", "  rollcall keys use 3f2a", "Make all members encrypt with a key that they all have", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.UseKey(ctx, args[0], without...)
 			}),
-		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0", "Make all members forget a key that no member encrypts with", requireFingerprintArg,
+		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0", "Remove a key that is no longer used for encryption from all members", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.RemoveKey(ctx, args[0], without...)
 			}),
 		&cobra.Command{Use: "add", Hidden: true, Example: "  rollcall keys add new.key", Short: "Removed: keys are not sent over the network", DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
-			return cli.Usage(errors.New("keys are no longer sent over the network: add the key as a line to the --gossip-key-file of each member, which reads it again, then run rollcall keys use"))
+			return cli.Usage(errors.New("keys are no longer sent over the network: add the key as a line to the --gossip-key-file of each member, which reloads it, then run rollcall keys use"))
 		}},
 	)
 	return c
@@ -64,7 +72,7 @@ func requireFingerprintArg(c *cobra.Command, args []string) error {
 		return err
 	}
 	if !fingerprintPrefixPattern.MatchString(args[0]) {
-		return cli.Usage(fmt.Errorf("%q is not the beginning of a fingerprint: want one that rollcall keys list shows", args[0]))
+		return cli.Usage(fmt.Errorf("%q is not a fingerprint prefix: use one that rollcall keys list shows", args[0]))
 	}
 	return nil
 }
@@ -96,8 +104,9 @@ func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call 
 	}
 	flags.add(c)
 	if c.Name() != "list" {
-		c.Flags().StringSliceVar(&without, "without", nil, "id of a member that may be locked out, repeated for several; never an EDS server that answers")
-		c.Flags().BoolVar(&yes, "yes", false, "confirm that the members of --without are locked out")
+		c.Flags().StringSliceVar(&without, "without", nil, "id of a member that may be locked out; may be repeated; "+
+			"cannot be an EDS server that responds")
+		c.Flags().BoolVar(&yes, "yes", false, "confirm that the members in --without will be locked out")
 		flags.addActor(c.Flags())
 		_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 	}

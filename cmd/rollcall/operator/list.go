@@ -15,7 +15,7 @@ import (
 )
 
 func newServices() *cobra.Command {
-	return newListCommand(new(remoteFlags), "services", "List the services, with how many endpoints are served", "  rollcall services\n  rollcall services -o json | jq 'keys'",
+	return newListCommand(new(remoteFlags), "services", "List the services and how many of their endpoints are in service", "  rollcall services\n  rollcall services -o json | jq 'keys'",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Services(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error {
@@ -29,7 +29,7 @@ func newServices() *cobra.Command {
 }
 
 func newMembers() *cobra.Command {
-	return newListCommand(new(remoteFlags), "members", "List the members of the gossip pool, with refused ones and the reason", "  rollcall members",
+	return newListCommand(new(remoteFlags), "members", "List the members of the gossip pool, including rejected ones", "  rollcall members",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Members(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Members(w, now, resp.Value) }, err
@@ -41,14 +41,14 @@ func newClients() *cobra.Command {
 		flags remoteFlags
 		query client.FollowerQuery
 	)
-	c := newListCommand(&flags, "clients", "List the Envoys of this EDS server, and which are behind", "  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
+	c := newListCommand(&flags, "clients", "List the Envoys connected to an EDS server and which are behind", "  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Clients(ctx, query)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, resp.Value) }, err
 		})
 	flags.addAt(c)
-	c.Flags().StringVar(&query.Node, "node", "", "only Envoys with this node id")
-	c.Flags().StringVar(&query.Service, "service", "", "only Envoys that ask for this service")
+	c.Flags().StringVar(&query.Node, "node", "", "show only Envoys with this node id")
+	c.Flags().StringVar(&query.Service, "service", "", "show only Envoys that subscribe to this service")
 	return c
 }
 
@@ -78,8 +78,8 @@ func newHosts() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "hosts [SERVICE]",
 		Short: "List the endpoints of a service, or of all services",
-		Long: `Shows for each endpoint its state, whether it is served and if not why, how many Envoys
-have acknowledged their latest update about it, and its override.`,
+		Long: `Shows each endpoint's state, whether it receives traffic (and if not, why), how
+many Envoys have acknowledged its latest change, and any override.`,
 		Example:           "  rollcall hosts\n  rollcall hosts myservice -o yaml",
 		Args:              cli.NArgs(0, 1),
 		ValidArgsFunction: flags.completeService(),
@@ -107,7 +107,7 @@ func newOverrides() *cobra.Command {
 	var flags remoteFlags
 	c := &cobra.Command{
 		Use:               "overrides [SERVICE]",
-		Short:             "List the overrides in force, with operator, end and reason",
+		Short:             "List the active overrides with their operator, expiry and reason",
 		Example:           "  rollcall overrides\n  rollcall overrides myservice",
 		Args:              cli.NArgs(0, 1),
 		ValidArgsFunction: flags.completeService(),
@@ -140,7 +140,7 @@ func newAudit() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:               "audit",
-		Short:             "List all changes of overrides, newest first",
+		Short:             "List all changes to overrides, newest first",
 		Example:           "  rollcall audit --since 24h\n  rollcall audit --since 2026-01-02T15:04:05Z --limit 1000 -o json",
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -156,7 +156,8 @@ func newAudit() *cobra.Command {
 		}),
 	}
 	flags.add(c)
-	c.Flags().StringVar(&since, "since", "", "time in RFC 3339, or how long ago, such as 90m, 24h or 7d (default everything that is kept)")
-	c.Flags().IntVar(&limit, "limit", 100, "maximum of entries")
+	c.Flags().StringVar(&since, "since", "", "show entries since this RFC 3339 time or age, such as 90m, 24h or 7d "+
+		"(default all retained entries)")
+	c.Flags().IntVar(&limit, "limit", 100, "maximum number of entries")
 	return c
 }

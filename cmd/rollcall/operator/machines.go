@@ -20,7 +20,7 @@ func newMachines() *cobra.Command {
 	var flags remoteFlags
 	c := &cobra.Command{
 		Use:     "machines",
-		Short:   "Show which machines have joined, by which invitation and from where",
+		Short:   "List the machines that have joined, with their invitation and address",
 		Example: "  rollcall machines\n  rollcall machines revoke web-1",
 		Args:    cli.NoArgs,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
@@ -41,11 +41,14 @@ func newMachinesRevoke() *cobra.Command {
 	var wait time.Duration
 	c := &cobra.Command{
 		Use:   "revoke MACHINE",
-		Short: "Refuse a machine from now on: its certificate, its connections and the pool's key",
-		Long: `The EDS servers refuse the machine's certificate within two seconds, and end its
-connections. If it had the pool's key, the others get a new one, which takes up to a
-minute; then the old one is removed, and the machine has left the pool. A machine that is
-off meanwhile gets the new key when it is back.`,
+		Short: "Revoke a machine's certificate, connections and gossip key",
+		Long: `Within two seconds, the EDS servers reject the machine's certificate and close
+its connections.
+
+If the machine had the gossip key, the other machines get a new one, which takes
+up to a minute. The old key is then removed, which locks the machine out of the
+gossip pool. A machine that is offline during this time gets the new key when it
+comes back.`,
 		Example: "  rollcall machines revoke web-1",
 		Args:    cli.NArgs(1, 1),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
@@ -54,13 +57,15 @@ off meanwhile gets the new key when it is back.`,
 				return err
 			}
 			if resp.Value.Key != "" {
-				flags.warn(resp.Value.Machine.Name + " is refused from now on. Waiting until the other members have a new key")
+				flags.warn(resp.Value.Machine.Name + " is refused from now on. Waiting until the other members have a " +
+					"new gossip key")
 				if err := rotateGossipKey(ctx, c, resp.Value, wait); err != nil {
 					return err
 				}
 			}
 			if resp.Value.Machine.Role == string(joinclient.EDS) {
-				flags.warn(resp.Value.Machine.Name + " had the key of the fleet's CA, with which its thief can let machines in: docs/security.md#machines-that-join has how to begin with another one")
+				flags.warn(resp.Value.Machine.Name + " had the key of the fleet's CA, so whoever controls it can admit " +
+					"other machines: see docs/security.md#machines-that-join for how to replace the CA")
 			}
 			return flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
 				_, err := fmt.Fprintf(w, "%s is revoked\n", resp.Value.Machine.Name)
@@ -70,7 +75,7 @@ off meanwhile gets the new key when it is back.`,
 	}
 	flags.add(c)
 	flags.addActor(c.Flags())
-	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait until all members have a new key")
+	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for all members to get the new gossip key")
 	return c
 }
 
@@ -103,7 +108,9 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 					missing[i] += " at " + m.Gossip.Addr().String()
 				}
 			}
-			return fmt.Errorf("these members have no new key yet, so %s can still serve: %s. Run rollcall join on their machines, then this again; or rollcall keys use %s --without them, then rollcall keys remove the others",
+			return fmt.Errorf("these members have no new key yet, so %s can still serve: %s. Run rollcall join on "+
+				"their machines and repeat this command, or lock them out with rollcall keys use %s --without and "+
+				"then remove the old keys with rollcall keys remove",
 				r.Machine.Name, strings.Join(missing, ", "), key)
 		}
 		select {

@@ -39,7 +39,7 @@ type overrideFlags struct {
 }
 
 func (d *overrideFlags) add(c *cobra.Command, hasDuration bool) {
-	d.addWrite(c, hasDuration, "do not ask before the last endpoints of a service are taken out of service; scripts need it for that")
+	d.addWrite(c, hasDuration, "skip the confirmation; required in scripts to take a service's last endpoints out of service")
 	d.waitFlags.add(c)
 }
 
@@ -52,11 +52,13 @@ func (d *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage st
 	d.replaceVerb = "revokes"
 	if hasDuration {
 		d.replaceVerb = "replaces"
-		fs.StringVar(&d.terms.For, "for", "", "duration, such as 90m, 12h or 7d, or forever (default forever, or the end of the override that is changed)")
+		fs.StringVar(&d.terms.For, "for", "", "how long the override lasts, such as 90m, 12h, 7d or forever (default "+
+			"forever, or the expiry of the override being changed)")
 	}
-	fs.StringVar(&d.terms.Reason, "reason", "", "reason, for other operators and the audit")
-	fs.StringVar(&d.terms.IfMatch, "if-match", "", "refuse unless this is still the ETag; auto: refuse if an override exists for the endpoint, or with a list for the service")
-	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change, and change nothing")
+	fs.StringVar(&d.terms.Reason, "reason", "", "reason for the change, shown to other operators and in the audit log")
+	fs.StringVar(&d.terms.IfMatch, "if-match", "", "fail unless the ETag still has this value; auto fails if the "+
+		"endpoint (or, for a list, the service) already has an override")
+	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change without changing anything")
 	fs.BoolVar(&d.yes, "yes", false, yesUsage)
 	for _, name := range []string{"for", "reason", "if-match", "actor"} {
 		if fs.Lookup(name) != nil {
@@ -66,7 +68,7 @@ func (d *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage st
 }
 
 func (d *overrideFlags) addAhead(c *cobra.Command) {
-	c.Flags().BoolVar(&d.ahead, "ahead", false, "also for a service or an ip:port that is still unknown")
+	c.Flags().BoolVar(&d.ahead, "ahead", false, "accept a service or ip:port that has not registered yet")
 }
 
 // requestTerms returns the terms of the write, with --if-match quoted as the If-Match header requires.
@@ -79,15 +81,18 @@ func (d *overrideFlags) requestTerms() client.Terms {
 }
 
 func newExclude() *cobra.Command {
-	c, _ := newStateCommand(client.Exclude, "Keep an endpoint out of service", `The endpoint is not served until the override is revoked or expires. That of an ip:port outlives
-a restart; one for a process, by its uuid, ends with that.`,
+	c, _ := newStateCommand(client.Exclude, "Keep an endpoint out of service", `Keeps the endpoint out of service until the override is revoked or expires.
+
+An override for an ip:port still applies after the process restarts. An override
+for a uuid expires when that process exits.`,
 		`  rollcall exclude myservice 10.0.0.7:8081 --reason "wrong build"
   rollcall exclude myservice 1f0c --for 7d`)
 	return c
 }
 
 func newForce() *cobra.Command {
-	c, _ := newStateCommand(client.Force, "Serve an endpoint regardless of gossip and probes", `The endpoint is served even if gossip, its probes, a guard or damping would remove it.`,
+	c, _ := newStateCommand(client.Force, "Keep an endpoint in service regardless of its health", `Sends traffic to the endpoint even if gossip, its health checks, a guard or flap
+damping would remove it.`,
 		`  rollcall force myservice 10.0.0.7:8081 --for 10m --reason "its health check lies"`)
 	return c
 }
@@ -113,11 +118,13 @@ func newWeight() *cobra.Command {
 	var flags overrideFlags
 	c := &cobra.Command{
 		Use:   "weight SERVICE ENDPOINT N|auto",
-		Short: "Change the share of requests of an endpoint",
-		Long: `Sets the load balancing weight, 1 to 65535, in place of the endpoint's own. With auto
-the endpoint's own weight applies again. Weights are relative to those of the other
-endpoints, which rollcall hosts shows. The default is 1: among endpoints of weight 1,
-one of weight 5 gets five times the requests of another.`,
+		Short: "Change an endpoint's share of requests",
+		Long: `Overrides the endpoint's load balancing weight with a value from 1 to 65535. Use
+"auto" to restore the weight that the endpoint registered with.
+
+Weights are relative, and the default is 1. For example, an endpoint of weight 5
+gets five times as many requests as an endpoint of weight 1. "rollcall hosts"
+shows the current weights.`,
 		Example: `  rollcall weight myservice 127.0.0.1:8082 5 --for 30m
   rollcall weight myservice 1f0c auto`,
 		Args:              cli.NArgs(3, 3),
@@ -163,7 +170,7 @@ func (d *overrideFlags) overrideEndpoint(ctx context.Context, c *client.Client, 
 	if !d.ahead {
 		if err := requireEndpoint(ctx, c, service, name); err != nil {
 			if _, unknown := errors.AsType[cli.NotFoundError](err); unknown && !d.revoking {
-				err = fmt.Errorf("%w; with --ahead the override waits for it", err)
+				err = fmt.Errorf("%w; use --ahead to set the override in advance", err)
 			}
 			return err
 		}

@@ -18,10 +18,13 @@ import (
 
 func newPin() *cobra.Command {
 	return newManualListCommand("pin", "Serve exactly these endpoints, regardless of gossip",
-		`Serves a list in place of the registered endpoints. Endpoints of the service keep their
-weight and tags; any other ip:port gets weight 1, and a warning. A list that exists is replaced
-and keeps its end and its reason unless --for and --reason give others. Refused if
-another operator changes an override of the service meanwhile.`,
+		`Sends the service's traffic to the listed endpoints instead of the registered
+ones. Endpoints that the service already has keep their weight and tags. Any
+other ip:port gets weight 1, with a warning.
+
+An existing list is replaced, but keeps its expiry and reason unless you pass
+--for or --reason. The command fails if another operator changes one of the
+service's overrides at the same time.`,
 		`  rollcall pin myservice 127.0.0.1:8082 --for 30m
   rollcall pin myservice 10.0.0.7:8081 10.0.0.8:8081 --for 2h --reason "bad deploy"
   rollcall pin myservice 1f0c 77ab --probe`, (*overrideFlags).pin)
@@ -29,9 +32,11 @@ another operator changes an override of the service meanwhile.`,
 
 func newMerge() *cobra.Command {
 	return newManualListCommand("merge", "Serve these endpoints in addition to the self-registered ones",
-		`Adds endpoints that do not register themselves, such as machines without rollcall. They are
-named by ip:port, and the service need not exist yet. Refused if the service has a
-list already: rollcall unpin removes it.`,
+		`Adds endpoints that do not register themselves, such as those on machines
+without rollcall. Give each as ip:port. The service does not have to exist yet.
+
+The command fails if the service already has a manual list. Remove that list
+with "rollcall unpin" first.`,
 		`  rollcall merge myservice 127.0.0.1:9000
   rollcall merge myservice 10.0.0.9:8081 --probe
   rollcall merge legacy 10.0.0.9:80 10.0.0.10:80 --reason "not migrated yet"`, (*overrideFlags).merge)
@@ -160,7 +165,8 @@ func newUnpin() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "unpin SERVICE",
 		Short: "Revoke the manual list of a service",
-		Long:  `Revokes the list of a service, pinned or merged. Overrides of single endpoints stay.`,
+		Long: `Revokes the list that "rollcall pin" or "rollcall merge" set for a service.
+Overrides of individual endpoints are not affected.`,
 		Example: `  rollcall unpin myservice
   rollcall unpin myservice --reason "deploy rolled back"`,
 		Args:              cli.NArgs(1, 1),

@@ -14,8 +14,8 @@ func newPing() *cobra.Command {
 	var flags remoteFlags
 	c := &cobra.Command{
 		Use:     "ping",
-		Short:   "Check that an EDS server answers, for health checks",
-		Long:    "Prints nothing and ends with code 0 if an EDS server answers, and with code 1 if none does.",
+		Short:   "Check that an EDS server responds, for use in health checks",
+		Long:    "Prints nothing and exits with code 0 if an EDS server responds.\nExits with code 1 if none does.",
 		Example: "  rollcall ping\n  rollcall ping --server 10.0.0.5",
 		Args:    cli.NoArgs,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, _ io.Writer, _ []string) error {

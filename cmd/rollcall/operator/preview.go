@@ -85,7 +85,7 @@ func describeRisk(p client.Preview) (message string, dangerous bool) {
 	var depleted []string
 	for _, c := range append([]client.Preview{p}, p.Changes...) {
 		if c.Split != nil && c.Split.Dropped > 0 {
-			return fmt.Sprintf("%v%% of the requests of service %q would fail, since a group has no endpoint in service", c.Split.Dropped, c.Service), true
+			return fmt.Sprintf("%v%% of the requests of service %q would fail, because a group has no endpoint in service", c.Split.Dropped, c.Service), true
 		}
 	}
 	for _, c := range p.Changes {

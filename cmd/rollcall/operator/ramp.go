@@ -18,9 +18,9 @@ import (
 func newRamp() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ramp",
-		Short: "Pause a ramp, take its next step at once, or take it back",
-		Long: `Changes the course of a ramp that rollcall split --ramp has made, at all EDS servers. The
-steps that follow are counted from then on.`,
+		Short: "Pause, advance or roll back a gradual rollout",
+		Long: `Controls a ramp that was started with "rollcall split --ramp", on all EDS
+servers. The remaining steps are timed from the moment of the change.`,
 		Example: `  rollcall ramp pause payments --reason "errors in the log"
   rollcall ramp go payments
   rollcall ramp back payments`,
@@ -28,9 +28,9 @@ steps that follow are counted from then on.`,
 		RunE: cli.Help,
 	}
 	c.AddCommand(
-		newRampAction("pause", "Keep the group at its share until rollcall ramp go"),
-		newRampAction("go", "Take the next step now, and continue from there"),
-		newRampAction("back", "Take all requests from the group, for good"),
+		newRampAction("pause", "Hold the group at its current share until rollcall ramp go"),
+		newRampAction("go", "Advance to the next step now and continue from there"),
+		newRampAction("back", "Roll back the ramp permanently, so that the group gets no requests"),
 	)
 	return c
 }
@@ -58,7 +58,7 @@ func newRampAction(action, short string) *cobra.Command {
 	}
 	flags.add(c)
 	flags.addActor(c.Flags())
-	c.Flags().StringVar(&reason, "reason", "", "reason, for other operators and the audit")
+	c.Flags().StringVar(&reason, "reason", "", "reason for the change, shown to other operators and in the audit log")
 	_ = c.RegisterFlagCompletionFunc("reason", cobra.NoFileCompletions)
 	return c
 }
@@ -68,7 +68,7 @@ func newRampAction(action, short string) *cobra.Command {
 func parseRamp(args, steps []string) (client.Split, error) {
 	tag, value, ok := strings.Cut(args[0], "=")
 	if len(args) != 1 || !ok || tag == "" {
-		return client.Split{}, fmt.Errorf("--ramp is for one group without a share, such as version=2: got %q", strings.Join(args, " "))
+		return client.Split{}, fmt.Errorf("--ramp takes one group without a share, such as version=2: got %q", strings.Join(args, " "))
 	}
 	s := client.Split{Tag: tag, Shares: make(map[string]float64)}
 	for _, text := range steps {

@@ -52,12 +52,14 @@ var outputFormats = []string{"table", "json", "yaml"}
 
 func (r *remoteFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.StringSliceVar(&r.servers, "server", []string{client.DefaultServer}, "HTTP APIs of EDS servers, as host[:port] or URL, tried in order, comma-separated or repeated; default port 8080; https:// with --ca, --cert or a token for another machine")
+	fs.StringSliceVar(&r.servers, "server", []string{client.DefaultServer}, "EDS servers to try in order, as "+
+		"host[:port] or URL, comma-separated or repeated; the default port is 8080; HTTPS is used with "+
+		"--ca, --cert, or a token for a remote server")
 	cli.FileVar(fs, &r.tokenFile, "token-file", "file with the bearer token (rollcall keygen token)", cli.Secret)
 	cli.FileVar(fs, &r.certs.PeerCA, "ca", "PEM certificates of the servers' CAs (default the system's CAs)", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Cert, "cert", "PEM client certificate", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Key, "key", "PEM key of --cert", cli.Secret)
-	usage, formats := "output format: table, json or yaml; json is the answer of the API", outputFormats
+	usage, formats := "output format: table, json or yaml; json is the API's response", outputFormats
 	if r.streaming {
 		usage, formats = "output format: table, or json with one object per line", []string{"table", "json"}
 	}
@@ -68,7 +70,7 @@ func (r *remoteFlags) add(c *cobra.Command) {
 
 // addActor adds --actor, for commands that change something.
 func (r *remoteFlags) addActor(fs *pflag.FlagSet) {
-	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "name of the operator, for others and the audit")
+	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "your name, shown to other operators and in the audit log")
 	r.hasActorFlag = true
 }
 
@@ -87,7 +89,8 @@ func (r *remoteFlags) actorName() string {
 
 // addAt adds --at, for commands whose result differs between EDS servers.
 func (r *remoteFlags) addAt(c *cobra.Command) {
-	c.Flags().StringVar(&r.at, "at", "", "id of another EDS server of the pool that answers through --server (rollcall status -o json lists them)")
+	c.Flags().StringVar(&r.at, "at", "", "query the EDS server with this id, through --server (rollcall status -o "+
+		"json lists the ids)")
 	_ = c.RegisterFlagCompletionFunc("at", cobra.NoFileCompletions)
 }
 
@@ -132,7 +135,7 @@ func readToken(path string) (string, error) {
 	}
 	token, err := textfile.Line(b)
 	if err == nil && strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		err = errors.New("it has a space, or a letter that no token has")
+		err = errors.New("it contains a space or an invalid character")
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s does not contain exactly one token, the output of rollcall keygen token: %w", path, err)
@@ -146,14 +149,14 @@ func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w 
 	case "json":
 		b, err := json.MarshalIndent(document, "", "  ")
 		if err != nil {
-			return fmt.Errorf("read the answer: %w", err)
+			return fmt.Errorf("read the response: %w", err)
 		}
 		_, err = fmt.Fprintf(w, "%s\n", b)
 		return err
 	case "yaml":
 		b, err := yamlfile.FromJSON(document)
 		if err != nil {
-			return fmt.Errorf("read the answer: %w", err)
+			return fmt.Errorf("read the response: %w", err)
 		}
 		_, err = w.Write(b)
 		return err

@@ -21,22 +21,25 @@ import (
 )
 
 func newRoutes() *cobra.Command {
-	c := newListCommand(new(remoteFlags), "routes", "List which service answers which host and path, by whose claim", "  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
+	c := newListCommand(new(remoteFlags), "routes", "List which service handles each host and path", "  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Routes(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Routes(w, now, resp.Value) }, err
 		})
-	c.Long = `Lists the routes that Envoys with --dynamic have, and the claims of services that are not
-followed, since another service has the host or the path. rollcall route changes them.`
+	c.Long = `Lists the routes that Envoys with --dynamic receive, and who set each one. It
+also lists the routes that services have claimed but did not get, for example
+because another service has the host or path.
+
+Use "rollcall route" to change the routes.`
 	return c
 }
 
 func newRoute() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "route",
-		Short: "Set which services answer a host or a path, whatever members claim",
-		Long: `Operators' routes come before what services claim for themselves. rollcall routes lists
-all of them.`,
+		Short: "Override which services handle a host or path",
+		Long: `Routes set by an operator take precedence over the routes that services claim
+for themselves. "rollcall routes" lists both kinds.`,
 		Example: `  rollcall route set shop.example.org/api shop --reason "new owner"
   rollcall route rm shop.example.org/api --wait`,
 		Args: cli.NoArgs,
@@ -46,17 +49,20 @@ all of them.`,
 	return c
 }
 
-const routeYesUsage = "do not ask before a route is left without a service"
+const routeYesUsage = "skip the confirmation before leaving a route without a service"
 
 func newRouteSet() *cobra.Command {
 	var flags overrideFlags
 	c := &cobra.Command{
 		Use:   "set HOST[/PREFIX] SERVICE | HOST[/PREFIX] SERVICE=WEIGHT...",
-		Short: "Have one service answer a host or a path, or several by their weights",
-		Long: `Requests for the host whose path is the prefix, or below it, go to the service; the longest
-prefix counts. With weights, several services share them: a=95 b=5 sends 5 % to b. A route
-that an operator has set before is replaced, and keeps its end and its reason unless --for
-and --reason give others. Refused if another operator changes the route meanwhile.`,
+		Short: "Route a host or path to one service, or to several by weight",
+		Long: `Sends requests for the host to the service if their path is the prefix or lies
+below it. The longest matching prefix wins. With weights, several services share
+the requests: a=95 b=5 sends 5% to b.
+
+A route that an operator set earlier is replaced, but keeps its expiry and
+reason unless you pass --for or --reason. The command fails if another operator
+changes the route at the same time.`,
 		Example: `  rollcall route set shop.example.org shop
   rollcall route set shop.example.org/api shop=95 shop-next=5 --for 1h --reason canary`,
 		Args:              cli.NArgs(2, -1),
@@ -139,7 +145,7 @@ func (d *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client
 	}
 	err := requireService(ctx, c, service)
 	if _, unknown := errors.AsType[cli.NotFoundError](err); unknown {
-		return fmt.Errorf("%w; with --ahead the override waits for it", err)
+		return fmt.Errorf("%w; use --ahead to set the override in advance", err)
 	}
 	return err
 }
@@ -180,7 +186,7 @@ func newRouteRemove() *cobra.Command {
 	var flags overrideFlags
 	c := &cobra.Command{
 		Use:               "rm HOST[/PREFIX]",
-		Short:             "Revoke an operators' route, so that the claims of services count again",
+		Short:             "Revoke an operator's route, so that services' own claims apply again",
 		Example:           "  rollcall route rm shop.example.org/api",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeRoute(true),

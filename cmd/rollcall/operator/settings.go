@@ -27,42 +27,53 @@ func settingCommands() []*cobra.Command {
 }
 
 func newProtocol() *cobra.Command {
-	return newSetting("protocol", []string{"h2", "http1", auto}, "Set the protocol that Envoys speak to a service",
-		`Has Envoys with --dynamic speak HTTP/2 without TLS (h2) or HTTP/1.1 to all endpoints of a
-service, whatever its members say. With auto, what the members say counts again.`,
+	return newSetting("protocol", []string{"h2", "http1", auto}, "Set the protocol that Envoys use for a service",
+		`Makes Envoys with --dynamic use HTTP/2 without TLS (h2) or HTTP/1.1 (http1) for
+all endpoints of a service, whichever protocol the endpoints registered with.
+Use "auto" to go back to the registered protocol.`,
 		"  rollcall protocol payments h2\n  rollcall protocol payments auto")
 }
 
 func newPolicy() *cobra.Command {
-	return newSetting("lb_policy", []string{"round_robin", "least_request", "random", "ring_hash", "maglev", auto}, "Set how Envoys choose among the endpoints of a service",
-		`Sets the load balancing policy that Envoys with --dynamic use for a service. With auto, it
-is the default again.`,
+	return newSetting("lb_policy", []string{"round_robin", "least_request", "random", "ring_hash", "maglev", auto}, "Set the load balancing policy of a service",
+		`Sets the load balancing policy that Envoys with --dynamic use for a service. Use
+"auto" to go back to the default.`,
 		"  rollcall lb-policy payments least_request --for 1h")
 }
 
 func newNear() *cobra.Command {
-	return newSetting("near", []string{"zone", "region", "off", auto}, "Set which endpoints of a service its clients prefer",
-		`Has clients that say where they run prefer the endpoints of their zone and then of their
-region (zone), those of their region (region), or none (off). With auto, --near of the EDS
-servers counts again.`,
+	return newSetting("near", []string{"zone", "region", "off", auto}, "Make clients prefer a service's endpoints in their own zone or region",
+		`Sets which endpoints of a service are preferred by clients that report their
+location:
+  zone    those in the client's zone, then those in its region
+  region  those in the client's region
+  off     no preference
+  auto    use the --near setting of the EDS servers`,
 		"  rollcall near payments zone\n  rollcall near payments off --for 1h --reason \"zone a is slow\"")
 }
 
 func newWarmup() *cobra.Command {
-	return newSetting("warmup", []string{"DURATION", auto}, "Have new endpoints of a service come to their share of requests step by step",
-		`An endpoint whose process started less than this duration ago begins with a tenth of its
-weight, and comes to all of it in five steps. Where most endpoints of a service are new, all
-have their weight at once. With auto, every new endpoint has.`,
+	return newSetting("warmup", []string{"DURATION", auto}, "Increase traffic to a service's new endpoints gradually",
+		`An endpoint whose process started less than DURATION ago begins with 10% of its
+weight, and reaches its full weight in five steps. If most of the service's
+endpoints are new, they all get their full weight immediately.
+
+Use "auto" to turn warm-up off.`,
 		"  rollcall warmup payments 60s\n  rollcall warmup payments auto")
 }
 
 func newAperture() *cobra.Command {
-	return newSetting("aperture", []string{"ENDPOINTS", "off", auto}, "Have each client use a part of a very large service",
-		`Each Envoy and gRPC program has a part of the service, of so many endpoints, so that a change
-concerns few of them and costs these less. Where clients are few their parts are larger, until
-each endpoint has 20 of them. With off, each client has all endpoints; with auto, --aperture of
-the EDS servers counts again. Clusters with health checks of Envoy's own need
-ignore_health_on_host_removal, or they keep endpoints that have left their part.`,
+	return newSetting("aperture", []string{"ENDPOINTS", "off", auto}, "Give each client only a subset of a very large service",
+		`Gives each Envoy and gRPC application a subset of ENDPOINTS endpoints instead of
+the whole service. A change then affects fewer clients and costs each of them
+less. If there are few clients, the subsets grow until each endpoint has 20
+clients.
+
+Use "off" to give every client all endpoints, or "auto" to use the --aperture
+setting of the EDS servers.
+
+If a cluster uses Envoy's own health checks, set ignore_health_on_host_removal
+on it. Otherwise Envoy keeps endpoints that have left its subset.`,
 		"  rollcall aperture payments 1000\n  rollcall aperture payments auto")
 }
 
@@ -100,7 +111,7 @@ func newSetting(field string, values []string, short, long, example string) *cob
 			return flags.changeSetting(ctx, c, out, args[0], change)
 		}),
 	}
-	flags.addWrite(c, true, "do not ask at a terminal before the change")
+	flags.addWrite(c, true, "skip the confirmation at a terminal")
 	flags.waitFlags.add(c)
 	flags.addAhead(c)
 	return c

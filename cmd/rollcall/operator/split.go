@@ -29,15 +29,19 @@ func newSplit() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "split SERVICE TAG=VALUE:SHARE... [rest:[SHARE]] | split SERVICE TAG=VALUE --ramp STEPS | split SERVICE auto",
-		Short: "Give endpoints with a tag a share of a service's requests, however many they are",
-		Long: `Shares the requests of a service among groups of its endpoints, by the value of one tag.
-The weights follow who joins and leaves. The shares add up to 100 %, or rest: gives what
-remains to all other endpoints. Endpoints in no group, or in one of 0 %, get no requests.
-While a group has no endpoint in service, its requests fail, unless --overflow gives them
-to the others. With auto, endpoints share by their own weights again.
+		Short: "Split a service's requests between groups of endpoints by tag",
+		Long: `Divides a service's requests between groups of endpoints, by the value of one
+tag. Each group keeps its share as endpoints join and leave.
 
-With --ramp one group comes to its share step by step: 5%/10m,25%/30m,100% gives it 5 %
-for 10 minutes, 25 % for 30 minutes, and then all. rollcall ramp pauses it or takes it back.`,
+The shares must add up to 100%, unless you add "rest:", which gives the
+remainder to all other endpoints. Endpoints that are in no group, or in a group
+with 0%, get no requests. While a group has no endpoint in service, its share of
+the requests fails, unless --overflow sends them to the other groups. Use "auto"
+to remove the split.
+
+With --ramp, one group's share changes in steps. For example,
+5%/10m,25%/30m,100% gives it 5% for 10 minutes, 25% for 30 minutes, and then all
+requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 		Example: `  rollcall split payments version=2:5% version=1:95% --for 1h --reason canary
   rollcall split payments version=2:5% rest:
   rollcall split payments version=2 --ramp 5%/10m,25%/30m,100%
@@ -73,10 +77,15 @@ for 10 minutes, 25 % for 30 minutes, and then all. rollcall ramp pauses it or ta
 	}
 	flags.add(c, true)
 	flags.addAhead(c)
-	c.Flags().BoolVar(&overflow, "overflow", false, "while a group has no endpoint in service, its share goes to the others")
-	c.Flags().StringSliceVar(&ramp, "ramp", nil, "steps by which one group comes to its share, as SHARE/DURATION, the last without a duration")
-	c.Flags().StringSliceVar(&abortOn, "abort-on", []string{"guard", "endpoint", "nack", "errors"}, "what takes the ramp back to 0 %: guard (it keeps endpoints of the service), endpoint (one of the group is dead or failing), nack (an Envoy refuses an update), errors (see --max-errors), or none")
-	c.Flags().Float64Var(&maxErrors, "max-errors", 5, "percent of the group's requests that may fail, if twice as many as of the rest do")
+	c.Flags().BoolVar(&overflow, "overflow", false, "send a group's share to the other groups while it has no "+
+		"endpoint in service")
+	c.Flags().StringSliceVar(&ramp, "ramp", nil, "change one group's share in steps, each given as SHARE/DURATION; "+
+		"the last step has no duration")
+	c.Flags().StringSliceVar(&abortOn, "abort-on", []string{"guard", "endpoint", "nack", "errors"}, "conditions that roll the ramp back "+
+		"to 0%: guard (the service's guard is active), endpoint (an endpoint of the group is dead or "+
+		"failing), nack (an Envoy rejects an update), errors (see --max-errors), or none")
+	c.Flags().Float64Var(&maxErrors, "max-errors", 5, "roll back when more than this percentage of the group's "+
+		"requests fail, and that is at least twice the error rate of the other endpoints")
 	_ = c.RegisterFlagCompletionFunc("ramp", cobra.NoFileCompletions)
 	_ = c.RegisterFlagCompletionFunc("max-errors", cobra.NoFileCompletions)
 	_ = c.RegisterFlagCompletionFunc("abort-on", cobra.FixedCompletions([]string{"guard", "endpoint", "nack", "errors", "none"}, cobra.ShellCompDirectiveNoFileComp))
@@ -109,7 +118,7 @@ func parseSplit(args []string) (client.Split, error) {
 			_, twice := s.Shares[value]
 			switch {
 			case !ok || tag == "":
-				return s, fmt.Errorf("%q is no group: want TAG=VALUE:SHARE such as version=2:5%%", arg)
+				return s, fmt.Errorf("%q is not a group: want TAG=VALUE:SHARE such as version=2:5%%", arg)
 			case s.Tag != "" && s.Tag != tag:
 				return s, fmt.Errorf("groups have the tags %q and %q: want one tag", s.Tag, tag)
 			case twice:
@@ -170,7 +179,7 @@ func (d *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out i
 	if !applied {
 		return nil
 	}
-	return d.printDone(out, service+": endpoints share the requests by their own weights again")
+	return d.printDone(out, service+": split removed; endpoints share the requests by their own weights again")
 }
 
 // findSplitOverride returns the service's split override, or nil if there is none.

@@ -68,7 +68,7 @@ func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) e
 	case b.Len() > maxStateBytes:
 		return yamlfile.Wrong(n, "the file is longer than %d bytes as JSON", maxStateBytes)
 	case depth > maxDepth:
-		return yamlfile.Wrong(n, "more than %d values are in each other", maxDepth)
+		return yamlfile.Wrong(n, "values are nested more than %d levels deep", maxDepth)
 	case n.Kind == yaml.ScalarNode:
 		b.Write(scalarJSON(n, isStringField(parent, name)))
 		return nil

@@ -17,11 +17,16 @@ func newStatus() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether all is well, and what to do if not",
-		Long: `Shows what is wrong in the whole pool, whichever EDS server answers: first what is behind it
-(a zone, a machine, a version, an operator's change), then services, endpoints, Envoys and EDS
-servers, each with the command to look, and then the one that helps. With --at it shows what
-one EDS server sees. The exit code is 0 if all is well, 5 if there is a problem, and 1 if no
-EDS server answers.`,
+		Long: `Shows the problems of the whole fleet, whichever EDS server you query. Root
+causes come first (a zone, a machine, a version or an operator's change),
+followed by services, endpoints, Envoys and EDS servers. Each problem comes with
+a command to investigate it and, where possible, a command to fix it. Use --at
+to see the view of a single EDS server.
+
+Exit codes:
+  0  all is well
+  1  no EDS server responded
+  5  there is a problem`,
 		Example:           "  rollcall status\n  rollcall status -o json | jq .problems",
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -46,9 +51,10 @@ func newWhy() *cobra.Command {
 	var flags remoteFlags
 	c := &cobra.Command{
 		Use:   "why SERVICE ENDPOINT",
-		Short: "Show why an endpoint is served, or is not",
-		Long: `Shows what the probes, gossip and the Envoys say of an endpoint, and the rules and
-overrides that led to the result, in the order in which they counted.`,
+		Short: "Explain why an endpoint does or does not receive traffic",
+		Long: `Shows what health checks, gossip and the Envoys report about an endpoint,
+followed by the rules and overrides that led to the result, in the order in
+which they were applied.`,
 		Example:           "  rollcall why myservice 127.0.0.1:8081",
 		Args:              cli.NArgs(2, 2),
 		ValidArgsFunction: flags.completeEndpoint(1),

@@ -19,10 +19,13 @@ func newUndrain() *cobra.Command {
 		Use:     "undrain SERVICE ENDPOINT | undrain IP | undrain --zone ZONE",
 		Aliases: []string{"include"},
 		Short:   "Revoke a drain, an exclude or a force",
-		Long: `Revokes the drain, exclude or force of the endpoint, whether it was made for its uuid
-or for its ip:port. An overridden weight and tags stay: rollcall undo revokes everything.
-An IP address alone stands for all endpoints there, of whatever service. With the conditions
-of a rollcall drain, such as --zone, it revokes that one.`,
+		Long: `Revokes an endpoint's drain, exclude or force, whether it was set for the uuid
+or for the ip:port. An overridden weight or tags remain. Use "rollcall undo" to
+revoke everything.
+
+An IP address on its own selects all endpoints at that address, in any service.
+To revoke a drain that was set with a selector such as --zone, pass the same
+selector.`,
 		Example: `  rollcall undrain myservice 127.0.0.1:8081
   rollcall undrain 10.0.0.7 --reason "new disk"
   rollcall undrain --zone eu-1a`,
@@ -70,7 +73,7 @@ func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Wr
 	if e := resp.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
 		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState, client.Terms{Reason: d.terms.Reason, Wait: d.effectiveWait()})
 		if err != nil {
-			return fmt.Errorf("the override of %s is still in force: %w", e.Override.Host, err)
+			return fmt.Errorf("the override of %s is still active: %w", e.Override.Host, err)
 		}
 		resp, d.waitResult = other, other.Waited
 	}
@@ -84,12 +87,17 @@ func newUndo() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "undo SERVICE ENDPOINT | undo IP | undo ID | undo SERVICE --all",
-		Short: "Revoke the overrides of an endpoint, one override, or all of a service",
-		Long: `Revokes the overrides of an endpoint, so that only gossip and probes count again; with an
-id of rollcall overrides, that override; or with --all each override of a service, its
-manual list too. Before that, --all shows what will change, and asks at a terminal. An IP
-address alone stands for all endpoints there, of whatever service. With the conditions of a
-rollcall drain, such as --zone, it revokes that one.`,
+		Short: "Revoke overrides by endpoint, by id or for a whole service",
+		Long: `Revokes overrides, so that gossip and health checks decide again. The arguments
+select what to revoke:
+  SERVICE ENDPOINT  all overrides of the endpoint
+  IP                all overrides of the endpoints at that address
+  ID                one override, by the id that "rollcall overrides" shows
+  SERVICE --all     all overrides of the service, including its manual list
+
+With --all, the command first shows what will change, and asks for confirmation
+at a terminal. To revoke a drain that was set with a selector such as --zone,
+pass the same selector.`,
 		Example: `  rollcall undo myservice 127.0.0.1:8082
   rollcall undo 3f2a9c5d71e08b46
   rollcall undo myservice --all`,
@@ -158,7 +166,7 @@ func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Wri
 	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		if _, serviceErr := c.Service(ctx, id); serviceErr == nil {
-			return fmt.Errorf("%w, but %[2]q is a service: rollcall undo %[2]s --all revokes all of its overrides, rollcall undo %[2]s ENDPOINT those of an endpoint", err, id)
+			return fmt.Errorf("%w, but %[2]q is a service: rollcall undo %[2]s --all revokes all of its overrides, and rollcall undo %[2]s ENDPOINT revokes those of an endpoint", err, id)
 		}
 	}
 	if err != nil {

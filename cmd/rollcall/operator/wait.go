@@ -30,9 +30,12 @@ const defaultWaitTimeout = 10 * time.Second
 
 func (w *waitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.BoolVar(&w.wait, "wait", false, "return once every Envoy has acknowledged the change; exit code 5 if one has not in time, and the change stays")
-	fs.DurationVar(&w.waitTimeout, "wait-timeout", 0, "longest time to wait for that, at most 10m; implies --wait (default 10s)")
-	fs.DurationVar(&w.linger, "linger", 0, "time to wait after that, for requests in flight to finish; implies --wait")
+	fs.BoolVar(&w.wait, "wait", false, "wait until every Envoy has acknowledged the change; on timeout, the exit code "+
+		"is 5 and the change stays active")
+	fs.DurationVar(&w.waitTimeout, "wait-timeout", 0, "how long to wait for acknowledgements, at most 10m; implies --wait "+
+		"(default 10s)")
+	fs.DurationVar(&w.linger, "linger", 0, "extra time to wait after the acknowledgements, so that requests in flight "+
+		"can finish; implies --wait")
 	for _, name := range []string{"wait-timeout", "linger"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
@@ -52,9 +55,9 @@ func (d *overrideFlags) withClient(run func(ctx context.Context, c *client.Clien
 	return d.remoteFlags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 		switch {
 		case d.waitTimeout < 0 || d.linger < 0:
-			return cli.Usage(errors.New("--wait-timeout and --linger want a duration above 0, such as 5s"))
+			return cli.Usage(errors.New("--wait-timeout and --linger need a duration above 0, such as 5s"))
 		case d.dryRun && d.effectiveWait() > 0:
-			return cli.Usage(errors.New("--dry-run changes nothing that --wait could wait for: leave one out"))
+			return cli.Usage(errors.New("--dry-run changes nothing, so it cannot be combined with --wait"))
 		}
 		err := run(ctx, c, out, args)
 		if err == nil && d.replaced != nil {
@@ -71,12 +74,13 @@ func (d *overrideFlags) withClient(run func(ctx context.Context, c *client.Clien
 // finish.
 func (d *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
 	if !d.waitResult.Acked {
-		behind := cmp.Or(strings.Join(d.waitResult.Behind, "; "), "it was too short to be sure")
-		return cli.ExitError{Code: cli.ExitProblem, Why: fmt.Errorf("the change is in force, but not every Envoy has acknowledged it within %v: %s", d.effectiveWait(), client.Printable(behind))}
+		behind := cmp.Or(strings.Join(d.waitResult.Behind, "; "), "the timeout was too short to confirm it")
+		return cli.ExitError{Code: cli.ExitProblem, Why: fmt.Errorf("the change is active, but not every Envoy has "+
+			"acknowledged it within %v: %s", d.effectiveWait(), client.Printable(behind))}
 	}
 	text := "acknowledged by every Envoy"
 	if d.waitResult.By == 0 {
-		text = "nothing to wait for: no Envoy is connected that uses this"
+		text = "nothing to wait for: no connected Envoy is affected"
 	}
 	if err := d.printDone(out, text); err != nil {
 		return err

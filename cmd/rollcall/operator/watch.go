@@ -23,10 +23,12 @@ func newWatch() *cobra.Command {
 	flags := remoteFlags{streaming: true}
 	c := &cobra.Command{
 		Use:   "watch [SERVICE]",
-		Short: "Show changes until Ctrl-C",
-		Long: `On a terminal, shows the endpoints and the latest changes, and updates them. Elsewhere,
-prints a line for each change: readable ones, or with -o json objects with event, id and
-data as in GET /events; a "reset" has the current services in "state".`,
+		Short: "Show changes live until you press Ctrl-C",
+		Long: `On a terminal, shows a live view of the endpoints and the latest changes.
+
+Otherwise, prints one line per change. With -o json, each line is an object with
+the fields event, id and data, as in GET /events. A "reset" event has the
+current services in the field "state".`,
 		Example: `  rollcall watch
   rollcall watch myservice -o json | jq 'select(.event == "override")'`,
 		Args:              cli.NArgs(0, 1),
