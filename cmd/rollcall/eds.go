@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// edsBinary has all commands.
+// edsBinary is the name of the larger binary, which contains every command.
 const edsBinary = "rollcall-eds"
 
-// inEDS returns the command of rollcall-eds that args run, complete or ask help for; "" if it is one
-// of this binary.
+// edsCommandName returns the name of the rollcall-eds command that args run, complete or request help for. It returns
+// "" if this binary implements the command itself.
 func inEDS(root *cobra.Command, args []string) string {
 	if len(args) > 0 && (args[0] == "help" || args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
 		args = args[1:]
@@ -28,8 +28,7 @@ func inEDS(root *cobra.Command, args []string) string {
 	return c.Name()
 }
 
-// becomeEDS replaces this process by rollcall-eds, with the same arguments. It returns only if that
-// fails.
+// execEDSBinary replaces this process with rollcall-eds, passing the same arguments. It returns only on failure.
 func becomeEDS(command string) error {
 	path, err := findEDS()
 	if err != nil {
@@ -42,7 +41,8 @@ func becomeEDS(command string) error {
 	return err
 }
 
-// findEDS looks beside this binary first, where the one of the same version is.
+// findEDSBinary returns the path of rollcall-eds. It prefers the directory of this binary to PATH, because the copy
+// there has the same version.
 func findEDS() (string, error) {
 	if self, err := os.Executable(); err == nil {
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), edsBinary)); err == nil {

@@ -1,13 +1,14 @@
-// Command rollcall runs beside each upstream, and asks EDS servers. For the commands of
-// rollcall-eds it executes that binary. Each file of the packages below turns the flags of one
-// command into Options and calls Run: those of members of the pool are in member, those that ask an
-// EDS server in operator, and the code that all commands share is in cli.
+// Command rollcall is the command-line interface. It runs alongside each upstream and queries EDS servers. For commands
+// that only rollcall-eds implements, it executes that binary.
 //
-// There are two binaries because Go initialises every package that is linked. gRPC and the types of
-// Envoy's API add 20 MB to the file, and would take most of the memory and of the start of the
-// rollcall beside each upstream. To register the types lazily is no way out: the generated code
-// registers them. rollcall-eds has all commands; each is defined once, in a package that both
-// binaries import or in cmd/rollcall-eds.
+// Each command has one file, which turns flags into Options and calls Run. Package member has the commands that join
+// the gossip pool, package operator those that call an EDS server's API, package setup those that create credentials,
+// and package cli the shared code.
+//
+// There are two binaries because Go initialises every linked package. gRPC and Envoy's API types add 20 MB to the file,
+// and would account for most of the memory and startup time of the rollcall process alongside each upstream. The types
+// cannot be registered lazily, because generated code registers them. rollcall-eds contains every command. Each command
+// is defined once, either in a package that both binaries import or in cmd/rollcall-eds.
 package main
 
 import (
@@ -24,14 +25,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/setup"
 )
 
-// The first thread runs main until it is clear which binary has the command. A process that is to die
-// with its parent (PR_SET_PDEATHSIG, as the demo's) loses that when another thread executes a program:
-// Linux keeps it for each thread.
+// init keeps main on the initial thread until it is known which binary implements the command. Linux stores
+// PR_SET_PDEATHSIG per thread, so a process that should die with its parent (as the demo's processes should) would lose
+// that setting if another thread called exec.
 func init() { runtime.LockOSThread() }
 
 func main() {
 	root := newRoot()
-	if name := inEDS(root, os.Args[1:]); name != "" { // before signals are caught, which the other binary would not get
+	// This must precede installing signal handlers, or a signal caught here would never reach the other binary.
+	if name := inEDS(root, os.Args[1:]); name != "" {
 		fmt.Fprintln(os.Stderr, "rollcall:", becomeEDS(name))
 		os.Exit(cli.ExitFailed)
 	}
@@ -47,7 +49,7 @@ func newRoot() *cobra.Command {
 	return cli.Root(commands...)
 }
 
-// listed is a command of rollcall-eds in the help of this binary.
+// placeholderCommand returns an entry that makes a rollcall-eds command appear in this binary's help.
 func listed(name string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: cli.InEDS[name], Run: func(*cobra.Command, []string) {}}
 }
