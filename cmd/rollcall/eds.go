@@ -17,7 +17,7 @@ const edsBinary = "rollcall-eds"
 
 // edsCommandName returns the name of the rollcall-eds command that args run, complete or request help for. It returns
 // "" if this binary implements the command itself.
-func inEDS(root *cobra.Command, args []string) string {
+func edsCommandName(root *cobra.Command, args []string) string {
 	if len(args) > 0 && (args[0] == "help" || args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
 		args = args[1:]
 	}
@@ -29,8 +29,8 @@ func inEDS(root *cobra.Command, args []string) string {
 }
 
 // execEDSBinary replaces this process with rollcall-eds, passing the same arguments. It returns only on failure.
-func becomeEDS(command string) error {
-	path, err := findEDS()
+func execEDSBinary(command string) error {
+	path, err := findEDSBinary()
 	if err != nil {
 		return fmt.Errorf("the command %s is in the binary %s, which is neither beside this one nor on the PATH: "+
 			"make build makes both, and so does go install github.com/rollcall-fleet/rollcall/cmd/...@latest", command, edsBinary)
@@ -43,7 +43,7 @@ func becomeEDS(command string) error {
 
 // findEDSBinary returns the path of rollcall-eds. It prefers the directory of this binary to PATH, because the copy
 // there has the same version.
-func findEDS() (string, error) {
+func findEDSBinary() (string, error) {
 	if self, err := os.Executable(); err == nil {
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), edsBinary)); err == nil {
 			return path, nil

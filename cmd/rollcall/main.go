@@ -33,8 +33,8 @@ func init() { runtime.LockOSThread() }
 func main() {
 	root := newRoot()
 	// This must precede installing signal handlers, or a signal caught here would never reach the other binary.
-	if name := inEDS(root, os.Args[1:]); name != "" {
-		fmt.Fprintln(os.Stderr, "rollcall:", becomeEDS(name))
+	if name := edsCommandName(root, os.Args[1:]); name != "" {
+		fmt.Fprintln(os.Stderr, "rollcall:", execEDSBinary(name))
 		os.Exit(cli.ExitFailed)
 	}
 	runtime.UnlockOSThread()
@@ -44,12 +44,12 @@ func main() {
 func newRoot() *cobra.Command {
 	commands := slices.Concat(member.Commands(), operator.Commands(), setup.Commands())
 	for name := range cli.InEDS {
-		commands = append(commands, listed(name))
+		commands = append(commands, placeholderCommand(name))
 	}
 	return cli.Root(commands...)
 }
 
 // placeholderCommand returns an entry that makes a rollcall-eds command appear in this binary's help.
-func listed(name string) *cobra.Command {
+func placeholderCommand(name string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: cli.InEDS[name], Run: func(*cobra.Command, []string) {}}
 }

@@ -38,7 +38,7 @@ func TestCommandsOfTheOtherBinaryAreRecognized(t *testing.T) {
 		"__complete eds --ht": "eds", "__completeNoDesc security ": "security", "security check upstream": "security",
 		"": "", "--help": "", "help": "", "upstream --service eds": "", "run -- eds": "", "drain eds 10.0.0.1:80": "", "help upstream": "", "__complete e": "", "edss": "",
 	} {
-		if got := inEDS(newRoot(), strings.Fields(line)); got != want {
+		if got := edsCommandName(newRoot(), strings.Fields(line)); got != want {
 			t.Errorf("rollcall %s: %q, want %q", line, got, want)
 		}
 	}
