@@ -32,8 +32,8 @@ func edsCommandName(root *cobra.Command, args []string) string {
 func execEDSBinary(command string) error {
 	path, err := findEDSBinary()
 	if err != nil {
-		return fmt.Errorf("the command %s is in the binary %s, which is neither beside this one nor on the PATH: "+
-			"make build makes both, and so does go install github.com/rollcall-fleet/rollcall/cmd/...@latest", command, edsBinary)
+		return fmt.Errorf("the %s command needs the binary %s, which is neither next to this one nor on the PATH: "+
+			"install both with make build or go install github.com/rollcall-fleet/rollcall/cmd/...@latest", command, edsBinary)
 	}
 	if err = syscall.Exec(path, os.Args, os.Environ()); err != nil { // #nosec G204 G702 -- it is installed with this binary
 		err = fmt.Errorf("execute %s: %w", path, err)
