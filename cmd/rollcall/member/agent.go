@@ -66,7 +66,7 @@ would not.`,
 	return c
 }
 
-// agentFlags are the flags of an agent.
+// agentFlags holds the flags of rollcall agent.
 type agentFlags struct {
 	name, socket string
 	address      netip.Addr
@@ -85,7 +85,7 @@ type agentFlags struct {
 
 const noSocket = "none"
 
-// portOptions are the flags by the option that each sets.
+// portFlagByOption maps the fields of agent.Ports to their flags, so that errors can mention the flag.
 var portOptions = map[string]string{"HTTP": "--http", "ConsulHTTP": "--consul-http"}
 
 func (a *agentFlags) add(fs *pflag.FlagSet) {
@@ -109,7 +109,7 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 	a.flags = fs
 }
 
-// options checks the flags and returns them. The caller calls stop at its end.
+// options validates the flags and converts them to agent options. The caller must call stop before it exits.
 func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(), err error) {
 	logger := a.logs.Logger()
 	if err := cli.CheckFiles(logger.Warn, a.strict, a.flags); err != nil {
@@ -162,7 +162,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	return o, stop, err
 }
 
-// here is the address from which this machine reaches the others, with port 0.
+// defaultGossipAddr returns the local address that this machine uses to reach the seeds, with port 0.
 func (a *agentFlags) here(ctx context.Context) (netip.AddrPort, error) {
 	to := netip.AddrPortFrom(a.address, gossip.DefaultPort)
 	for _, seed := range a.pool.Join {
@@ -176,7 +176,7 @@ func (a *agentFlags) here(ctx context.Context) (netip.AddrPort, error) {
 	return upstream.EndpointGossip(ctx, to, a.pool.Join)
 }
 
-// engine returns the socket of the container engine; "" for none.
+// engineSocket returns the container engine's socket, or "" if containers are disabled.
 func (a *agentFlags) engine(logger *slog.Logger) string {
 	switch a.socket {
 	case noSocket:
@@ -192,7 +192,7 @@ func (a *agentFlags) engine(logger *slog.Logger) string {
 	}
 }
 
-// listContainers says which containers would be served.
+// listContainers implements --check: it prints which containers would be served.
 func listContainers(c *cobra.Command, o agent.Options) error {
 	if o.Socket == "" || o.Socket == containers.AnySocket {
 		return cli.WouldStart(c)
@@ -220,7 +220,7 @@ func printContainers(w io.Writer, machine netip.Addr, served []containers.Endpoi
 	return tw.Flush()
 }
 
-// remark says why an endpoint is not served now, and what EDS servers need for it.
+// endpointNotes explains why an endpoint is not currently served, and which flag the EDS servers need to accept it.
 func remark(machine netip.Addr, e containers.Endpoint) string {
 	var all []string
 	if e.Why != "" {

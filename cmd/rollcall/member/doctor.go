@@ -21,7 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// judged is how long EDS servers may take to refuse a new member.
+// admissionTimeout is how long to wait for an EDS server to reject a new member before assuming that it was accepted.
 const judged = 5 * time.Second
 
 func newDoctor() *cobra.Command {
@@ -67,7 +67,8 @@ The exit code is 5 if there is a problem.`,
 	fs.StringVar(&address, "address", "", "address of the endpoint, to which Envoy connects: ip:port, or an IP address with --port")
 	fs.Uint16VarP(&port, "port", "p", 0, "port of the endpoint, at 127.0.0.1 without --address")
 	flags.add(fs)
-	newRun().Flags().VisitAll(func(f *pflag.Flag) { // the file of a program has others, which change nothing here
+	// Accept and ignore the other flags of rollcall run, so that its configuration file can be used unchanged.
+	newRun().Flags().VisitAll(func(f *pflag.Flag) {
 		if fs.Lookup(f.Name) == nil {
 			f.Hidden = true
 			fs.AddFlag(f)
@@ -76,7 +77,8 @@ The exit code is 5 if there is a problem.`,
 	return c
 }
 
-// addressOf reads the address of an endpoint as rollcall register has it, or as rollcall run has it.
+// parseEndpointAddr accepts an address in the form of either rollcall register (ip:port) or rollcall run (an IP address
+// and a separate port).
 func addressOf(address string, port uint16) (netip.AddrPort, error) {
 	if port == 0 {
 		if addr, err := netip.ParseAddrPort(address); err == nil {
@@ -88,17 +90,19 @@ func addressOf(address string, port uint16) (netip.AddrPort, error) {
 	return netip.AddrPort{}, fmt.Errorf("--address is %q and --port %d: want an address such as 10.0.0.7:9000, or 10.0.0.7 and --port 9000", address, port)
 }
 
-// examine registers e for a moment and writes what came of it.
+// diagnose registers e briefly and prints the results.
 func examine(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	health, unhealthy := check(ctx, e)
-	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler)) // what it would say is shown
+	// The report below includes everything that would be logged.
+	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
 	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)...)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, reg.Close()) }()
 	s := await(ctx, reg)
-	s.Health = fleet.Healthy // what is announced is the doctor's own
+	// The endpoint was announced as unhealthy on purpose, so do not report that as a problem.
+	s.Health = fleet.Healthy
 	problem := s.Problem()
 	if problem == "" && unhealthy != nil {
 		problem = "the health check fails: " + unhealthy.Error()
@@ -119,7 +123,7 @@ func examine(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	return err
 }
 
-// check makes one health check, and says what came of it.
+// runHealthCheck runs the health check once and returns a summary for the user.
 func check(ctx context.Context, e run.Endpoint) (said string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.HealthTimeout, run.DefaultHealthTimeout))
 	defer cancel()
@@ -130,14 +134,14 @@ func check(ctx context.Context, e run.Endpoint) (said string, err error) {
 	switch {
 	case err != nil:
 		return fmt.Sprintf("fails: %v", err), err
-	case e.Health.Probe.Kind == fleet.ProbeTCP: // the kernel accepts them for a program that hangs, too
+	case e.Health.Probe.Kind == fleet.ProbeTCP: // The kernel accepts connections even if the application hangs.
 		return "connections are accepted; --health /path finds out whether the program answers", nil
 	default:
 		return "passes", nil
 	}
 }
 
-// await returns the Status once EDS servers have had the time to refuse the endpoint.
+// awaitAdmission returns the registration's status as soon as it is rejected, or after admissionTimeout.
 func await(ctx context.Context, reg *upstream.Registration) upstream.Status {
 	ctx, cancel := context.WithTimeout(ctx, judged)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// profileFlag is a flag for a gossip profile.
+// profileFlag implements pflag.Value for a gossip profile.
 type profileFlag struct{ v *gossip.Profile }
 
 func (p profileFlag) Set(s string) error {
@@ -36,7 +36,7 @@ func (p profileFlag) String() string {
 	return string(*p.v)
 }
 
-// PoolFlags are the flags of every member of the pool.
+// PoolFlags holds the flags shared by every command that joins the gossip pool.
 type PoolFlags struct {
 	Gossip, Advertise netip.AddrPort
 	Join              []string
@@ -44,7 +44,7 @@ type PoolFlags struct {
 	Profile           gossip.Profile
 }
 
-// Add adds them. join has the default seeds.
+// Add defines the flags on fs. gossipDefault and join are the defaults of --gossip and --join.
 func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) {
 	cli.AddrPortVar(fs, &p.Gossip, "gossip", gossipDefault, "gossip address, for UDP and TCP; port 0 picks a free port")
 	cli.AddrPortVar(fs, &p.Advertise, "advertise", "", "gossip address announced to other members, if not --gossip")
@@ -55,8 +55,8 @@ func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) 
 	cli.FileVar(fs, &p.KeyFile, "gossip-key-file", "file with the pool's encryption key (rollcall keygen gossip)", cli.Secret)
 }
 
-// Check returns an error when a flag is wrong. bind is the address to gossip at: that of
-// --gossip, or one that follows from --address.
+// Check validates the flags. bind is the effective gossip address, which comes from --gossip or is derived from
+// --address.
 func (p *PoolFlags) Check(bind netip.AddrPort) error {
 	err := gossip.Options{Fleet: p.Fleet, Bind: bind, Advertise: p.Advertise, Seeds: p.Join, Profile: p.Profile}.Check()
 	if err == nil {
@@ -69,10 +69,10 @@ func (p *PoolFlags) Check(bind netip.AddrPort) error {
 	return cli.Usage(opterr.Rename(err, names))
 }
 
-// poolOptions are the flags by the option that each sets.
+// poolFlagByOption maps gossip options to their flags, so that errors can mention the flag.
 var poolOptions = map[string]string{"Bind": "--gossip", "Advertise": "--advertise", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise", "Seeds": "--join", "WithSeeds": "--join"}
 
-// Keys reads the key file, if there is one.
+// Keys reads the gossip keys. It returns nil if no key file is set.
 func (p *PoolFlags) Keys() ([][]byte, error) {
 	if p.KeyFile == "" {
 		return nil, nil
@@ -84,7 +84,7 @@ func (p *PoolFlags) Keys() ([][]byte, error) {
 	return keys, nil
 }
 
-// serviceFlags adds the flags of an upstream's service.
+// addServiceFlags defines the flags that describe an upstream's service. name is the default of --service.
 func serviceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
 	fs.StringVar(&svc.Name, "service", name, "name of the service")
 	fs.Uint32Var(&svc.Weight, "weight", fleet.DefaultWeight, "load balancing weight, 1 to 65535")
@@ -94,7 +94,7 @@ func serviceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
 	cli.TagsVar(fs, &svc.Tags, "tag", "further tags, as key=value, for subset load balancing")
 }
 
-// routeFlags are the flags for what an upstream's service answers.
+// routeFlags holds the flags that say which requests a service handles, and over which protocol.
 type routeFlags struct {
 	routes   []string
 	protocol string
@@ -107,7 +107,7 @@ func (r *routeFlags) add(fs *pflag.FlagSet) {
 
 const protocolHTTP1 = "http1"
 
-// check returns an error when a flag is wrong, else the protocol as upstreams announce it.
+// check validates the flags and returns the protocol in its announced form, where "" means HTTP/1.
 func (r *routeFlags) check() (protocol string, err error) {
 	for _, s := range r.routes {
 		if _, err := fleet.ParseRoute(s); err != nil {
@@ -120,10 +120,10 @@ func (r *routeFlags) check() (protocol string, err error) {
 	return r.protocol, nil
 }
 
-// ownFlags are the tags that have a flag of their own.
+// flagByReservedTag maps the tags that --tag may not set to the flag that sets each one.
 var ownFlags = map[string]string{"az": "az", "region": "region", "canary": "canary", "load_balancing_weight": "weight"}
 
-// checkService returns an error when a flag of serviceFlags is wrong.
+// checkService validates the flags that addServiceFlags defines.
 func checkService(svc upstream.Service) error {
 	for _, tag := range slices.Sorted(maps.Keys(svc.Tags)) {
 		if flag, own := ownFlags[tag]; own {

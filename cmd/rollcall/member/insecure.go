@@ -10,19 +10,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// LockGossip is the flag that locks a gossip address.
+// GossipAuthHint tells the user which flag secures a gossip address.
 const LockGossip = "--gossip-key-file FILE (rollcall keygen gossip makes one)"
 
-// InsecureFlag is a flag of every command that opens an address.
+// InsecureFlag is the --insecure flag of every command that listens on an address.
 type InsecureFlag struct{ on bool }
 
-// Add adds it.
+// Add defines the flag on fs.
 func (i *InsecureFlag) Add(fs *pflag.FlagSet) {
 	fs.BoolVar(&i.on, "insecure", false, "allow addresses without a lock that other machines can reach")
 }
 
-// Check refuses addresses that are open to other machines. With the flag they are allowed, and
-// logged until stop is called.
+// Check rejects addresses that other machines can reach without authentication. With --insecure it allows them instead,
+// and logs a periodic warning until stop is called.
 func (i *InsecureFlag) Check(logger *slog.Logger, addrs ...exposure.Address) (stop func(), err error) {
 	open, err := exposure.Check(i.on, addrs...)
 	if err != nil {
@@ -31,7 +31,8 @@ func (i *InsecureFlag) Check(logger *slog.Logger, addrs ...exposure.Address) (st
 	return exposure.Warn(logger, open), nil
 }
 
-// GossipAddresses returns the gossip addresses of a member. serves is the default IP address.
+// GossipAddresses returns a member's bind and advertise addresses for InsecureFlag.Check. defaultIP is the bind address
+// to use if --gossip is not set.
 func GossipAddresses(p *PoolFlags, serves netip.Addr) []exposure.Address {
 	locked := p.KeyFile != ""
 	flag, gossip := "--gossip", p.Gossip.Addr()

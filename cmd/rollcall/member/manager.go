@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
-// managerFlags say when the service manager hears that an endpoint has started.
+// systemdFlags holds the flags that control when systemd is notified that the service has started.
 type managerFlags struct {
 	ready   string
 	timeout time.Duration
@@ -26,7 +26,7 @@ func (m *managerFlags) add(fs *pflag.FlagSet) {
 	fs.DurationVar(&m.timeout, "ready-timeout", run.DefaultReadyTimeout, "after which systemd hears it in any case, with what is missing in the status")
 }
 
-// open returns the service manager that has started this process. The caller closes it.
+// open connects to the service manager that started this process. The caller must close the result.
 func (m *managerFlags) open() run.Manager {
 	return run.Manager{Manager: systemd.Open(), Serving: m.ready == readyServing, Timeout: m.timeout}
 }

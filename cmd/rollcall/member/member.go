@@ -1,10 +1,10 @@
-// Package member has the commands that run beside upstreams: those that join the gossip pool for one,
-// and the one that restarts several. It has the flags of all members of the pool, too.
+// Package member implements the commands that run on upstream machines: upstream, run, register, agent, stop, doctor
+// and rolling-restart. It also defines the flags shared by all members of the gossip pool. Both binaries import it.
 package member
 
 import "github.com/spf13/cobra"
 
-// Commands returns all of them.
+// Commands returns the commands of this package.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{newUpstream(), newRun(), newRegister(), newAgent(), newStop(), newDoctor(), newRollingRestart()}
 }

@@ -73,7 +73,8 @@ const (
 	otherPort       = "set --address, or address in the file of --config, to another port of the program, or leave rollcall register out"
 )
 
-// wouldStart says what came of a check.
+// reportCheckResult finishes a --check run. It returns checkErr as a usage error, or prints that the command would
+// start.
 func wouldStart(c *cobra.Command, refused error) error {
 	if refused != nil {
 		return cli.Usage(refused)
@@ -81,7 +82,7 @@ func wouldStart(c *cobra.Command, refused error) error {
 	return cli.WouldStart(c)
 }
 
-// programFlags are the flags of commands that register the endpoint of another program.
+// programFlags holds the flags of the commands that register an endpoint on behalf of another process.
 type programFlags struct {
 	registrationFlags
 	health                          string
@@ -97,7 +98,7 @@ func (p *programFlags) add(fs *pflag.FlagSet) {
 	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default --address if this machine has it, else the address from which it reaches the first seed)"
 }
 
-// endpoint returns the endpoint at addr. The caller calls stop at its end.
+// endpoint validates the flags and returns the endpoint at addr. The caller must call stop before it exits.
 func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run.Endpoint, stop func(), err error) {
 	e = run.Endpoint{Service: p.service, Address: addr, StartTimeout: p.startsWithin, Logger: p.logs.Logger()}
 	if p.flags.Changed("health-interval") {

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// registrationFlags are the flags of every command that registers an endpoint.
+// registrationFlags holds the flags shared by every command that registers an endpoint.
 type registrationFlags struct {
 	service      upstream.Service
 	routes       routeFlags
@@ -25,7 +25,7 @@ type registrationFlags struct {
 	flags *pflag.FlagSet
 }
 
-// add adds them. service is the default name.
+// add defines the flags on fs. service is the default of --service.
 func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
 	serviceFlags(fs, &r.service, service)
 	r.routes.add(fs)
@@ -38,8 +38,8 @@ func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
 	r.flags = fs
 }
 
-// options checks the flags, reads the files that they name, and returns them as options of a
-// registration: all but the gossip address, whose default depends on the command.
+// options validates the flags, reads the files that they refer to, and returns the registration options. The gossip
+// address is left out, because its default depends on the command.
 func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, error) {
 	if err := cli.CheckFiles(logger.Warn, r.strict, r.flags); err != nil {
 		return nil, err
@@ -66,8 +66,8 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 	}, trust...), nil
 }
 
-// checkGossip returns an error when no member can gossip at an address, or other machines reach it
-// without a key. Where --insecure allows the latter, it is logged until stop is called.
+// checkGossip returns an error if the address cannot be used for gossip, or if other machines can reach it without a
+// key. --insecure turns the latter into a periodic warning, which continues until stop is called.
 func (r *registrationFlags) checkGossip(logger *slog.Logger, at netip.AddrPort) (stop func(), err error) {
 	if err := r.pool.Check(at); err != nil {
 		return nil, err

@@ -63,5 +63,5 @@ func orNone(units []string) string {
 	return strings.Join(units, " ")
 }
 
-// quoted lists units for a shell: their names may have backslashes.
+// shellQuote quotes unit names for a shell, because they may contain backslashes.
 func quoted(units []string) string { return "'" + strings.Join(units, "' '") + "'" }

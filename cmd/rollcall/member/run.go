@@ -76,7 +76,7 @@ The health check is one of
 		},
 	}
 	fs := c.Flags()
-	fs.SetInterspersed(false) // flags after the program's name are the program's
+	fs.SetInterspersed(false) // Flags after the program's name belong to the program.
 	fs.Uint16VarP(&port, "port", "p", 0, "port of the program")
 	cli.IPVar(fs, &address, "address", "IP address of the program, to which Envoy connects")
 	flags.add(fs)
@@ -92,15 +92,16 @@ The health check is one of
 
 const restartOnFailure = "on-failure"
 
-// runProgram handles all signals itself, since the second and the third SIGTERM have their own
-// meaning.
+// runProgram runs the program and handles all signals itself, because a second and a third SIGTERM each escalate the
+// shutdown.
 func runProgram(ctx context.Context, opts run.Options) error {
 	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, // these stop; the others are for the program
+	// These two stop the program. The rest are forwarded to it.
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM,
 		syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)
 	defer signal.Stop(signals)
 	opts.Signals = signals
-	if os.Getpid() != 1 { // which has all orphans anyway
+	if os.Getpid() != 1 { // Process 1 already inherits all orphans.
 		defer subprocess.Adopt()()
 	}
 	code, err := run.Run(ctx, opts)
@@ -110,7 +111,7 @@ func runProgram(ctx context.Context, opts run.Options) error {
 	return nil
 }
 
-// explainRun names flags in place of options.
+// withRunFlagNames replaces the option names in err with the corresponding flags.
 func explainRun(err error) error {
 	return opterr.Rename(opterr.Rename(err, poolOptions), map[string]string{"Address": "--port", "Health": "--health"})
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// atOnce is how many containers are stopped at a time, as by docker stop.
+// maxConcurrentStops is how many containers are stopped in parallel. It matches docker stop.
 const atOnce = 50
 
 func newStop() *cobra.Command {
@@ -44,7 +44,8 @@ stopped anyway, and 4 if one runs on because another does not serve yet.`,
 		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait --no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
 		Args:    cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-			names, _ := containers.Running(c.Context(), engineOr(o.Engine)) // or none, if it does not answer
+			// If the engine does not respond, offer no completions.
+			names, _ := containers.Running(c.Context(), engineOr(o.Engine))
 			return names, cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(c *cobra.Command, names []string) error {
@@ -67,7 +68,8 @@ stopped anyway, and 4 if one runs on because another does not serve yet.`,
 	return c
 }
 
-// engineOr returns the socket that --containers names, perhaps as DOCKER_HOST does, or else the one that is there.
+// engineSocketOrDefault returns the path given with --containers, without the unix:// prefix that DOCKER_HOST uses. If
+// the flag is empty, it looks for the engine's socket in the usual places.
 func engineOr(socket string) string {
 	if socket == "" {
 		return containers.FindSocket()
@@ -75,7 +77,7 @@ func engineOr(socket string) string {
 	return strings.TrimPrefix(socket, "unix://")
 }
 
-// seconds is a flag as docker stop has it, which may have a unit, too.
+// secondsFlag is a number of seconds, as in docker stop --timeout. It also accepts a duration with a unit.
 type seconds struct{ v **int }
 
 func (s seconds) Type() string { return "seconds" }
@@ -102,12 +104,12 @@ func (s seconds) Set(text string) error {
 
 var _ pflag.Value = seconds{}
 
-// stopAll stops containers together, and says of each what has become of it.
+// stopAll stops the containers in parallel and prints the outcome for each.
 func stopAll(ctx context.Context, o stop.Options, names []string, out, problems io.Writer) error {
 	var (
-		mu      sync.Mutex // guards all but places
+		mu      sync.Mutex // Guards failed, undrained and the two writers.
 		failed  []error
-		late    []string // that were stopped although clients had requests
+		late    []string // One message per container that was stopped before its drain finished.
 		working sync.WaitGroup
 		places  = make(chan struct{}, atOnce)
 	)

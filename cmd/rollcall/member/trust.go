@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// BoundsFlags limit who may be a member.
+// AddBoundsFlags defines the flags that restrict who may join the gossip pool and how many resources members may use.
 func BoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	byDefault := gossip.Bounds{}.WithDefaults()
 	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network from which members may gossip, repeated for several (default any)")
@@ -21,12 +21,12 @@ func BoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	fs.Int64Var(&b.MaxBytes, "max-gossip-bytes", byDefault.MaxBytes, "maximum of bytes of messages being read at the gossip port; further ones wait")
 }
 
-// EDSPublicFlag adds the flag for the public keys of the EDS servers.
+// AddEDSPublicFlag defines --eds-pub, the file with the EDS servers' public keys.
 func EDSPublicFlag(fs *pflag.FlagSet, path *string) {
 	cli.FileVar(fs, path, "eds-pub", "file with the public keys of the EDS servers (rollcall keygen eds); members without one of these keys are not treated as EDS servers", cli.Plain)
 }
 
-// memberTrust are an upstream's flags about its own key and those of EDS servers.
+// trustFlags holds an upstream's flags for gossip limits, its service key and the EDS servers' public keys.
 type memberTrust struct {
 	bounds             gossip.Bounds
 	serviceKey, public string
@@ -38,7 +38,7 @@ func (m *memberTrust) add(fs *pflag.FlagSet) {
 	EDSPublicFlag(fs, &m.public)
 }
 
-// options returns m as options of a registration of service.
+// options reads the key files and returns the registration options for service.
 func (m *memberTrust) options(service, gossipKeyFile string) ([]upstream.Option, error) {
 	opts := []upstream.Option{upstream.WithBounds(m.bounds), upstream.WithKeyFile(gossipKeyFile)}
 	if m.serviceKey != "" {

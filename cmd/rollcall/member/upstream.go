@@ -75,8 +75,8 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 	return c
 }
 
-// listenAt returns the address to listen at, and the one for Envoy where that is another one.
-// listen may be invalid: it is address then.
+// listenAddrs returns the address to listen on and, if it differs, the address to advertise to Envoy. If listen is not
+// set, the upstream listens on address.
 func listenAt(address, listen netip.Addr, port uint16) (at, advertise netip.AddrPort, err error) {
 	switch {
 	case listen.IsValid():
@@ -88,5 +88,5 @@ func listenAt(address, listen netip.Addr, port uint16) (at, advertise netip.Addr
 	}
 }
 
-// helloOptions are the flags by the option that each sets.
+// helloFlagByOption maps the sample upstream's options to their flags, so that errors can mention the flag.
 var helloOptions = map[string]string{"Listen": "--port", "WithAdvertise": "--address", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise"}
