@@ -178,7 +178,7 @@ func (s *scan) open() (reached bool) {
 		{"http", lockHTTP, own || httpLocked(s.value("http-cert"), s.value("http-tokens"), s.value("http-client-ca"))},
 		{"xds", lockXDS, own || s.value("xds-client-ca") != ""},
 		{"dns", lockDNS, s.value("dns-allow-cidr") != "[]"},
-		{"gossip", member.LockGossip, gossip}, {"advertise", member.LockGossip, gossip},
+		{"gossip", member.GossipAuthHint, gossip}, {"advertise", member.GossipAuthHint, gossip},
 		{"admin", lockAdmin, false},
 	} {
 		addr, err := s.address(a.flag)

@@ -19,13 +19,13 @@ type edsTrust struct {
 
 func (e *edsTrust) add(fs *pflag.FlagSet) {
 	byDefault := eds.DefaultOptions().Trust
-	member.BoundsFlags(fs, &e.t.Bounds)
+	member.AddBoundsFlags(fs, &e.t.Bounds)
 	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address", "network in which endpoints registered by another machine are allowed, repeated for several")
 	cli.FileVar(fs, &e.t.ServiceKeys, "service-keys", "file with the public keys of reserved services (rollcall keygen service NAME); read again when it changes", cli.Plain)
 	cli.FileVar(fs, &e.t.RoutePolicy, "route-policy", "YAML file of the hosts that services without a key may claim, such as shop: [shop.example.org, \"*.shop.example.org\"]; read again when it changes", cli.Plain)
 	fs.StringSliceVar(&e.t.Reserved, "reserved-names", nil, "names that no service may have, since your Envoys have static clusters with these names, comma-separated; xds_cluster is always reserved")
 	cli.FileVar(fs, &e.key, "eds-key", "file with the private key of the EDS servers (rollcall keygen eds), the same on all of them", cli.Secret)
-	member.EDSPublicFlag(fs, &e.public)
+	member.AddEDSPublicFlag(fs, &e.public)
 	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", byDefault.AgentEndpoints, "maximum of endpoints that the agent of one machine may bring")
 	fs.IntVar(&e.t.MaxServices, "max-services", byDefault.MaxServices, "maximum of services of all members")
 	fs.IntVar(&e.t.MaxEndpoints, "max-endpoints", byDefault.MaxEndpoints, "maximum of live endpoints of a service")

@@ -58,7 +58,7 @@ would not.`,
 			if check {
 				return listContainers(c, o)
 			}
-			return opterr.Rename(opterr.Rename(agent.Run(c.Context(), o), poolOptions), portOptions)
+			return opterr.Rename(opterr.Rename(agent.Run(c.Context(), o), poolFlagByOption), portFlagByOption)
 		},
 	}
 	flags.add(c.Flags())
@@ -68,17 +68,17 @@ would not.`,
 
 // agentFlags holds the flags of rollcall agent.
 type agentFlags struct {
-	name, socket string
-	address      netip.Addr
-	ports        agent.Ports
-	locality     fleet.Locality
-	pool         PoolFlags
-	bounds       gossip.Bounds
-	public       string
-	keys         []string
-	logs         cli.LogFlags
-	insecure     InsecureFlag
-	strict       bool
+	name, socket    string
+	address         netip.Addr
+	ports           agent.Ports
+	locality        fleet.Locality
+	pool            PoolFlags
+	bounds          gossip.Bounds
+	edsPubFile      string
+	serviceKeyFiles []string
+	logs            cli.LogFlags
+	insecure        InsecureFlag
+	strict          bool
 
 	flags *pflag.FlagSet
 }
@@ -86,7 +86,7 @@ type agentFlags struct {
 const noSocket = "none"
 
 // portFlagByOption maps the fields of agent.Ports to their flags, so that errors can mention the flag.
-var portOptions = map[string]string{"HTTP": "--http", "ConsulHTTP": "--consul-http"}
+var portFlagByOption = map[string]string{"HTTP": "--http", "ConsulHTTP": "--consul-http"}
 
 func (a *agentFlags) add(fs *pflag.FlagSet) {
 	fs.StringVar(&a.name, "name", "", "name of this machine, which becomes the tag machine of its endpoints (default its host name)")
@@ -100,9 +100,9 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 	fs.StringVar(&a.locality.Zone, "az", "", "availability zone of this machine, for the same")
 	a.pool.Add(fs, "", []string{"127.0.0.1:7946"})
 	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default the address from which this machine reaches the first seed)"
-	BoundsFlags(fs, &a.bounds)
-	EDSPublicFlag(fs, &a.public)
-	cli.FilesVar(fs, &a.keys, "service-key", "file with the private key of a service that containers register (rollcall keygen service NAME), comma-separated or repeated for several", cli.Secret)
+	AddBoundsFlags(fs, &a.bounds)
+	AddEDSPublicFlag(fs, &a.edsPubFile)
+	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key", "file with the private key of a service that containers register (rollcall keygen service NAME), comma-separated or repeated for several", cli.Secret)
 	a.logs.Add(fs)
 	a.insecure.Add(fs)
 	cli.StrictVar(fs, &a.strict)
@@ -116,12 +116,12 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		return o, nil, err
 	}
 	if err := a.ports.Check(); err != nil {
-		return o, nil, cli.Usage(opterr.Rename(err, portOptions))
+		return o, nil, cli.Usage(opterr.Rename(err, portFlagByOption))
 	}
 	bind := a.pool.Gossip
 	if !bind.IsValid() {
-		if bind, err = a.here(ctx); err != nil {
-			return o, nil, opterr.Rename(err, poolOptions)
+		if bind, err = a.defaultGossipAddr(ctx); err != nil {
+			return o, nil, opterr.Rename(err, poolFlagByOption)
 		}
 	}
 	if err := a.pool.Check(bind); err != nil {
@@ -131,16 +131,16 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	if err != nil {
 		return o, nil, err
 	}
-	o = agent.Options{Address: a.address, Socket: a.engine(logger), Ports: a.ports, Logger: logger, Pool: gossip.Options{
+	o = agent.Options{Address: a.address, Socket: a.engineSocket(logger), Ports: a.ports, Logger: logger, Pool: gossip.Options{
 		Fleet: a.pool.Fleet, Bind: bind, Advertise: a.pool.Advertise, Seeds: a.pool.Join, Keys: keys, KeyFile: a.pool.KeyFile, Profile: a.pool.Profile, Bounds: a.bounds,
 	}}
-	if a.public != "" {
-		if o.Pool.EDSKeys, err = keyfile.ReadEDSPublic(a.public); err != nil {
+	if a.edsPubFile != "" {
+		if o.Pool.EDSKeys, err = keyfile.ReadEDSPublic(a.edsPubFile); err != nil {
 			return o, nil, cli.Usage(err)
 		}
 	}
-	o.Keys = make(map[string]ed25519.PrivateKey, len(a.keys))
-	for _, file := range a.keys {
+	o.Keys = make(map[string]ed25519.PrivateKey, len(a.serviceKeyFiles))
+	for _, file := range a.serviceKeyFiles {
 		service, key, err := keyfile.ReadService(file)
 		if err != nil {
 			return o, nil, cli.Usage(err)
@@ -163,7 +163,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 }
 
 // defaultGossipAddr returns the local address that this machine uses to reach the seeds, with port 0.
-func (a *agentFlags) here(ctx context.Context) (netip.AddrPort, error) {
+func (a *agentFlags) defaultGossipAddr(ctx context.Context) (netip.AddrPort, error) {
 	to := netip.AddrPortFrom(a.address, gossip.DefaultPort)
 	for _, seed := range a.pool.Join {
 		if addr, ok := gossip.SeedAddr(seed); ok && !to.IsValid() {
@@ -177,7 +177,7 @@ func (a *agentFlags) here(ctx context.Context) (netip.AddrPort, error) {
 }
 
 // engineSocket returns the container engine's socket, or "" if containers are disabled.
-func (a *agentFlags) engine(logger *slog.Logger) string {
+func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 	switch a.socket {
 	case noSocket:
 		return ""
@@ -188,7 +188,7 @@ func (a *agentFlags) engine(logger *slog.Logger) string {
 		logger.Warn("no container engine found yet: no container is registered until it runs", "do", "start it, or set --containers to its socket, or to "+noSocket)
 		return containers.AnySocket
 	default:
-		return engineOr(a.socket)
+		return engineSocketOrDefault(a.socket)
 	}
 }
 
@@ -212,7 +212,7 @@ func printContainers(w io.Writer, machine netip.Addr, served []containers.Endpoi
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "CONTAINER\tSERVICE\tADDRESS\tHEALTH\t")
 	for _, e := range served {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", e.Container, e.Member.Service, e.Member.Endpoint.Addr, e.Health, remark(machine, e))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", e.Container, e.Member.Service, e.Member.Endpoint.Addr, e.Health, endpointNotes(machine, e))
 	}
 	for _, r := range refused {
 		fmt.Fprintf(tw, "%s\t%s\t-\t-\t%s\n", r.Container, cmp.Or(r.Service, "-"), "not served: "+r.Reason)
@@ -221,7 +221,7 @@ func printContainers(w io.Writer, machine netip.Addr, served []containers.Endpoi
 }
 
 // endpointNotes explains why an endpoint is not currently served, and which flag the EDS servers need to accept it.
-func remark(machine netip.Addr, e containers.Endpoint) string {
+func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 	var all []string
 	if e.Why != "" {
 		all = append(all, e.Why)

@@ -22,7 +22,7 @@ import (
 )
 
 // admissionTimeout is how long to wait for an EDS server to reject a new member before assuming that it was accepted.
-const judged = 5 * time.Second
+const admissionTimeout = 5 * time.Second
 
 func newDoctor() *cobra.Command {
 	var (
@@ -51,7 +51,7 @@ The exit code is 5 if there is a problem.`,
 					return err
 				}
 			}
-			addr, err := addressOf(address, port)
+			addr, err := parseEndpointAddr(address, port)
 			if err != nil {
 				return cli.Usage(err)
 			}
@@ -60,7 +60,7 @@ The exit code is 5 if there is a problem.`,
 				return err
 			}
 			defer stop()
-			return opterr.Rename(examine(c.Context(), c.OutOrStdout(), e), poolOptions)
+			return opterr.Rename(diagnose(c.Context(), c.OutOrStdout(), e), poolFlagByOption)
 		},
 	}
 	fs := c.Flags()
@@ -79,7 +79,7 @@ The exit code is 5 if there is a problem.`,
 
 // parseEndpointAddr accepts an address in the form of either rollcall register (ip:port) or rollcall run (an IP address
 // and a separate port).
-func addressOf(address string, port uint16) (netip.AddrPort, error) {
+func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 	if port == 0 {
 		if addr, err := netip.ParseAddrPort(address); err == nil {
 			return addr, nil
@@ -91,8 +91,8 @@ func addressOf(address string, port uint16) (netip.AddrPort, error) {
 }
 
 // diagnose registers e briefly and prints the results.
-func examine(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
-	health, unhealthy := check(ctx, e)
+func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
+	health, healthErr := runHealthCheck(ctx, e)
 	// The report below includes everything that would be logged.
 	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
 	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)...)
@@ -100,19 +100,19 @@ func examine(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, reg.Close()) }()
-	s := await(ctx, reg)
+	s := awaitAdmission(ctx, reg)
 	// The endpoint was announced as unhealthy on purpose, so do not report that as a problem.
 	s.Health = fleet.Healthy
 	problem := s.Problem()
-	if problem == "" && unhealthy != nil {
-		problem = "the health check fails: " + unhealthy.Error()
+	if problem == "" && healthErr != nil {
+		problem = "the health check fails: " + healthErr.Error()
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "health check\t%s\n", health)
-	fmt.Fprintf(w, "gossip key\t%s\n", either(s.Encrypted, "given", "none"))
-	fmt.Fprintf(w, "service key\t%s\n", either(s.Signed, "given", "none"))
-	fmt.Fprintf(w, "pool\t%s\n", either(s.Joined, fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
-	fmt.Fprintf(w, "EDS servers\t%s\n", either(s.Refused == "", either(s.EDSServers > 0, "accept the endpoint", "none"), "refuse the endpoint"))
+	fmt.Fprintf(w, "gossip key\t%s\n", ifElse(s.Encrypted, "given", "none"))
+	fmt.Fprintf(w, "service key\t%s\n", ifElse(s.Signed, "given", "none"))
+	fmt.Fprintf(w, "pool\t%s\n", ifElse(s.Joined, fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
+	fmt.Fprintf(w, "EDS servers\t%s\n", ifElse(s.Refused == "", ifElse(s.EDSServers > 0, "accept the endpoint", "none"), "refuse the endpoint"))
 	if err := w.Flush(); err != nil {
 		return err
 	}
@@ -124,12 +124,12 @@ func examine(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 }
 
 // runHealthCheck runs the health check once and returns a summary for the user.
-func check(ctx context.Context, e run.Endpoint) (said string, err error) {
+func runHealthCheck(ctx context.Context, e run.Endpoint) (message string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.HealthTimeout, run.DefaultHealthTimeout))
 	defer cancel()
-	rest, err := e.Health.Check(ctx)
-	if rest != nil {
-		rest()
+	drainBody, err := e.Health.Check(ctx)
+	if drainBody != nil {
+		drainBody()
 	}
 	switch {
 	case err != nil:
@@ -142,16 +142,16 @@ func check(ctx context.Context, e run.Endpoint) (said string, err error) {
 }
 
 // awaitAdmission returns the registration's status as soon as it is rejected, or after admissionTimeout.
-func await(ctx context.Context, reg *upstream.Registration) upstream.Status {
-	ctx, cancel := context.WithTimeout(ctx, judged)
+func awaitAdmission(ctx context.Context, reg *upstream.Registration) upstream.Status {
+	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
 	defer cancel()
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
+	ticker := time.NewTicker(50 * time.Millisecond)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return reg.Status()
-		case <-look.C:
+		case <-ticker.C:
 			if s := reg.Status(); s.Refused != "" {
 				return s
 			}
@@ -159,7 +159,7 @@ func await(ctx context.Context, reg *upstream.Registration) upstream.Status {
 	}
 }
 
-func either(yes bool, then, otherwise string) string {
+func ifElse(yes bool, then, otherwise string) string {
 	if yes {
 		return then
 	}

@@ -31,7 +31,7 @@ func TestDoctorGivesAHealthCheckItsTimeoutAndClaimsNoMoreThanItSaw(t *testing.T)
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			e := run.Endpoint{HealthTimeout: tt.timeout, Health: run.Health{Check: slow, Probe: fleet.Probe{Kind: tt.kind}}}
-			if said, _ := check(t.Context(), e); !strings.HasPrefix(said, tt.want) {
+			if said, _ := runHealthCheck(t.Context(), e); !strings.HasPrefix(said, tt.want) {
 				t.Errorf("timeout %v, kind %v: %q, want %q", tt.timeout, tt.kind, said, tt.want)
 			}
 		})
@@ -51,7 +51,7 @@ func TestDoctorTakesTheAddressOfEitherCommand(t *testing.T) {
 		{"10.0.0.7", 0, ""},
 		{"10.0.0.7:9000", 9000, ""},
 	} {
-		got, err := addressOf(tt.address, tt.port)
+		got, err := parseEndpointAddr(tt.address, tt.port)
 		if (err == nil) != (tt.want != "") || err == nil && got.String() != tt.want {
 			t.Errorf("%q and port %d are %s, %v, want %q", tt.address, tt.port, got, err, tt.want)
 		}

@@ -62,7 +62,7 @@ func (p *PoolFlags) Check(bind netip.AddrPort) error {
 	if err == nil {
 		return nil
 	}
-	names := maps.Clone(poolOptions)
+	names := maps.Clone(poolFlagByOption)
 	if !p.Gossip.IsValid() {
 		names["Bind"] = "--address"
 	}
@@ -70,7 +70,7 @@ func (p *PoolFlags) Check(bind netip.AddrPort) error {
 }
 
 // poolFlagByOption maps gossip options to their flags, so that errors can mention the flag.
-var poolOptions = map[string]string{"Bind": "--gossip", "Advertise": "--advertise", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise", "Seeds": "--join", "WithSeeds": "--join"}
+var poolFlagByOption = map[string]string{"Bind": "--gossip", "Advertise": "--advertise", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise", "Seeds": "--join", "WithSeeds": "--join"}
 
 // Keys reads the gossip keys. It returns nil if no key file is set.
 func (p *PoolFlags) Keys() ([][]byte, error) {
@@ -85,7 +85,7 @@ func (p *PoolFlags) Keys() ([][]byte, error) {
 }
 
 // addServiceFlags defines the flags that describe an upstream's service. name is the default of --service.
-func serviceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
+func addServiceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
 	fs.StringVar(&svc.Name, "service", name, "name of the service")
 	fs.Uint32Var(&svc.Weight, "weight", fleet.DefaultWeight, "load balancing weight, 1 to 65535")
 	fs.StringVar(&svc.Region, "region", "", "region of the endpoint")
@@ -121,12 +121,12 @@ func (r *routeFlags) check() (protocol string, err error) {
 }
 
 // flagByReservedTag maps the tags that --tag may not set to the flag that sets each one.
-var ownFlags = map[string]string{"az": "az", "region": "region", "canary": "canary", "load_balancing_weight": "weight"}
+var flagByReservedTag = map[string]string{"az": "az", "region": "region", "canary": "canary", "load_balancing_weight": "weight"}
 
 // checkService validates the flags that addServiceFlags defines.
 func checkService(svc upstream.Service) error {
 	for _, tag := range slices.Sorted(maps.Keys(svc.Tags)) {
-		if flag, own := ownFlags[tag]; own {
+		if flag, reserved := flagByReservedTag[tag]; reserved {
 			return cli.Usage(fmt.Errorf("--tag %s=%s: pass --%s instead", tag, svc.Tags[tag], flag))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // GossipAuthHint tells the user which flag secures a gossip address.
-const LockGossip = "--gossip-key-file FILE (rollcall keygen gossip makes one)"
+const GossipAuthHint = "--gossip-key-file FILE (rollcall keygen gossip makes one)"
 
 // InsecureFlag is the --insecure flag of every command that listens on an address.
 type InsecureFlag struct{ on bool }
@@ -33,14 +33,14 @@ func (i *InsecureFlag) Check(logger *slog.Logger, addrs ...exposure.Address) (st
 
 // GossipAddresses returns a member's bind and advertise addresses for InsecureFlag.Check. defaultIP is the bind address
 // to use if --gossip is not set.
-func GossipAddresses(p *PoolFlags, serves netip.Addr) []exposure.Address {
-	locked := p.KeyFile != ""
+func GossipAddresses(p *PoolFlags, defaultIP netip.Addr) []exposure.Address {
+	secured := p.KeyFile != ""
 	flag, gossip := "--gossip", p.Gossip.Addr()
 	if !gossip.IsValid() {
-		flag, gossip = "--gossip (by default)", serves
+		flag, gossip = "--gossip (by default)", defaultIP
 	}
 	return []exposure.Address{
-		{Flag: flag, Addr: gossip, Locked: locked, Lock: LockGossip},
-		{Flag: "--advertise", Addr: p.Advertise.Addr(), Locked: locked, Lock: LockGossip},
+		{Flag: flag, Addr: gossip, Locked: secured, Lock: GossipAuthHint},
+		{Flag: "--advertise", Addr: p.Advertise.Addr(), Locked: secured, Lock: GossipAuthHint},
 	}
 }

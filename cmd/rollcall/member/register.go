@@ -20,7 +20,7 @@ import (
 func newRegister() *cobra.Command {
 	var (
 		flags   programFlags
-		manager managerFlags
+		manager systemdFlags
 		address netip.AddrPort
 		check   bool
 	)
@@ -46,19 +46,19 @@ another machine is served only by EDS servers that were started with
 				return err
 			}
 			defer stop()
-			twice := cli.OfProgram(c, "service", "address")
+			duplicate := cli.OfProgram(c, "service", "address")
 			switch {
-			case check && twice:
-				return cli.Usage(fmt.Errorf("%s: %s", registeredTwice, otherPort))
+			case check && duplicate:
+				return cli.Usage(fmt.Errorf("%s: %s", duplicateEndpointMessage, duplicateEndpointHint))
 			case check:
-				return wouldStart(c, opterr.Rename(e.Check(), poolOptions))
-			case twice:
-				e.Logger.Warn(registeredTwice, "service", e.Service.Name, "address", address, "do", otherPort)
+				return reportCheckResult(c, opterr.Rename(e.Check(), poolFlagByOption))
+			case duplicate:
+				e.Logger.Warn(duplicateEndpointMessage, "service", e.Service.Name, "address", address, "do", duplicateEndpointHint)
 			}
 			gctune.CollectLate()
 			e.Manager = manager.open()
 			defer e.Manager.Close()
-			return opterr.Rename(run.Register(c.Context(), e), poolOptions)
+			return opterr.Rename(run.Register(c.Context(), e), poolFlagByOption)
 		},
 	}
 	cli.AddrPortVar(c.Flags(), &address, "address", "", "address of the endpoint, to which Envoy connects")
@@ -69,15 +69,15 @@ another machine is served only by EDS servers that were started with
 }
 
 const (
-	registeredTwice = "rollcall run, which started this program, registers the same endpoint"
-	otherPort       = "set --address, or address in the file of --config, to another port of the program, or leave rollcall register out"
+	duplicateEndpointMessage = "rollcall run, which started this program, registers the same endpoint"
+	duplicateEndpointHint    = "set --address, or address in the file of --config, to another port of the program, or leave rollcall register out"
 )
 
 // reportCheckResult finishes a --check run. It returns checkErr as a usage error, or prints that the command would
 // start.
-func wouldStart(c *cobra.Command, refused error) error {
-	if refused != nil {
-		return cli.Usage(refused)
+func reportCheckResult(c *cobra.Command, checkErr error) error {
+	if checkErr != nil {
+		return cli.Usage(checkErr)
 	}
 	return cli.WouldStart(c)
 }
@@ -86,7 +86,7 @@ func wouldStart(c *cobra.Command, refused error) error {
 type programFlags struct {
 	registrationFlags
 	health                          string
-	interval, timeout, startsWithin time.Duration
+	interval, timeout, startTimeout time.Duration
 }
 
 func (p *programFlags) add(fs *pflag.FlagSet) {
@@ -94,13 +94,13 @@ func (p *programFlags) add(fs *pflag.FlagSet) {
 	fs.StringVar(&p.health, "health", "tcp", "health check: /path, a URL, tcp, grpc or exec:COMMAND")
 	fs.DurationVar(&p.interval, "health-interval", run.DefaultHealthInterval, "interval between two health checks")
 	fs.DurationVar(&p.timeout, "health-timeout", run.DefaultHealthTimeout, "timeout of one health check")
-	fs.DurationVar(&p.startsWithin, "start-timeout", run.DefaultStartTimeout, "time within which the health check has to pass")
+	fs.DurationVar(&p.startTimeout, "start-timeout", run.DefaultStartTimeout, "time within which the health check has to pass")
 	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default --address if this machine has it, else the address from which it reaches the first seed)"
 }
 
 // endpoint validates the flags and returns the endpoint at addr. The caller must call stop before it exits.
 func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run.Endpoint, stop func(), err error) {
-	e = run.Endpoint{Service: p.service, Address: addr, StartTimeout: p.startsWithin, Logger: p.logs.Logger()}
+	e = run.Endpoint{Service: p.service, Address: addr, StartTimeout: p.startTimeout, Logger: p.logs.Logger()}
 	if p.flags.Changed("health-interval") {
 		e.HealthInterval = p.interval
 	}
@@ -119,7 +119,7 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	at := p.pool.Gossip
 	if !at.IsValid() {
 		if at, err = upstream.EndpointGossip(ctx, addr, p.pool.Join); err != nil {
-			return e, nil, opterr.Rename(err, poolOptions)
+			return e, nil, opterr.Rename(err, poolFlagByOption)
 		}
 	}
 	stop, err = p.checkGossip(e.Logger, at)

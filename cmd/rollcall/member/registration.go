@@ -17,7 +17,7 @@ type registrationFlags struct {
 	routes       routeFlags
 	drainTimeout time.Duration
 	pool         PoolFlags
-	trust        memberTrust
+	trust        trustFlags
 	logs         cli.LogFlags
 	insecure     InsecureFlag
 	strict       bool
@@ -27,7 +27,7 @@ type registrationFlags struct {
 
 // add defines the flags on fs. service is the default of --service.
 func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
-	serviceFlags(fs, &r.service, service)
+	addServiceFlags(fs, &r.service, service)
 	r.routes.add(fs)
 	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout, "longest wait for all Envoys to stop sending requests")
 	r.pool.Add(fs, "", []string{"127.0.0.1:7946"})

@@ -49,14 +49,14 @@ func restartEach(ctx context.Context, out io.Writer, units []string) error {
 		if err := systemd.Restart(ctx, unit); err != nil {
 			fmt.Fprintln(out, "failed")
 			return fmt.Errorf("%s: %w\nNot restarted: %s\nTo continue: rollcall rolling-restart %s",
-				unit, err, orNone(units[i+1:]), quoted(units[i:]))
+				unit, err, joinOrNone(units[i+1:]), shellQuote(units[i:]))
 		}
 		fmt.Fprintln(out, "started after", time.Since(start).Round(10*time.Millisecond))
 	}
 	return nil
 }
 
-func orNone(units []string) string {
+func joinOrNone(units []string) string {
 	if len(units) == 0 {
 		return "none"
 	}
@@ -64,4 +64,4 @@ func orNone(units []string) string {
 }
 
 // shellQuote quotes unit names for a shell, because they may contain backslashes.
-func quoted(units []string) string { return "'" + strings.Join(units, "' '") + "'" }
+func shellQuote(units []string) string { return "'" + strings.Join(units, "' '") + "'" }

@@ -25,7 +25,7 @@ func newRun() *cobra.Command {
 		port    uint16
 		restart string
 		program []string
-		manager managerFlags
+		manager systemdFlags
 		check   bool
 	)
 	c := &cobra.Command{
@@ -66,7 +66,7 @@ The health check is one of
 			opts.Program, opts.DrainTimeout = append(program, args...), flags.drainTimeout
 			opts.Program[0] = cli.Program(opts.Program[0])
 			if check {
-				return wouldStart(c, explainRun(opts.Check()))
+				return reportCheckResult(c, withRunFlagNames(opts.Check()))
 			}
 			opts.Stdin, opts.Stdout, opts.Stderr = os.Stdin, os.Stdout, os.Stderr
 			opts.Manager = manager.open()
@@ -106,12 +106,12 @@ func runProgram(ctx context.Context, opts run.Options) error {
 	}
 	code, err := run.Run(ctx, opts)
 	if err != nil || code != 0 {
-		return cli.ExitError{Code: code, Why: explainRun(err)}
+		return cli.ExitError{Code: code, Why: withRunFlagNames(err)}
 	}
 	return nil
 }
 
 // withRunFlagNames replaces the option names in err with the corresponding flags.
-func explainRun(err error) error {
-	return opterr.Rename(opterr.Rename(err, poolOptions), map[string]string{"Address": "--port", "Health": "--health"})
+func withRunFlagNames(err error) error {
+	return opterr.Rename(opterr.Rename(err, poolFlagByOption), map[string]string{"Address": "--port", "Health": "--health"})
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // maxConcurrentStops is how many containers are stopped in parallel. It matches docker stop.
-const atOnce = 50
+const maxConcurrentStops = 50
 
 func newStop() *cobra.Command {
 	var o stop.Options
@@ -45,11 +45,11 @@ stopped anyway, and 4 if one runs on because another does not serve yet.`,
 		Args:    cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			// If the engine does not respond, offer no completions.
-			names, _ := containers.Running(c.Context(), engineOr(o.Engine))
+			names, _ := containers.Running(c.Context(), engineSocketOrDefault(o.Engine))
 			return names, cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(c *cobra.Command, names []string) error {
-			if o.Engine = engineOr(o.Engine); o.Engine == "" {
+			if o.Engine = engineSocketOrDefault(o.Engine); o.Engine == "" {
 				return cli.Usage(errors.New("no container engine found: set --containers to its socket"))
 			}
 			var err error
@@ -63,14 +63,14 @@ stopped anyway, and 4 if one runs on because another does not serve yet.`,
 	fs.StringVar(&o.Engine, "containers", "", "socket of the container engine (default the one that is there: DOCKER_HOST, Docker's, Podman's)")
 	cli.TakesPath(fs, "containers")
 	fs.DurationVar(&o.Drain, "drain-timeout", upstream.DefaultDrainTimeout, "longest time to wait for requests in flight, before the container is stopped anyway")
-	fs.VarP(seconds{&o.Ends}, "timeout", "t", "seconds between the signal to stop and SIGKILL; -1 for no limit (default as the container is configured)")
-	fs.Var(seconds{&o.Ends}, "time", "the same as --timeout")
+	fs.VarP(secondsFlag{&o.Ends}, "timeout", "t", "seconds between the signal to stop and SIGKILL; -1 for no limit (default as the container is configured)")
+	fs.Var(secondsFlag{&o.Ends}, "time", "the same as --timeout")
 	return c
 }
 
 // engineSocketOrDefault returns the path given with --containers, without the unix:// prefix that DOCKER_HOST uses. If
 // the flag is empty, it looks for the engine's socket in the usual places.
-func engineOr(socket string) string {
+func engineSocketOrDefault(socket string) string {
 	if socket == "" {
 		return containers.FindSocket()
 	}
@@ -78,18 +78,18 @@ func engineOr(socket string) string {
 }
 
 // secondsFlag is a number of seconds, as in docker stop --timeout. It also accepts a duration with a unit.
-type seconds struct{ v **int }
+type secondsFlag struct{ v **int }
 
-func (s seconds) Type() string { return "seconds" }
+func (s secondsFlag) Type() string { return "seconds" }
 
-func (s seconds) String() string {
+func (s secondsFlag) String() string {
 	if s.v == nil || *s.v == nil {
 		return ""
 	}
 	return strconv.Itoa(**s.v)
 }
 
-func (s seconds) Set(text string) error {
+func (s secondsFlag) Set(text string) error {
 	n, err := strconv.Atoi(text)
 	if err != nil {
 		var d time.Duration
@@ -102,52 +102,52 @@ func (s seconds) Set(text string) error {
 	return nil
 }
 
-var _ pflag.Value = seconds{}
+var _ pflag.Value = secondsFlag{}
 
 // stopAll stops the containers in parallel and prints the outcome for each.
-func stopAll(ctx context.Context, o stop.Options, names []string, out, problems io.Writer) error {
+func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io.Writer) error {
 	var (
-		mu      sync.Mutex // Guards failed, undrained and the two writers.
-		failed  []error
-		late    []string // One message per container that was stopped before its drain finished.
-		working sync.WaitGroup
-		places  = make(chan struct{}, atOnce)
+		mu        sync.Mutex // Guards failed, undrained and the two writers.
+		failed    []error
+		undrained []string // One message per container that was stopped before its drain finished.
+		working   sync.WaitGroup
+		slots     = make(chan struct{}, maxConcurrentStops)
 	)
 	for _, name := range names {
-		places <- struct{}{}
+		slots <- struct{}{}
 		working.Go(func() {
-			defer func() { <-places }()
-			one := o
-			one.Tell = func(said string) {
+			defer func() { <-slots }()
+			opts := o
+			opts.Tell = func(message string) {
 				mu.Lock()
 				defer mu.Unlock()
-				fmt.Fprintf(problems, "rollcall: %s: %s\n", name, client.Printable(said))
+				fmt.Fprintf(errOut, "rollcall: %s: %s\n", name, client.Printable(message))
 			}
-			s, err := stop.Container(ctx, one, name)
+			s, err := stop.Container(ctx, opts, name)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				failed = append(failed, failure(name, err))
+				failed = append(failed, stopError(name, err))
 				return
 			}
-			fmt.Fprintf(out, "%s: %s\n", name, outcome(s))
+			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
 			if len(s.Behind) > 0 {
-				late = append(late, fmt.Sprintf("%s: stopped, although clients may have had requests there after %v: %s", name, o.Drain, client.Printable(strings.Join(s.Behind, "; "))))
+				undrained = append(undrained, fmt.Sprintf("%s: stopped, although clients may have had requests there after %v: %s", name, o.Drain, client.Printable(strings.Join(s.Behind, "; "))))
 			}
 		})
 	}
 	working.Wait()
-	if len(late) == 0 {
+	if len(undrained) == 0 {
 		return errors.Join(failed...)
 	}
-	why := errors.New(strings.Join(late, "\n"))
+	why := errors.New(strings.Join(undrained, "\n"))
 	if len(failed) > 0 {
 		return fmt.Errorf("%w\n%v", errors.Join(failed...), why)
 	}
 	return cli.ExitError{Code: cli.ExitProblem, Why: why}
 }
 
-func failure(name string, err error) error {
+func stopError(name string, err error) error {
 	err = fmt.Errorf("%s: %w", name, err)
 	switch {
 	case errors.Is(err, stop.ErrUnknown):
@@ -159,7 +159,7 @@ func failure(name string, err error) error {
 	}
 }
 
-func outcome(s stop.Stopped) string {
+func describeStop(s stop.Stopped) string {
 	const precision = 10 * time.Millisecond
 	switch {
 	case !s.Ran:

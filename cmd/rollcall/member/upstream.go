@@ -42,7 +42,7 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 			if err != nil {
 				return err
 			}
-			at, advertise, err := listenAt(address, listen, port)
+			at, advertise, err := listenAddrs(address, listen, port)
 			if err != nil {
 				return err
 			}
@@ -58,10 +58,10 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise), upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
 				free := netip.AddrPortFrom(at.Addr(), cmp.Or(port, math.MaxUint16))
-				return wouldStart(c, opterr.Rename(upstream.Check(free, flags.service, pool...), helloOptions))
+				return reportCheckResult(c, opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
 			}
 			gctune.CollectLate()
-			return opterr.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloOptions)
+			return opterr.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloFlagByOption)
 		},
 	}
 	fs := c.Flags()
@@ -77,7 +77,7 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 
 // listenAddrs returns the address to listen on and, if it differs, the address to advertise to Envoy. If listen is not
 // set, the upstream listens on address.
-func listenAt(address, listen netip.Addr, port uint16) (at, advertise netip.AddrPort, err error) {
+func listenAddrs(address, listen netip.Addr, port uint16) (at, advertise netip.AddrPort, err error) {
 	switch {
 	case listen.IsValid():
 		return netip.AddrPortFrom(listen, port), netip.AddrPortFrom(address, 0), nil
@@ -89,4 +89,4 @@ func listenAt(address, listen netip.Addr, port uint16) (at, advertise netip.Addr
 }
 
 // helloFlagByOption maps the sample upstream's options to their flags, so that errors can mention the flag.
-var helloOptions = map[string]string{"Listen": "--port", "WithAdvertise": "--address", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise"}
+var helloFlagByOption = map[string]string{"Listen": "--port", "WithAdvertise": "--address", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise"}

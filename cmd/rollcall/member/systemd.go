@@ -11,7 +11,7 @@ import (
 )
 
 // systemdFlags holds the flags that control when systemd is notified that the service has started.
-type managerFlags struct {
+type systemdFlags struct {
 	ready   string
 	timeout time.Duration
 }
@@ -21,12 +21,12 @@ const (
 	readyServing = "serving"
 )
 
-func (m *managerFlags) add(fs *pflag.FlagSet) {
+func (m *systemdFlags) add(fs *pflag.FlagSet) {
 	cli.ChoiceVar(fs, &m.ready, "ready", readyJoined, "when systemd hears that this has started (Type=notify): joined, once it is in the pool, or serving, once every Envoy has the endpoint", readyJoined, readyServing)
 	fs.DurationVar(&m.timeout, "ready-timeout", run.DefaultReadyTimeout, "after which systemd hears it in any case, with what is missing in the status")
 }
 
 // open connects to the service manager that started this process. The caller must close the result.
-func (m *managerFlags) open() run.Manager {
+func (m *systemdFlags) open() run.Manager {
 	return run.Manager{Manager: systemd.Open(), Serving: m.ready == readyServing, Timeout: m.timeout}
 }
