@@ -34,17 +34,18 @@ func newAgent() *cobra.Command {
 	c := &cobra.Command{
 		Use:         "agent",
 		Annotations: cli.Service,
-		Short:       "Register the containers and programs of this machine",
-		Long: `Runs once on each machine, and speaks for what runs there. A container with the label
-rollcall.service=NAME is served by every Envoy once it answers, and removed as soon as it
-has ended. The agent asks the container engine, Docker or Podman, over its socket, and
-changes nothing there. When the agent ends, what it has registered is served on.
+		Short:       "Register this machine's containers and applications",
+		Long: `Run one agent on each machine. It registers every container that has the label
+rollcall.service=NAME. A container gets traffic once its health check passes, and is
+removed as soon as it exits. The agent only reads from the container engine's socket
+(Docker or Podman) and never changes a container. If the agent stops, the endpoints that
+it registered keep getting traffic.
 
-Programs of this machine register at --http as at an EDS server, by PUT /register/SERVICE/IP:PORT,
-and Consul's clients with --consul-http.
+Local applications can register at the --http address with PUT /register/SERVICE/IP:PORT,
+just as they would at an EDS server. Consul clients can register at --consul-http.
 
-With --check it says which containers would be served, at which address, and why others
-would not.`,
+Use --check to see which containers would be served and at which addresses, and why the
+others would not.`,
 		Example: `  rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key
   rollcall agent --check
   docker run -d -p 8080 --label rollcall.service=shop my/shop`,
@@ -89,20 +90,31 @@ const noSocket = "none"
 var portFlagByOption = map[string]string{"HTTP": "--http", "ConsulHTTP": "--consul-http"}
 
 func (a *agentFlags) add(fs *pflag.FlagSet) {
-	fs.StringVar(&a.name, "name", "", "name of this machine, which becomes the tag machine of its endpoints (default its host name)")
-	cli.IPVar(fs, &a.address, "address", "IP address of this machine, to which Envoy connects (default that of --gossip)")
-	fs.StringVar(&a.socket, "containers", "", "socket of the container engine, or none (default the one that is there: DOCKER_HOST, Docker's, Podman's)")
+	fs.StringVar(&a.name, "name", "", "name of this machine, used as the machine tag of its endpoints (default: "+
+		"the host name)")
+	cli.IPVar(fs, &a.address, "address", "IP address at which Envoy connects to this machine (default: the "+
+		"--gossip address)")
+	fs.StringVar(&a.socket, "containers", "",
+		"container engine socket, or none (default: DOCKER_HOST, then Docker's socket, then Podman's)")
 	cli.TakesPath(fs, "containers")
-	cli.AddrPortVar(fs, &a.ports.HTTP, "http", "", "loopback address at which programs of this machine register, such as 127.0.0.1:8080, which an EDS server on it has")
-	fs.BoolVar(&a.ports.Consul, "consul", false, "answer Consul's API at --http, too; the EDS servers need --consul as well")
-	cli.AddrPortVar(fs, &a.ports.ConsulHTTP, "consul-http", "", "loopback address of a port for Consul's API alone, such as 127.0.0.1:8500, where Consul's clients look by default; turns --consul on")
-	fs.StringVar(&a.locality.Region, "region", "", "region of this machine, for containers without the label rollcall.region or rollcall.zone")
-	fs.StringVar(&a.locality.Zone, "az", "", "availability zone of this machine, for the same")
+	cli.AddrPortVar(fs, &a.ports.HTTP, "http", "",
+		"loopback address where local applications register, such as 127.0.0.1:8080 (a local EDS server uses "+
+			"that port by default)")
+	fs.BoolVar(&a.ports.Consul, "consul", false, "also serve the Consul API at --http; the EDS servers need --consul too")
+	cli.AddrPortVar(fs, &a.ports.ConsulHTTP, "consul-http", "",
+		"loopback address that serves only the Consul API, such as 127.0.0.1:8500 (the default of Consul "+
+			"clients); implies --consul")
+	fs.StringVar(&a.locality.Region, "region", "",
+		"region for containers that have neither a rollcall.region nor a rollcall.zone label")
+	fs.StringVar(&a.locality.Zone, "az", "", "availability zone for containers that have neither a rollcall.region "+
+		"nor a rollcall.zone label")
 	a.pool.Add(fs, "", []string{"127.0.0.1:7946"})
-	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default the address from which this machine reaches the first seed)"
+	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: the local " +
+		"address used to reach the first seed)"
 	AddBoundsFlags(fs, &a.bounds)
 	AddEDSPublicFlag(fs, &a.edsPubFile)
-	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key", "file with the private key of a service that containers register (rollcall keygen service NAME), comma-separated or repeated for several", cli.Secret)
+	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key", "private key file of a service that containers register (see rollcall "+
+		"keygen service NAME); comma-separated or repeated", cli.Secret)
 	a.logs.Add(fs)
 	a.insecure.Add(fs)
 	cli.StrictVar(fs, &a.strict)
@@ -171,7 +183,7 @@ func (a *agentFlags) defaultGossipAddr(ctx context.Context) (netip.AddrPort, err
 		}
 	}
 	if !to.IsValid() {
-		return to, cli.Usage(fmt.Errorf("--join has names alone: set --gossip to the address of this machine"))
+		return to, cli.Usage(fmt.Errorf("--join lists only host names: set --gossip to this machine's IP address"))
 	}
 	return upstream.EndpointGossip(ctx, to, a.pool.Join)
 }
@@ -185,7 +197,7 @@ func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 		if socket := containers.FindSocket(); socket != "" {
 			return socket
 		}
-		logger.Warn("no container engine found yet: no container is registered until it runs", "do", "start it, or set --containers to its socket, or to "+noSocket)
+		logger.Warn("no container engine found yet; containers will be registered once it starts", "do", "start it, or set --containers to its socket, or to "+noSocket)
 		return containers.AnySocket
 	default:
 		return engineSocketOrDefault(a.socket)
@@ -199,7 +211,7 @@ func listContainers(c *cobra.Command, o agent.Options) error {
 	}
 	served, refused, err := containers.List(c.Context(), containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger})
 	if err != nil {
-		return cli.Usage(fmt.Errorf("ask the container engine at %s: %w", o.Socket, err))
+		return cli.Usage(fmt.Errorf("query the container engine at %s: %w", o.Socket, err))
 	}
 	return printContainers(c.OutOrStdout(), o.Address, served, refused)
 }
@@ -227,7 +239,8 @@ func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 		all = append(all, e.Why)
 	}
 	if addr := e.Member.Endpoint.Addr.Addr(); addr != machine.Unmap() {
-		all = append(all, fmt.Sprintf("not at the address of this machine: EDS servers need --allow-address with %s, or its network", addr))
+		all = append(all, fmt.Sprintf("address is not this machine's: EDS servers need --allow-address with %s or "+
+			"its network", addr))
 	}
 	return strings.Join(all, "; ")
 }

@@ -32,11 +32,15 @@ func newDoctor() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find out why an upstream of this machine is not served",
-		Long: `Registers an endpoint as rollcall run and rollcall register do, with the same flags,
-variables and file, but as unhealthy, so that no Envoy uses it, and for some seconds only.
-It starts no program. Shows whether the health check passes, a seed answers, the pool has
-an EDS server, and whether that accepts the endpoint: its address, its keys, the bounds.
+		Short: "Find out why an upstream on this machine gets no traffic",
+		Long: `Tests a registration with the same flags, environment variables and configuration file as
+rollcall run and rollcall register. It does not start your application. The endpoint is
+registered for a few seconds only, and as unhealthy, so no Envoy sends it traffic.
+
+The report shows whether the health check passes, whether a seed responds, whether the
+gossip pool has an EDS server, and whether that server accepts the endpoint's address and
+keys within its limits.
+
 The exit code is 5 if there is a problem.`,
 		Example: `  rollcall doctor --config /etc/rollcall/web.yaml
   rollcall doctor --service db --address 127.0.0.1:5432
@@ -64,8 +68,8 @@ The exit code is 5 if there is a problem.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&address, "address", "", "address of the endpoint, to which Envoy connects: ip:port, or an IP address with --port")
-	fs.Uint16VarP(&port, "port", "p", 0, "port of the endpoint, at 127.0.0.1 without --address")
+	fs.StringVar(&address, "address", "", "address that Envoy connects to: ip:port, or an IP address together with --port")
+	fs.Uint16VarP(&port, "port", "p", 0, "port of the endpoint (on 127.0.0.1 unless --address is set)")
 	flags.add(fs)
 	// Accept and ignore the other flags of rollcall run, so that its configuration file can be used unchanged.
 	newRun().Flags().VisitAll(func(f *pflag.Flag) {
@@ -119,7 +123,7 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	if problem != "" {
 		return cli.ExitError{Code: cli.ExitProblem, Why: errors.New(problem)}
 	}
-	_, err = fmt.Fprintf(out, "nothing is wrong here; an EDS server knows more: rollcall why %s %s\n", s.Service, s.Address)
+	_, err = fmt.Fprintf(out, "nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err
 }
 
@@ -135,7 +139,7 @@ func runHealthCheck(ctx context.Context, e run.Endpoint) (message string, err er
 	case err != nil:
 		return fmt.Sprintf("fails: %v", err), err
 	case e.Health.Probe.Kind == fleet.ProbeTCP: // The kernel accepts connections even if the application hangs.
-		return "connections are accepted; --health /path finds out whether the program answers", nil
+		return "connections are accepted; use --health /path to check that the application responds", nil
 	default:
 		return "passes", nil
 	}

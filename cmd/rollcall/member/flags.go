@@ -46,13 +46,15 @@ type PoolFlags struct {
 
 // Add defines the flags on fs. gossipDefault and join are the defaults of --gossip and --join.
 func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) {
-	cli.AddrPortVar(fs, &p.Gossip, "gossip", gossipDefault, "gossip address, for UDP and TCP; port 0 picks a free port")
-	cli.AddrPortVar(fs, &p.Advertise, "advertise", "", "gossip address announced to other members, if not --gossip")
-	fs.StringSliceVar(&p.Join, "join", join, "members to join the pool through, as host[:port], comma-separated or repeated (default port 7946)")
+	cli.AddrPortVar(fs, &p.Gossip, "gossip", gossipDefault, "gossip address (UDP and TCP); port 0 picks a free port")
+	cli.AddrPortVar(fs, &p.Advertise, "advertise", "", "gossip address to announce to other members, if it differs from --gossip")
+	fs.StringSliceVar(&p.Join, "join", join, "seeds: existing members of the gossip pool, as host[:port]; "+
+		"comma-separated or repeated (default port 7946)")
 	fs.StringVar(&p.Fleet, "fleet", "rollcall", "name of the fleet; members of other fleets are ignored")
 	p.Profile = gossip.LAN
-	fs.Var(profileFlag{&p.Profile}, "profile", "speed and cost of noticing a crash by gossip: lan, wan or fast")
-	cli.FileVar(fs, &p.KeyFile, "gossip-key-file", "file with the pool's encryption key (rollcall keygen gossip)", cli.Secret)
+	fs.Var(profileFlag{&p.Profile}, "profile",
+		"gossip timing, which trades crash detection speed against traffic: lan, wan or fast")
+	cli.FileVar(fs, &p.KeyFile, "gossip-key-file", "file with the gossip encryption key (see rollcall keygen gossip)", cli.Secret)
 }
 
 // Check validates the flags. bind is the effective gossip address, which comes from --gossip or is derived from
@@ -91,7 +93,7 @@ func addServiceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
 	fs.StringVar(&svc.Region, "region", "", "region of the endpoint")
 	fs.StringVar(&svc.Zone, "az", "", "availability zone of the endpoint")
 	fs.BoolVar(&svc.Canary, "canary", false, "mark the endpoint as a canary")
-	cli.TagsVar(fs, &svc.Tags, "tag", "further tags, as key=value, for subset load balancing")
+	cli.TagsVar(fs, &svc.Tags, "tag", "additional tags for subset load balancing, as key=value")
 }
 
 // routeFlags holds the flags that say which requests a service handles, and over which protocol.
@@ -101,8 +103,9 @@ type routeFlags struct {
 }
 
 func (r *routeFlags) add(fs *pflag.FlagSet) {
-	fs.StringSliceVar(&r.routes, "route", nil, "host that the service answers beside its own name, as HOST or HOST/PREFIX, comma-separated or repeated")
-	cli.ChoiceVar(fs, &r.protocol, "protocol", protocolHTTP1, "protocol that Envoy speaks to the endpoint: http1 or h2", protocolHTTP1, fleet.ProtocolH2)
+	fs.StringSliceVar(&r.routes, "route", nil,
+		"additional host to route to this service, as HOST or HOST/PREFIX; comma-separated or repeated")
+	cli.ChoiceVar(fs, &r.protocol, "protocol", protocolHTTP1, "protocol that Envoy uses to connect to the endpoint: http1 or h2", protocolHTTP1, fleet.ProtocolH2)
 }
 
 const protocolHTTP1 = "http1"

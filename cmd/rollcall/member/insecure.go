@@ -18,7 +18,7 @@ type InsecureFlag struct{ on bool }
 
 // Add defines the flag on fs.
 func (i *InsecureFlag) Add(fs *pflag.FlagSet) {
-	fs.BoolVar(&i.on, "insecure", false, "allow addresses without a lock that other machines can reach")
+	fs.BoolVar(&i.on, "insecure", false, "allow unauthenticated access from other machines")
 }
 
 // Check rejects addresses that other machines can reach without authentication. With --insecure it allows them instead,

@@ -28,12 +28,15 @@ func newRegister() *cobra.Command {
 		Use:         "register",
 		Annotations: cli.Service,
 		Short:       "Register a program that is already running",
-		Long: `Registers an endpoint once its health check passes, within --start-timeout, and publishes
-its health until SIGTERM or SIGINT: two failures in a row make it unhealthy, one success
-makes it healthy. Then it drains the endpoint and leaves the pool. The health check is one
-of /path, a URL, tcp, grpc and exec:COMMAND, as for rollcall run. An endpoint on
-another machine is served only by EDS servers that were started with
---allow-address for it: no member can prove another machine's address.`,
+		Long: `Registers an endpoint once its health check passes, which must happen within
+--start-timeout. It then keeps checking: two failures in a row make the endpoint
+unhealthy, and one success makes it healthy again. On SIGTERM or SIGINT it drains the
+endpoint and leaves the gossip pool.
+
+The health check can be /path, a URL, tcp, grpc or exec:COMMAND. See rollcall run --help.
+
+To register an endpoint on another machine, start the EDS servers with --allow-address for
+it, because a member cannot prove that it owns another machine's address.`,
 		Example: `  rollcall register --service db --address 10.0.0.9:5432 --health tcp
   rollcall register --service legacy --address 10.0.0.9:80 --health /status --join 10.0.0.5 --gossip-key-file gossip.key`,
 		Args: cli.NoArgs,
@@ -61,7 +64,7 @@ another machine is served only by EDS servers that were started with
 			return opterr.Rename(run.Register(c.Context(), e), poolFlagByOption)
 		},
 	}
-	cli.AddrPortVar(c.Flags(), &address, "address", "", "address of the endpoint, to which Envoy connects")
+	cli.AddrPortVar(c.Flags(), &address, "address", "", "address of the endpoint that Envoy connects to")
 	flags.add(c.Flags())
 	manager.add(c.Flags())
 	cli.CheckVar(c.Flags(), &check)
@@ -70,7 +73,8 @@ another machine is served only by EDS servers that were started with
 
 const (
 	duplicateEndpointMessage = "rollcall run, which started this program, registers the same endpoint"
-	duplicateEndpointHint    = "set --address, or address in the file of --config, to another port of the program, or leave rollcall register out"
+	duplicateEndpointHint    = "set --address (or address in the --config file) to another port of the program, or remove " +
+		"rollcall register"
 )
 
 // reportCheckResult finishes a --check run. It returns checkErr as a usage error, or prints that the command would
@@ -92,10 +96,11 @@ type programFlags struct {
 func (p *programFlags) add(fs *pflag.FlagSet) {
 	p.registrationFlags.add(fs, "")
 	fs.StringVar(&p.health, "health", "tcp", "health check: /path, a URL, tcp, grpc or exec:COMMAND")
-	fs.DurationVar(&p.interval, "health-interval", run.DefaultHealthInterval, "interval between two health checks")
-	fs.DurationVar(&p.timeout, "health-timeout", run.DefaultHealthTimeout, "timeout of one health check")
-	fs.DurationVar(&p.startTimeout, "start-timeout", run.DefaultStartTimeout, "time within which the health check has to pass")
-	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default --address if this machine has it, else the address from which it reaches the first seed)"
+	fs.DurationVar(&p.interval, "health-interval", run.DefaultHealthInterval, "interval between health checks")
+	fs.DurationVar(&p.timeout, "health-timeout", run.DefaultHealthTimeout, "timeout for each health check")
+	fs.DurationVar(&p.startTimeout, "start-timeout", run.DefaultStartTimeout, "how long to wait for the first health check to pass")
+	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: --address if it " +
+		"is local, otherwise the local address used to reach the first seed)"
 }
 
 // endpoint validates the flags and returns the endpoint at addr. The caller must call stop before it exits.

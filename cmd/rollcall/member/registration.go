@@ -29,7 +29,7 @@ type registrationFlags struct {
 func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
 	addServiceFlags(fs, &r.service, service)
 	r.routes.add(fs)
-	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout, "longest wait for all Envoys to stop sending requests")
+	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout, "maximum time to wait for all Envoys to stop sending requests")
 	r.pool.Add(fs, "", []string{"127.0.0.1:7946"})
 	r.trust.add(fs)
 	r.logs.Add(fs)

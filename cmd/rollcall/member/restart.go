@@ -17,20 +17,24 @@ func newRollingRestart() *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "rolling-restart UNIT...",
-		Short: "Restart units of systemd one after the other",
-		Long: `Restarts the services that match, by name, each after the one before has started: it has
-joined the pool then, or is in service, with "ready: serving" in the file of rollcall@NAME.
-Stops at the first one that fails, so that the others serve, and says how to continue.
-UNIT may have *, ? and [], as for systemctl, and matches units that run or have failed.`,
+		Short: "Restart systemd units one at a time",
+		Long: `Restarts the matching services in name order, waiting for each to start before restarting
+the next. A service counts as started once it has joined the gossip pool. If the
+configuration file of rollcall@NAME has "ready: serving", it must also be in service.
+
+If a restart fails, the command stops so that the remaining services keep running, and
+prints how to continue.
+
+UNIT may contain *, ? and [], as with systemctl. It matches running and failed units.`,
 		Example: "  rollcall rolling-restart 'rollcall@web*'\n  rollcall rolling-restart 'rollcall@*' --dry-run",
 		Args:    cli.NArgs(1, -1),
 		RunE: func(c *cobra.Command, patterns []string) error {
 			units, err := systemd.Services(c.Context(), patterns...)
 			switch {
 			case err != nil:
-				return fmt.Errorf("ask systemd for its units: %w", err)
+				return fmt.Errorf("list systemd units: %w", err)
 			case len(units) == 0:
-				return cli.NotFound(fmt.Errorf("no service that runs or has failed matches %s: systemctl list-units shows all", strings.Join(patterns, " ")))
+				return cli.NotFound(fmt.Errorf("no running or failed service matches %s: see systemctl list-units", strings.Join(patterns, " ")))
 			case dryRun:
 				_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(units, "\n"))
 				return err
@@ -38,7 +42,7 @@ UNIT may have *, ? and [], as for systemctl, and matches units that run or have 
 			return restartEach(c.Context(), c.OutOrStdout(), units)
 		},
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the units in their order, and restart nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the units in order without restarting them")
 	return c
 }
 

@@ -32,27 +32,30 @@ func newRun() *cobra.Command {
 		Use:         "run [flags] -- PROGRAM [ARGUMENT]...",
 		Annotations: cli.Service,
 		Short:       "Run any program as an upstream",
-		Long: `Starts a program, registers it once its health check passes, and publishes its health:
-two failures in a row make it unhealthy, one success makes it healthy. EDS servers ask
-this process, not the program. After SIGTERM or SIGINT the program is drained before it
-gets SIGTERM, so that no request is lost; a second signal ends the drain early, a third
-one kills the program. SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM, SIGCONT and SIGWINCH are
-passed on. The exit code is the program's. The program has to run in the foreground.
+		Long: `Starts a program and registers it once its health check passes. The program must run in
+the foreground. Two failed checks in a row make it unhealthy, and one success makes it
+healthy again. EDS servers get the health from this process and do not check the program
+themselves.
 
-The health check is one of
-  /path          GET /path on the port answers 2xx
-  URL            GET of an http or https URL answers 2xx
+On SIGTERM or SIGINT, rollcall drains the endpoint before it sends SIGTERM to the program,
+so no request is lost. A second signal ends the drain early, and a third kills the
+program. SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM, SIGCONT and SIGWINCH are forwarded.
+rollcall exits with the program's exit code.
+
+The health check is one of:
+  /path          GET /path on the port returns 2xx
+  URL            GET of an http or https URL returns 2xx
   tcp            the port accepts connections
   grpc           grpc.health.v1 on the port reports SERVING
-  exec:COMMAND   the shell command ends with code 0`,
+  exec:COMMAND   the shell command exits with code 0`,
 		Example: `  rollcall run --service myservice --port 9000 --health / -- python3 -m http.server 9000
   rollcall run --service users --port 9001 --health grpc --restart on-failure -- ./users --port 9001`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0 && len(program) == 0:
-				return cli.Usage(errors.New("no program to run: want it after --"))
+				return cli.Usage(errors.New("no program to run: put it after --"))
 			case len(args) > 0 && len(program) > 0:
-				return cli.Usage(errors.New("two programs to run: want one after --, or as --program"))
+				return cli.Usage(errors.New("two programs to run: give the program either after -- or with --program"))
 			}
 			if err := cli.Required(c, "service", "port"); err != nil {
 				return err
@@ -77,15 +80,18 @@ The health check is one of
 	}
 	fs := c.Flags()
 	fs.SetInterspersed(false) // Flags after the program's name belong to the program.
-	fs.Uint16VarP(&port, "port", "p", 0, "port of the program")
-	cli.IPVar(fs, &address, "address", "IP address of the program, to which Envoy connects")
+	fs.Uint16VarP(&port, "port", "p", 0, "port that the program listens on")
+	cli.IPVar(fs, &address, "address", "IP address at which Envoy connects to the program")
 	flags.add(fs)
 	manager.add(fs)
-	fs.StringArrayVar(&program, "program", nil, "the program or one argument of it, repeated, in place of what follows --; a list in the file of --config")
-	cli.ShutdownTimeoutVar(fs, &opts.StopTimeout, run.DefaultStopTimeout, "time between SIGTERM and SIGKILL for the program, after the drain")
+	fs.StringArrayVar(&program, "program", nil,
+		"the program and its arguments, one per flag, instead of after --; a list in the --config file")
+	cli.ShutdownTimeoutVar(fs, &opts.StopTimeout, run.DefaultStopTimeout,
+		"how long the program has to exit after the drain, between SIGTERM and SIGKILL")
 	cli.FormerVar(fs, &opts.StopTimeout, "stop-timeout", "shutdown-timeout", "former name of --shutdown-timeout")
 	_ = fs.MarkDeprecated("stop-timeout", "use --shutdown-timeout")
-	cli.ChoiceVar(fs, &restart, "restart", "never", "never, or on-failure: start the program again when its exit code is not 0", "never", restartOnFailure)
+	cli.ChoiceVar(fs, &restart, "restart", "never",
+		"restart policy: never, or on-failure to restart the program when it exits with a non-zero code", "never", restartOnFailure)
 	cli.CheckVar(fs, &check)
 	return c
 }

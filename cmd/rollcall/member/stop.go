@@ -29,18 +29,21 @@ func newStop() *cobra.Command {
 	var o stop.Options
 	c := &cobra.Command{
 		Use:   "stop CONTAINER...",
-		Short: "Stop containers of this machine without losing a request",
-		Long: `Has the agent of this machine take the container's endpoints from clients, waits until none
-has a request there, and stops the container as docker stop and podman stop do, with your
-rights. A container that rollcall does not serve is stopped at once. If the command fails or
-is interrupted, the endpoints are served again.
+		Short: "Stop containers on this machine without losing requests",
+		Long: `Asks this machine's agent to drain the container's endpoints, waits until no client has a
+request in flight there, and then stops the container with your permissions, like docker
+stop or podman stop. A container that rollcall does not serve is stopped immediately. If
+the command fails or is interrupted, the endpoints go back into service.
 
-One that was started just before, in place of another, is waited for: it is in service
-first. So a script can replace containers one after the other.
+If a replacement container has just started, the command first waits until it is in
+service, so a script can replace containers one after another.
 
-CONTAINER is a name, or the first characters of an id. The exit code is 0 once all have
-stopped, 5 if clients still had requests after --drain-timeout, at which a container is
-stopped anyway, and 4 if one runs on because another does not serve yet.`,
+CONTAINER is a name or an ID prefix.
+
+Exit codes:
+  0  all containers have stopped
+  4  a container was left running because its replacement is not in service yet
+  5  a container was stopped with requests still in flight after --drain-timeout`,
 		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait --no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
 		Args:    cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -54,17 +57,20 @@ stopped anyway, and 4 if one runs on because another does not serve yet.`,
 			}
 			var err error
 			if o.Agents, err = agent.ControlSockets(); err != nil {
-				return fmt.Errorf("find the agents of this machine: %w", err)
+				return fmt.Errorf("find this machine's agents: %w", err)
 			}
 			return stopAll(c.Context(), o, names, c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&o.Engine, "containers", "", "socket of the container engine (default the one that is there: DOCKER_HOST, Docker's, Podman's)")
+	fs.StringVar(&o.Engine, "containers", "",
+		"container engine socket (default: DOCKER_HOST, then Docker's socket, then Podman's)")
 	cli.TakesPath(fs, "containers")
-	fs.DurationVar(&o.Drain, "drain-timeout", upstream.DefaultDrainTimeout, "longest time to wait for requests in flight, before the container is stopped anyway")
-	fs.VarP(secondsFlag{&o.Ends}, "timeout", "t", "seconds between the signal to stop and SIGKILL; -1 for no limit (default as the container is configured)")
-	fs.Var(secondsFlag{&o.Ends}, "time", "the same as --timeout")
+	fs.DurationVar(&o.Drain, "drain-timeout", upstream.DefaultDrainTimeout,
+		"maximum time to wait for requests in flight before stopping the container anyway")
+	fs.VarP(secondsFlag{&o.Ends}, "timeout", "t",
+		"seconds between the stop signal and SIGKILL; -1 for no limit (default: the container's setting)")
+	fs.Var(secondsFlag{&o.Ends}, "time", "alias for --timeout")
 	return c
 }
 
@@ -132,7 +138,8 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 			}
 			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
 			if len(s.Behind) > 0 {
-				undrained = append(undrained, fmt.Sprintf("%s: stopped, although clients may have had requests there after %v: %s", name, o.Drain, client.Printable(strings.Join(s.Behind, "; "))))
+				undrained = append(undrained, fmt.Sprintf(
+					"%s: stopped, although clients may still have had requests in flight after %v: %s", name, o.Drain, client.Printable(strings.Join(s.Behind, "; "))))
 			}
 		})
 	}
@@ -163,7 +170,7 @@ func describeStop(s stop.Stopped) string {
 	const precision = 10 * time.Millisecond
 	switch {
 	case !s.Ran:
-		return "did not run"
+		return "was not running"
 	case !s.Served:
 		return fmt.Sprintf("stopped after %s; rollcall does not serve it", s.Took.Round(precision))
 	default:

@@ -22,8 +22,12 @@ const (
 )
 
 func (m *systemdFlags) add(fs *pflag.FlagSet) {
-	cli.ChoiceVar(fs, &m.ready, "ready", readyJoined, "when systemd hears that this has started (Type=notify): joined, once it is in the pool, or serving, once every Envoy has the endpoint", readyJoined, readyServing)
-	fs.DurationVar(&m.timeout, "ready-timeout", run.DefaultReadyTimeout, "after which systemd hears it in any case, with what is missing in the status")
+	cli.ChoiceVar(fs, &m.ready, "ready", readyJoined,
+		"when to notify systemd (Type=notify) of readiness: joined (the gossip pool) or serving (every Envoy "+
+			"has the endpoint)", readyJoined, readyServing)
+	fs.DurationVar(&m.timeout, "ready-timeout", run.DefaultReadyTimeout,
+		"notify systemd of readiness after this long regardless; the unit's status shows what is still "+
+			"missing")
 }
 
 // open connects to the service manager that started this process. The caller must close the result.

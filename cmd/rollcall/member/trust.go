@@ -14,16 +14,19 @@ import (
 // AddBoundsFlags defines the flags that restrict who may join the gossip pool and how many resources members may use.
 func AddBoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	defaults := gossip.Bounds{}.WithDefaults()
-	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network from which members may gossip, repeated for several (default any)")
-	fs.IntVar(&b.MaxMembers, "max-members", defaults.MaxMembers, "maximum of live members, and of new ones in a minute")
-	fs.IntVar(&b.MaxMembersPerAddr, "max-members-per-address", defaults.MaxMembersPerAddr, "maximum of live members at one IP address, or in one IPv6 /64")
-	fs.IntVar(&b.MaxConnections, "max-gossip-connections", defaults.MaxConnections, "maximum of open connections to the gossip port; further ones wait")
-	fs.Int64Var(&b.MaxBytes, "max-gossip-bytes", defaults.MaxBytes, "maximum of bytes of messages being read at the gossip port; further ones wait")
+	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network that members may gossip from; repeatable (default: any)")
+	fs.IntVar(&b.MaxMembers, "max-members", defaults.MaxMembers, "maximum number of live members, and of new members per minute")
+	fs.IntVar(&b.MaxMembersPerAddr, "max-members-per-address", defaults.MaxMembersPerAddr, "maximum number of live members per IP address or IPv6 /64")
+	fs.IntVar(&b.MaxConnections, "max-gossip-connections", defaults.MaxConnections,
+		"maximum number of open connections to the gossip port; additional ones wait")
+	fs.Int64Var(&b.MaxBytes, "max-gossip-bytes", defaults.MaxBytes,
+		"maximum total bytes of messages being read on the gossip port; additional ones wait")
 }
 
 // AddEDSPublicFlag defines --eds-pub, the file with the EDS servers' public keys.
 func AddEDSPublicFlag(fs *pflag.FlagSet, path *string) {
-	cli.FileVar(fs, path, "eds-pub", "file with the public keys of the EDS servers (rollcall keygen eds); members without one of these keys are not treated as EDS servers", cli.Plain)
+	cli.FileVar(fs, path, "eds-pub", "file with the EDS servers' public keys (see rollcall keygen eds); only "+
+		"members with one of these keys are trusted as EDS servers", cli.Plain)
 }
 
 // trustFlags holds an upstream's flags for gossip limits, its service key and the EDS servers' public keys.
@@ -34,7 +37,7 @@ type trustFlags struct {
 
 func (m *trustFlags) add(fs *pflag.FlagSet) {
 	AddBoundsFlags(fs, &m.bounds)
-	cli.FileVar(fs, &m.serviceKey, "service-key", "file with the private key of the service (rollcall keygen service NAME)", cli.Secret)
+	cli.FileVar(fs, &m.serviceKey, "service-key", "file with the service's private key (see rollcall keygen service NAME)", cli.Secret)
 	AddEDSPublicFlag(fs, &m.edsPubFile)
 }
 

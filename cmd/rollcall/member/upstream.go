@@ -29,8 +29,9 @@ func newUpstream() *cobra.Command {
 		Use:         "upstream",
 		Annotations: cli.Service,
 		Short:       "Run a sample upstream that registers itself",
-		Long: `Serves its uuid at / and its health at /healthz and over gRPC (grpc.health.v1), and
-registers itself in the gossip pool. SIGTERM drains it, so that no request is lost.`,
+		Long: `Runs a sample HTTP server that registers itself in the gossip pool. It returns its UUID at
+/ and reports its health at /healthz and over gRPC (grpc.health.v1). On SIGTERM it drains
+first, so no request is lost.`,
 		Example: `  rollcall upstream -p 8081
   rollcall upstream -p 0 --service payments --weight 50 --az us-central1-a --tag version=2
   rollcall upstream -p 8081 --service shop --route shop.example.org/api
@@ -66,12 +67,12 @@ registers itself in the gossip pool. SIGTERM drains it, so that no request is lo
 	}
 	fs := c.Flags()
 	fs.Uint16VarP(&port, "port", "p", 8081, "port to serve on; 0 picks a free port")
-	cli.IPVar(fs, &address, "address", "IP address to serve on, to which Envoy connects")
-	cli.IPVar(fs, &listen, "listen", "IP address to listen on, if not --address, such as 0.0.0.0")
+	cli.IPVar(fs, &address, "address", "IP address to serve on and for Envoy to connect to")
+	cli.IPVar(fs, &listen, "listen", "IP address to listen on if it differs from --address, such as 0.0.0.0")
 	cli.ShutdownTimeoutVar(fs, &shutdownTimeout, upstream.DefaultShutdownTimeout, "time for requests in flight to finish after the drain")
 	flags.add(fs, "myservice")
 	cli.CheckVar(fs, &check)
-	fs.Lookup("gossip").Usage = "gossip address, for UDP and TCP; port 0 picks a free port (default --address:0)"
+	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: --address with port 0)"
 	return c
 }
 
