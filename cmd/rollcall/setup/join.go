@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
-// renewTimer renews what a machine has, where packages have installed it.
+// renewTimer is the systemd timer that renews a machine's credentials. The OS packages install it.
 const renewTimer = "rollcall-renew.timer"
 
 func newJoin() *cobra.Command {
@@ -67,7 +67,7 @@ else ~/.config/rollcall/machine.`,
 	return c
 }
 
-// may says what a machine with a role may do.
+// roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
 var may = map[joinclient.Role]string{
 	joinclient.Upstream: "registers endpoints, and reads what EDS servers know",
 	joinclient.Envoy:    "reads where services are",
@@ -75,7 +75,7 @@ var may = map[joinclient.Role]string{
 	joinclient.Operator: "changes what is served",
 }
 
-// describe writes who the machine is, and whether it and the server reach each other.
+// printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
 func describe(out io.Writer, r joinclient.Report) error {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, may[r.Role])
 	fmt.Fprintf(out, "Its certificate lasts until %s, and is renewed before.\n", r.Until.Format(time.DateOnly))
@@ -92,14 +92,14 @@ func describe(out io.Writer, r joinclient.Report) error {
 }
 
 func apart(ahead time.Duration) string {
-	by := ahead.Abs().Round(time.Minute).String() // the answer took a while, too
+	by := ahead.Abs().Round(time.Minute).String() // Round, because the measurement includes the response's latency.
 	if ahead < 0 {
 		return by + " behind"
 	}
 	return by + " ahead of"
 }
 
-// next writes what to type next.
+// printNextStep suggests the command to run next.
 func next(out io.Writer, role joinclient.Role) error {
 	lines := map[joinclient.Role]string{
 		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic", joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
@@ -123,7 +123,7 @@ fleet still takes a copy of the certificate, until rollcall machines revoke ends
 			folder := cli.Machine(c)
 			had := folder.Joined()
 			if had && folder.System() {
-				_ = systemd.Disable(c.Context(), renewTimer) // it may not be installed
+				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.
 			}
 			if err := folder.Leave(); err != nil {
 				return err

@@ -55,6 +55,8 @@ replace a key, add the new line, give all upstreams the new key, then remove the
 	return c
 }
 
+// printKeyPair generates a key pair or token, and prints the secret part to standard output and the public part to
+// standard error.
 func printPair(c *cobra.Command, pair func() (private, public string, err error)) error {
 	private, public, err := pair()
 	if err != nil {

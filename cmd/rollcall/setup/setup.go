@@ -1,9 +1,10 @@
-// Package setup has the commands that make keys and certificates, and those by which a machine joins a fleet.
+// Package setup implements the commands that create keys and certificates (keygen, certs) and the commands with which a
+// machine joins or leaves a fleet. Both binaries import it.
 package setup
 
 import "github.com/spf13/cobra"
 
-// Commands returns all of them.
+// Commands returns the commands of this package.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{newKeygen(), newCerts(), newJoin(), newLeave()}
 }
