@@ -44,14 +44,14 @@ else ~/.config/rollcall/machine.`,
 				if err != nil {
 					return err
 				}
-				return describe(out, r)
+				return printJoinReport(out, r)
 			}
 			o.Server, o.Token = args[0], args[1]
 			r, err := folder.Join(c.Context(), o)
 			if err != nil {
 				return err
 			}
-			if err := describe(out, r); err != nil {
+			if err := printJoinReport(out, r); err != nil {
 				return err
 			}
 			if folder.System() {
@@ -59,7 +59,7 @@ else ~/.config/rollcall/machine.`,
 					fmt.Fprintf(c.ErrOrStderr(), "rollcall: %s does not run (%v): have `rollcall join` run each minute in its place, unless a command of root's runs here all the time\n", renewTimer, err)
 				}
 			}
-			return next(out, r.Role)
+			return printNextStep(out, r.Role)
 		},
 	}
 	c.Flags().StringVar(&o.Name, "name", "", "name of this machine in the fleet (default its host name)")
@@ -68,7 +68,7 @@ else ~/.config/rollcall/machine.`,
 }
 
 // roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
-var may = map[joinclient.Role]string{
+var roleDescriptions = map[joinclient.Role]string{
 	joinclient.Upstream: "registers endpoints, and reads what EDS servers know",
 	joinclient.Envoy:    "reads where services are",
 	joinclient.EDS:      "runs an EDS server, which lets other machines in",
@@ -76,8 +76,8 @@ var may = map[joinclient.Role]string{
 }
 
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
-func describe(out io.Writer, r joinclient.Report) error {
-	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, may[r.Role])
+func printJoinReport(out io.Writer, r joinclient.Report) error {
+	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
 	fmt.Fprintf(out, "Its certificate lasts until %s, and is renewed before.\n", r.Until.Format(time.DateOnly))
 	if r.Seen != r.Address {
 		fmt.Fprintf(out, "The EDS server %s sees it come from %s: addresses are translated between them, so others may not reach it at %s.\n", r.Server, r.Seen, r.Address)
@@ -86,12 +86,12 @@ func describe(out io.Writer, r joinclient.Report) error {
 		fmt.Fprintf(out, "The EDS server %s does not reach this machine (%s): have its firewall let in the ports of gossip and of your programs.\n", r.Server, r.Unreached)
 	}
 	if r.ClockWrong() {
-		fmt.Fprintf(out, "The clock of this machine is %s that of the EDS server: set it, or certificates are refused.\n", apart(r.Ahead))
+		fmt.Fprintf(out, "The clock of this machine is %s that of the EDS server: set it, or certificates are refused.\n", formatClockSkew(r.Ahead))
 	}
 	return nil
 }
 
-func apart(ahead time.Duration) string {
+func formatClockSkew(ahead time.Duration) string {
 	by := ahead.Abs().Round(time.Minute).String() // Round, because the measurement includes the response's latency.
 	if ahead < 0 {
 		return by + " behind"
@@ -100,7 +100,7 @@ func apart(ahead time.Duration) string {
 }
 
 // printNextStep suggests the command to run next.
-func next(out io.Writer, role joinclient.Role) error {
+func printNextStep(out io.Writer, role joinclient.Role) error {
 	lines := map[joinclient.Role]string{
 		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic", joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
 	}
@@ -121,18 +121,18 @@ fleet still takes a copy of the certificate, until rollcall machines revoke ends
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			folder := cli.Machine(c)
-			had := folder.Joined()
-			if had && folder.System() {
+			wasJoined := folder.Joined()
+			if wasJoined && folder.System() {
 				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.
 			}
 			if err := folder.Leave(); err != nil {
 				return err
 			}
-			said := "this machine had not joined"
-			if had {
-				said = "this machine has left: nothing of the fleet is in " + string(folder)
+			message := "this machine had not joined"
+			if wasJoined {
+				message = "this machine has left: nothing of the fleet is in " + string(folder)
 			}
-			_, err := fmt.Fprintln(c.OutOrStdout(), said)
+			_, err := fmt.Fprintln(c.OutOrStdout(), message)
 			return err
 		},
 	}

@@ -43,21 +43,21 @@ replace a key, add the new line, give all upstreams the new key, then remove the
 		Example: "  (umask 077; rollcall keygen service payments > payments.key 2>> service.keys)",
 		Args:    cli.NArgs(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {
-			return printPair(c, func() (string, string, error) { return keyfile.NewService(args[0]) })
+			return printKeyPair(c, func() (string, string, error) { return keyfile.NewService(args[0]) })
 		},
 	}, &cobra.Command{
 		Use:     "eds",
 		Short:   "Print a new private key of the EDS servers, and the public key to standard error",
 		Example: "  (umask 077; rollcall keygen eds > eds.key 2> eds.pub)",
 		Args:    cli.NoArgs,
-		RunE:    func(c *cobra.Command, _ []string) error { return printPair(c, keyfile.NewEDS) },
+		RunE:    func(c *cobra.Command, _ []string) error { return printKeyPair(c, keyfile.NewEDS) },
 	})
 	return c
 }
 
 // printKeyPair generates a key pair or token, and prints the secret part to standard output and the public part to
 // standard error.
-func printPair(c *cobra.Command, pair func() (private, public string, err error)) error {
+func printKeyPair(c *cobra.Command, pair func() (private, public string, err error)) error {
 	private, public, err := pair()
 	if err != nil {
 		return cli.Usage(err)

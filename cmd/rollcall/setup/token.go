@@ -40,7 +40,7 @@ given to rollcall eds as --http-tokens. The line does not reveal the token.`,
 					return cli.Usage(fmt.Errorf("--services: %w", err))
 				}
 			}
-			return printPair(c, func() (token, line string, err error) {
+			return printKeyPair(c, func() (token, line string, err error) {
 				if token, line, err = auth.NewToken(auth.Identity{Name: name, Role: r, Services: strings.Join(services, ",")}); err != nil {
 					err = fmt.Errorf("--name: %w", err)
 				}
