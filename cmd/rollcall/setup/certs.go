@@ -13,7 +13,7 @@ import (
 func newCerts() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "certs",
-		Short:   "Make certificates for trying out TLS",
+		Short:   "Create certificates for trying out TLS",
 		Example: "  rollcall certs init --dir certs",
 		Args:    cli.NoArgs,
 		RunE:    cli.Help,
@@ -26,10 +26,10 @@ func newCertsInit() *cobra.Command {
 	var opts certs.InitOptions
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Make a CA, and certificates for the EDS servers, an Envoy and an operator",
-		Long: `Makes ca.pem and, signed by it, eds.pem, envoy.pem and operator.pem, each with its
-key. They are for trials only: the CA's key lies unprotected beside them.
-In production let your own CA or SPIFFE issue certificates.`,
+		Short: "Create a CA and certificates for the EDS servers, an Envoy and an operator",
+		Long: `Creates a CA (ca.pem) and uses it to sign eds.pem, envoy.pem and operator.pem, each with
+its own key. These are for testing only, because the CA's key is stored unprotected in the
+same directory. In production, issue certificates with your own CA or SPIFFE.`,
 		Example: "  rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6\n  rollcall certs init --dir certs --host eds-1.internal",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -39,7 +39,7 @@ In production let your own CA or SPIFFE issue certificates.`,
 			if err := certs.Init(opts); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), `These certificates are for trying it out: keep the CA's key of a real fleet elsewhere.
+			_, err := fmt.Fprintf(c.OutOrStdout(), `These certificates are for testing only. For a real fleet, keep the CA's key elsewhere.
 
 rollcall eds --xds-cert %[1]s/eds.pem --xds-key %[1]s/eds-key.pem --xds-client-ca %[1]s/ca.pem
 rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[1]s/envoy-key.pem
@@ -47,9 +47,9 @@ rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[
 			return err
 		},
 	}
-	c.Flags().StringVar(&opts.Dir, "dir", "certs", "folder to write to; created if missing")
+	c.Flags().StringVar(&opts.Dir, "dir", "certs", "directory to write to; created if missing")
 	cli.TakesPath(c.Flags(), "dir")
 	c.Flags().StringSliceVar(&opts.Hosts, "host", nil, "IP addresses and DNS names of all EDS servers, in addition to loopback")
-	c.Flags().DurationVar(&opts.Life, "life", 90*24*time.Hour, "validity of the certificates")
+	c.Flags().DurationVar(&opts.Life, "life", 90*24*time.Hour, "how long the certificates are valid")
 	return c
 }

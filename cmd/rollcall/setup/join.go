@@ -21,15 +21,17 @@ func newJoin() *cobra.Command {
 	var o joinclient.Options
 	c := &cobra.Command{
 		Use:   "join [HOST[:PORT] TOKEN]",
-		Short: "Let this machine into a fleet",
-		Long: `Asks the EDS server that has made an invitation for what this machine may have: a certificate,
-and for upstreams the keys of the pool. All commands here use that from then on, where they are
-given nothing else. The token is sent only to the server that has made it. rollcall invite,
-there, prints the whole line.
+		Short: "Join this machine to a fleet",
+		Long: `Redeems an invitation. Run rollcall invite on an EDS server to get the complete command.
+The token is only ever sent to the server that issued it.
 
-Without arguments it renews what the machine has, as a timer of the packages does. So do
-commands that run for long, if their user may write the folder: /etc/rollcall/machine for root,
-else ~/.config/rollcall/machine.`,
+The machine receives a certificate and, if it runs upstreams, the gossip keys. They are
+stored in /etc/rollcall/machine for root and in ~/.config/rollcall/machine for other
+users. From then on, all rollcall commands on this machine use them by default.
+
+Without arguments, the command renews the machine's credentials. The OS packages install a
+timer that does this. Long-running commands also renew them if they can write to the
+directory.`,
 		Example: "  rollcall join 10.0.0.5 TOKEN\n  rollcall join",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -56,37 +58,43 @@ else ~/.config/rollcall/machine.`,
 			}
 			if folder.System() {
 				if err := systemd.Enable(c.Context(), renewTimer); err != nil {
-					fmt.Fprintf(c.ErrOrStderr(), "rollcall: %s does not run (%v): have `rollcall join` run each minute in its place, unless a command of root's runs here all the time\n", renewTimer, err)
+					fmt.Fprintf(c.ErrOrStderr(),
+						"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
+							"command always runs here as root\n", renewTimer, err)
 				}
 			}
 			return printNextStep(out, r.Role)
 		},
 	}
-	c.Flags().StringVar(&o.Name, "name", "", "name of this machine in the fleet (default its host name)")
-	cli.IPVar(c.Flags(), &o.Address, "address", "IP address of this machine at which others reach it, where it has several (default that from which it reaches the server)")
+	c.Flags().StringVar(&o.Name, "name", "", "name of this machine in the fleet (default: the host name)")
+	cli.IPVar(c.Flags(), &o.Address, "address",
+		"IP address at which other machines reach this one (default: the local address used to reach the "+
+			"server)")
 	return c
 }
 
 // roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
 var roleDescriptions = map[joinclient.Role]string{
-	joinclient.Upstream: "registers endpoints, and reads what EDS servers know",
-	joinclient.Envoy:    "reads where services are",
-	joinclient.EDS:      "runs an EDS server, which lets other machines in",
-	joinclient.Operator: "changes what is served",
+	joinclient.Upstream: "can register endpoints and read the fleet's state",
+	joinclient.Envoy:    "can discover services",
+	joinclient.EDS:      "can run an EDS server and invite other machines",
+	joinclient.Operator: "can set overrides",
 }
 
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
 func printJoinReport(out io.Writer, r joinclient.Report) error {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
-	fmt.Fprintf(out, "Its certificate lasts until %s, and is renewed before.\n", r.Until.Format(time.DateOnly))
+	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n", r.Until.Format(time.DateOnly))
 	if r.Seen != r.Address {
-		fmt.Fprintf(out, "The EDS server %s sees it come from %s: addresses are translated between them, so others may not reach it at %s.\n", r.Server, r.Seen, r.Address)
+		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
+			"may not reach it at %s.\n", r.Server, r.Seen, r.Address)
 	}
 	if r.Unreached != "" && r.Role.Member() {
-		fmt.Fprintf(out, "The EDS server %s does not reach this machine (%s): have its firewall let in the ports of gossip and of your programs.\n", r.Server, r.Unreached)
+		fmt.Fprintf(out, "The EDS server %s cannot reach this machine (%s): open the gossip port and your "+
+			"applications' ports in this machine's firewall.\n", r.Server, r.Unreached)
 	}
 	if r.ClockWrong() {
-		fmt.Fprintf(out, "The clock of this machine is %s that of the EDS server: set it, or certificates are refused.\n", formatClockSkew(r.Ahead))
+		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n", formatClockSkew(r.Ahead))
 	}
 	return nil
 }
@@ -105,7 +113,8 @@ func printNextStep(out io.Writer, role joinclient.Role) error {
 		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic", joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
 	}
 	if _, err := exec.LookPath("envoy"); role == joinclient.Envoy && err != nil && os.Getenv("ENVOY") == "" {
-		fmt.Fprintln(out, "There is no Envoy on the PATH: https://www.envoyproxy.io/docs/envoy/latest/start/install says how to get one. The unit rollcall-envoy of the packages runs it.")
+		fmt.Fprintln(out, "There is no Envoy on the PATH. To install it, see "+
+			"https://www.envoyproxy.io/docs/envoy/latest/start/install. The packaged unit rollcall-envoy runs it.")
 	}
 	_, err := fmt.Fprintln(out, "Next: "+lines[role])
 	return err
@@ -114,9 +123,10 @@ func printNextStep(out io.Writer, role joinclient.Role) error {
 func newLeave() *cobra.Command {
 	return &cobra.Command{
 		Use:   "leave",
-		Short: "Remove what this machine has of its fleet",
-		Long: `Removes what rollcall join has written. Programs that run continue until they are restarted. The
-fleet still takes a copy of the certificate, until rollcall machines revoke ends that.`,
+		Short: "Remove this machine's fleet credentials",
+		Long: `Removes the files that rollcall join wrote. Running processes keep working until they are
+restarted. Any copy of the certificate remains valid until you revoke it with rollcall
+machines revoke.`,
 		Example: "  rollcall leave",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -130,7 +140,7 @@ fleet still takes a copy of the certificate, until rollcall machines revoke ends
 			}
 			message := "this machine had not joined"
 			if wasJoined {
-				message = "this machine has left: nothing of the fleet is in " + string(folder)
+				message = "this machine has left: its credentials were removed from " + string(folder)
 			}
 			_, err := fmt.Fprintln(c.OutOrStdout(), message)
 			return err

@@ -14,14 +14,14 @@ import (
 func newKeygen() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "keygen",
-		Short:   "Make keys",
+		Short:   "Generate keys and tokens",
 		Example: "  (umask 077; rollcall keygen gossip > gossip.key)",
 		Args:    cli.NoArgs,
 		RunE:    cli.Help,
 	}
 	c.AddCommand(&cobra.Command{
 		Use:     "gossip",
-		Short:   "Print a new key for the pool's encryption (32 bytes, base64)",
+		Short:   "Print a new gossip encryption key (32 bytes, base64)",
 		Example: "  (umask 077; rollcall keygen gossip > gossip.key)",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -36,10 +36,13 @@ func newKeygen() *cobra.Command {
 	c.AddCommand(newKeygenToken())
 	c.AddCommand(&cobra.Command{
 		Use:   "service NAME",
-		Short: "Print a new private key of a service, and its public line to standard error",
-		Long: `Reserves a service for holders of the key: its upstreams take the private key with
---service-key, the EDS servers the public line in the file of --service-keys. To
-replace a key, add the new line, give all upstreams the new key, then remove the old line.`,
+		Short: "Print a new private key for a service, and its public key to standard error",
+		Long: `A service key reserves a service for the holders of the key. Give the private key to the
+service's upstreams with --service-key, and add the public line to the EDS servers'
+--service-keys file.
+
+To rotate a key, add the new public line, give all upstreams the new private key, and then
+remove the old line.`,
 		Example: "  (umask 077; rollcall keygen service payments > payments.key 2>> service.keys)",
 		Args:    cli.NArgs(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,7 +50,7 @@ replace a key, add the new line, give all upstreams the new key, then remove the
 		},
 	}, &cobra.Command{
 		Use:     "eds",
-		Short:   "Print a new private key of the EDS servers, and the public key to standard error",
+		Short:   "Print a new private key for the EDS servers, and its public key to standard error",
 		Example: "  (umask 077; rollcall keygen eds > eds.key 2> eds.pub)",
 		Args:    cli.NoArgs,
 		RunE:    func(c *cobra.Command, _ []string) error { return printKeyPair(c, keyfile.NewEDS) },

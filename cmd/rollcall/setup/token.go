@@ -19,9 +19,9 @@ func newKeygenToken() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Print a new bearer token for the HTTP port, and the line that allows it to standard error",
-		Long: `Prints the token, for its owner, and to standard error the line for the file that is
-given to rollcall eds as --http-tokens. The line does not reveal the token.`,
+		Short: "Print a new bearer token for the HTTP API, and its --http-tokens line to standard error",
+		Long: `Prints a new token to standard output. Give it to its owner. The line printed to standard
+error goes into the --http-tokens file of rollcall eds, and does not reveal the token.`,
 		Example: "  (umask 077; rollcall keygen token --role operator --name alice > alice.token 2>> tokens)",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -33,7 +33,7 @@ given to rollcall eds as --http-tokens. The line does not reveal the token.`,
 				return cli.Usage(fmt.Errorf("--role: %w", err))
 			}
 			if len(services) > 0 && r != auth.Registrar {
-				return cli.Usage(errors.New("--services is for --role registrar: the others may do the same for all services"))
+				return cli.Usage(errors.New("--services is for --role registrar: the other roles apply to all services"))
 			}
 			for _, service := range services {
 				if err := fleet.CheckService(service); err != nil {
@@ -49,7 +49,7 @@ given to rollcall eds as --http-tokens. The line does not reveal the token.`,
 		},
 	}
 	c.Flags().StringVar(&role, "role", string(auth.Viewer), "role of the owner: viewer, operator or registrar")
-	c.Flags().StringSliceVar(&services, "services", nil, "with --role registrar: the services that the owner may register (default any)")
-	c.Flags().StringVar(&name, "name", "", "owner of the token, named in the log and the audit")
+	c.Flags().StringSliceVar(&services, "services", nil, "services that the owner may register, with --role registrar (default: any)")
+	c.Flags().StringVar(&name, "name", "", "owner of the token, as shown in the log and the audit trail")
 	return c
 }
