@@ -9,7 +9,7 @@ import (
 
 const lockDNS = "--dns-allow-cidr NETWORK, once for each network of the resolvers"
 
-// dnsFlags are about the port for resolvers.
+// addDNSFlags defines the flags of the DNS server.
 func dnsFlags(fs *pflag.FlagSet, d *eds.DNS) {
 	byDefault := eds.DefaultOptions().DNS
 	cli.AddrPortVar(fs, &d.Address, "dns", "", "address of DNS, over UDP and TCP")

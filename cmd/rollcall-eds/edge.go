@@ -27,10 +27,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// certificatesEvery is how often the folder of certificates is read.
+// certPollInterval is how often --tls-dir is scanned for changes.
 const certificatesEvery = time.Second
 
-// open has Envoy follow the certificates. Without a folder of them the edge is nil, which does nothing.
+// newCertWatcher creates the watcher for --tls-dir and points o at the files that it will write. Without --tls-dir it
+// returns nil, which is a valid watcher that does nothing.
 func (h *httpsFlags) open(o *envoy.Options) (*edge, error) {
 	if h.dir == "" {
 		return nil, nil
@@ -45,8 +46,9 @@ func (h *httpsFlags) open(o *envoy.Options) (*edge, error) {
 	return e, nil
 }
 
-// lastingTemp makes a temporary folder that stays until held is closed. systemd-tmpfiles removes old ones unless they are locked
-// (tmpfiles.d(5), Age), and Envoy would not notice the next renewal in a folder that is made again.
+// makeLockedTempDir creates a temporary directory and locks it until dirLock is closed. systemd-tmpfiles removes old
+// directories unless they are locked (see Age in tmpfiles.d(5)), and Envoy would miss the next certificate renewal if
+// the directory were recreated.
 func lastingTemp(pattern string) (dir string, held *os.File, err error) {
 	if dir, err = os.MkdirTemp("", pattern); err != nil {
 		return "", nil, err
@@ -58,23 +60,24 @@ func lastingTemp(pattern string) (dir string, held *os.File, err error) {
 	return dir, held, nil
 }
 
-// edge keeps the files from which Envoy takes its listeners and their certificates.
+// certWatcher watches --tls-dir and keeps up to date the xDS files from which Envoy loads its HTTPS listeners and
+// certificates. This lets certificates be renewed or added without restarting Envoy.
 type edge struct {
 	certificates *certdir.Folder
 	logger       *slog.Logger
-	dir          string            // of the files
-	held         *os.File          // dir
-	written      map[string]string // what each has
-	names        map[string]string // of the files of certificates, by where these were found
-	bare         bool              // it had no certificate at the start
-	admin        atomic.Value      // address of Envoy's admin interface, once it is ready
-	stop         func()            // ends what start has begun
+	dir          string            // Temporary directory that holds the xDS files.
+	held         *os.File          // Protects dir from systemd-tmpfiles while it is open.
+	written      map[string]string // Last content written, by path.
+	names        map[string]string // Path of each generated secret file, by its source file in --tls-dir.
+	bare         bool              // Whether --tls-dir had no certificate at startup.
+	admin        atomic.Value      // Address of Envoy's admin interface, set once Envoy is ready.
+	stop         func()            // Stops the goroutines that start launched.
 }
 
-// listeners is the file that Envoy takes them from.
+// listenersPath returns the file from which Envoy loads its listeners.
 func (e *edge) listeners() string { return filepath.Join(e.dir, "listeners.json") }
 
-// write writes what has changed of the files: those of certificates first, since the listeners name them.
+// writeFiles writes the files whose content has changed. Certificates come first, because the listeners refer to them.
 func (e *edge) write(o envoy.Options) error {
 	var wrong []error
 	put := func(path string, content []byte, err error) {
@@ -105,7 +108,8 @@ func (e *edge) write(o envoy.Options) error {
 	return errors.Join(wrong...)
 }
 
-// start writes the files, and has them follow the certificates until close. What is wrong is reported to the API of an EDS server.
+// start writes the files and keeps them up to date until close is called. It reports certificate problems to one of the
+// EDS server APIs that apis returns.
 func (e *edge) start(ctx context.Context, o envoy.Options, apis func() []string) error {
 	if e == nil {
 		return nil
@@ -124,7 +128,7 @@ func (e *edge) start(ctx context.Context, o envoy.Options, apis func() []string)
 	return nil
 }
 
-// close removes the files.
+// close stops the watcher and removes its files.
 func (e *edge) close() {
 	if e == nil {
 		return
@@ -135,8 +139,9 @@ func (e *edge) close() {
 	}
 }
 
-// opened returns where Envoy takes requests. It is an error if Envoy could not open a listener that it has from the files: it runs on
-// without, and one that has it from its bootstrap ends.
+// listenerAddress returns the address at which Envoy accepts requests, for display. It returns an error if Envoy failed
+// to open a listener. That needs checking here because Envoy keeps running when a listener from a watched file fails,
+// whereas it exits when a listener from its bootstrap fails.
 func (e *edge) opened(ctx context.Context, admin string, o envoy.Options) (string, error) {
 	if e == nil {
 		return o.Listener.String(), nil
@@ -158,7 +163,7 @@ func (e *edge) opened(ctx context.Context, admin string, o envoy.Options) (strin
 	return "", closed("--listen", o.Listener)
 }
 
-// closed says why Envoy does not listen at the address of a flag.
+// listenerError explains why Envoy is not listening on the address given by flag.
 func closed(flag string, addr netip.AddrPort) error {
 	return cmp.Or(taken(flag, addr), fmt.Errorf("envoy has not opened %s %s: see its log above", flag, addr))
 }
@@ -177,14 +182,14 @@ func get(ctx context.Context, url string) (body string, err error) {
 	return string(b), err
 }
 
-// follow passes changed certificates on to Envoy, and calls report whenever what is wrong has changed.
+// watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems changes.
 func (e *edge) follow(ctx context.Context, o envoy.Options, report func([]client.CertificateProblem)) {
 	tick := time.NewTicker(certificatesEvery)
 	defer tick.Stop()
 	var (
 		bare     = uncovered{logger: e.logger}
-		due      bool // what has changed is not written yet
-		wait     int  // looks until Envoy is asked what it has
+		due      bool // Whether there are changes that have not been written yet.
+		wait     int  // Polls left until Envoy's state is checked again.
 		ofEnvoy  map[string]string
 		reported []client.CertificateProblem
 	)
@@ -197,7 +202,7 @@ func (e *edge) follow(ctx context.Context, o envoy.Options, report func([]client
 		}
 		wrong := e.certificates.Lasting()
 		if due {
-			if err := e.write(o); err != nil { // such as a full disk: it is tried again
+			if err := e.write(o); err != nil { // The disk may be full, for example. The next poll retries.
 				e.logger.Error("changed certificates not passed to Envoy", "err", err)
 				wrong["--tls-dir"] = "changed certificates are not passed to Envoy: " + err.Error()
 			} else {
@@ -218,10 +223,11 @@ func (e *edge) follow(ctx context.Context, o envoy.Options, report func([]client
 	}
 }
 
-// compare returns what Envoy lacks, by what that is about, and logs what is not in before.
+// findEnvoyProblems compares Envoy's listeners and routes with the certificates. It returns the problems by flag or
+// host name, and logs only new ones.
 func (e *edge) compare(ctx context.Context, admin string, o envoy.Options, bare *uncovered, before map[string]string) map[string]string {
 	wrong, certificates := make(map[string]string), e.certificates.Certificates()
-	// A listener whose first certificate comes later may find its port taken.
+	// The listener opens only once it has a certificate, and by then another process may have taken its port.
 	if list, err := get(ctx, "http://"+admin+"/listeners"); err == nil && len(certificates) > 0 && !strings.Contains(list, "https::") {
 		if wrong["--listen"] = closed("--listen", o.Listener).Error(); before["--listen"] == "" {
 			e.logger.Error("Envoy takes no requests by HTTPS: mend it, and start again", "err", wrong["--listen"])
@@ -236,7 +242,7 @@ func (e *edge) compare(ctx context.Context, admin string, o envoy.Options, bare 
 	return wrong
 }
 
-// problemsOf sorts what is wrong: flags and files come before hosts.
+// sortedProblems returns the problems sorted by name, which puts flags and file paths before hosts.
 func problemsOf(wrong map[string]string) (problems []client.CertificateProblem) {
 	for _, name := range slices.Sorted(maps.Keys(wrong)) {
 		problems = append(problems, client.CertificateProblem{Name: name, Text: wrong[name]})
@@ -244,7 +250,8 @@ func problemsOf(wrong map[string]string) (problems []client.CertificateProblem) 
 	return problems
 }
 
-// shown returns certificates with the one for callers that name no host first: one for an address, if there is any.
+// defaultCertFirst moves certificates for IP addresses to the front. Envoy presents the first certificate to callers
+// that send no server name (SNI).
 func shown(all []certdir.Certificate) []certdir.Certificate {
 	slices.SortStableFunc(all, func(a, b certdir.Certificate) int {
 		switch {
@@ -258,7 +265,7 @@ func shown(all []certdir.Certificate) []certdir.Certificate {
 	return all
 }
 
-// replace writes a file that Envoy follows: it looks only at those that are renamed.
+// replaceFile writes a file atomically. Envoy only notices a change to a watched file when it is renamed into place.
 func replace(path string, content []byte) error {
 	next := path + ".next"
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -65,7 +65,7 @@ is at the root of the HTTP address.`,
 	return c
 }
 
-// edsFlags are the flags that configure an EDS server.
+// edsFlags holds the flags of rollcall eds.
 type edsFlags struct {
 	opts    eds.Options
 	subsets []string
@@ -108,7 +108,8 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 	e.logs.Add(fs)
 }
 
-// options checks the flags, and reads the files that they name. The caller calls stop at its end.
+// options validates the flags, reads the files that they refer to, and returns the server's options. The caller must
+// call stop before it exits.
 func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), err error) {
 	e.listen(fs)
 	opts = e.opts
@@ -136,7 +137,8 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 	return opts, stop, err
 }
 
-// listen has the ports that no flag names listen at --ip. Where no certificate of another CA is given, the fleet has a CA of its own.
+// applyIPFlag makes --ip the address of every port whose own flag is not set. Unless the user supplied certificates
+// from another CA, it also enables the fleet's own CA, so that machines can join.
 func (e *edsFlags) listen(fs *pflag.FlagSet) {
 	if !e.ip.IsValid() {
 		return
@@ -149,15 +151,18 @@ func (e *edsFlags) listen(fs *pflag.FlagSet) {
 	e.opts.Machines.Join = !e.access.access.HTTP.Given() && !e.access.access.XDS.Given()
 }
 
-// letJoin has an EDS server that lets machines in begin with what its own machine has, and has that one join, too, if it has not.
+// prepareInvitations configures an EDS server that uses the fleet's own CA. If this machine has already joined a fleet,
+// the server starts with that fleet's CA, gossip keys and server list. Otherwise the machine joins the new server once
+// that is running.
 func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
 	if !opts.Machines.Join {
 		return nil
 	}
 	opts.Machines.Authority, err = machine.Authority()
-	if err == nil && opts.Machines.Authority != nil { // else the server begins a fleet of its own, to which no key of another one belongs
+	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
+	if err == nil && opts.Machines.Authority != nil {
 		opts.Machines.Keys, err = machine.GossipKeys()
-		has, _ := machine.Settings() // or none
+		has, _ := machine.Settings() // If the settings cannot be read, no other servers are known.
 		opts.Machines.Known = has.APIs()
 	}
 	if err != nil {
@@ -178,7 +183,7 @@ func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
 	return nil
 }
 
-// explainEDS adds to the error of an EDS server what to do about it.
+// explainEDSError marks configuration mistakes as usage errors, and adds advice to the error for a damaged database.
 func explainEDS(err error) error {
 	if _, mistake := errors.AsType[eds.Mistake](err); mistake {
 		return cli.Usage(err)
@@ -189,7 +194,7 @@ func explainEDS(err error) error {
 	return err
 }
 
-// notifyFile is the value of --notify.
+// notifyFile wraps the value of --notify so that the files it refers to get their permissions checked too.
 type notifyFile struct{ pflag.Value }
 
 // Named implements cli.Naming.
@@ -204,7 +209,7 @@ func (n notifyFile) Named() (files []cli.File) {
 	return files
 }
 
-// edsOptions are the flags by the option that each sets.
+// edsFlagByOption maps the fields of eds.Options to their flags, so that errors can mention the flag.
 var edsOptions = map[string]string{
 	"HTTP": "--http", "XDS": "--xds", "Gossip": "--gossip", "Advertise": "--advertise", "Seeds": "--join", "Debug": "--debug", "ConsulHTTP": "--consul-http", "DataDir": "--data-dir",
 	"ProbeInterval": "--probe-interval", "Guard": "--guard", "GuardHold": "--guard-hold", "MaxFailed": "--max-failed",
@@ -212,8 +217,8 @@ var edsOptions = map[string]string{
 	"DNS": "--dns", "Domain": "--dns-domain",
 }
 
-// checkEDS returns an error when a flag is wrong by itself. 0 stands for the default in an
-// option, but not in a flag.
+// checkEDSOptions validates the individual flags. It also translates zero values, because 0 selects the default in
+// eds.Options but is taken literally in a flag.
 func checkEDS(opts *eds.Options) error {
 	switch {
 	case opts.Guard < 0:
@@ -248,7 +253,7 @@ func defaultDataDir() string {
 	return filepath.Join(home, ".local", "state", "rollcall")
 }
 
-// subsetsOf reads tags, and sets of tags such as stage+version.
+// parseSubsets parses --subset-keys. Each value is a tag or a set of tags, such as stage+version.
 func subsetsOf(texts []string) (sets [][]string) {
 	for _, text := range texts {
 		set := strings.Split(text, "+")

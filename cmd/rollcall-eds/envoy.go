@@ -75,7 +75,7 @@ each service that exists is reached by its name as Host.`,
 	return c
 }
 
-// envoyRun is the flags of rollcall envoy run.
+// envoyRunCommand holds the flags of rollcall envoy run and implements the command.
 type envoyRun struct {
 	flags bootstrapFlags
 	opts  envoy.RunOptions
@@ -101,7 +101,7 @@ the first of --envoy, $ENVOY, envoy on the PATH, and the cache that make envoy f
 		RunE: func(c *cobra.Command, _ []string) error { return r.run(c) },
 	}
 	r.flags.add(c.Flags())
-	r.flags.opts.LeanEndpoints = true // nothing can be added to this bootstrap
+	r.flags.opts.LeanEndpoints = true // Users cannot extend this bootstrap, so nothing else can need the metadata.
 	c.Flags().BoolVar(&r.insecure, "insecure", false, "let other machines reach Envoy's admin interface, which has no lock")
 	c.Flags().StringVar(&r.path, "envoy", "", "Envoy binary")
 	cli.TakesPath(c.Flags(), "envoy")
@@ -113,7 +113,7 @@ the first of --envoy, $ENVOY, envoy on the PATH, and the cache that make envoy f
 	return c
 }
 
-// run makes the bootstrap unless a file has it, and starts Envoy.
+// run generates the bootstrap, unless --bootstrap supplies one, and starts Envoy.
 func (r *envoyRun) run(c *cobra.Command) (err error) {
 	warn := func(said string, _ ...any) { fmt.Fprintln(c.ErrOrStderr(), "rollcall: "+said) }
 	if err := cli.CheckFiles(warn, false, c.Flags()); err != nil {
@@ -153,7 +153,7 @@ func (r *envoyRun) run(c *cobra.Command) (err error) {
 	return r.start(c, callers)
 }
 
-// start runs Envoy with its bootstrap, or has it checked.
+// start runs Envoy, or only validates the bootstrap if --check is set.
 func (r *envoyRun) start(c *cobra.Command, callers *edge) (err error) {
 	r.flags.advise(c.ErrOrStderr())
 	opts := r.opts
@@ -166,14 +166,15 @@ func (r *envoyRun) start(c *cobra.Command, callers *edge) (err error) {
 		}
 		return cli.WouldStart(c)
 	}
-	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr // a log that blocks would stop Envoy's main thread
+	// cli.Stderr never blocks. A blocked log would stall Envoy's main thread.
+	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr
 	if opts.BootstrapFile == "" {
 		return runDescribed(c.Context(), opts, r.flags.opts, callers, c.ErrOrStderr())
 	}
 	return runEnvoy(c.Context(), opts)
 }
 
-// validate has Envoy read the bootstrap and what that names, and nothing else.
+// validateBootstrap runs Envoy in validation mode, which only reads the bootstrap and the files that it refers to.
 func validate(ctx context.Context, opts envoy.RunOptions) error {
 	args := []string{"--mode", "validate", "--log-level", "critical", "--config-path", opts.BootstrapFile}
 	if opts.BootstrapFile == "" {
@@ -185,8 +186,8 @@ func validate(ctx context.Context, opts envoy.RunOptions) error {
 	return nil
 }
 
-// runDescribed runs an Envoy whose bootstrap has these options. It writes where Envoy takes requests, or
-// what it waits for: Envoy itself logs this only with --log-level info.
+// runGeneratedBootstrap runs Envoy with a bootstrap generated from o. It prints where Envoy accepts requests, or what
+// Envoy is waiting for, because Envoy itself only logs that with --log-level info.
 func runDescribed(ctx context.Context, opts envoy.RunOptions, o envoy.Options, callers *edge, out io.Writer) error {
 	watched, ready := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -218,8 +219,8 @@ func runDescribed(ctx context.Context, opts envoy.RunOptions, o envoy.Options, c
 	return nil
 }
 
-// runEnvoy is envoy.Run, which removes its files at the end: a second signal must not end this
-// process before that.
+// runEnvoy calls envoy.Run while catching SIGINT and SIGTERM, so that a second signal cannot kill this process before
+// envoy.Run has removed its temporary files.
 func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
@@ -227,8 +228,8 @@ func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
 	return envoy.Run(ctx, opts)
 }
 
-// taken returns an error when another process uses the address of a flag. Envoy is asked first,
-// since several Envoys may share a listener's address.
+// checkAddressFree returns an error if another process is using the address given by flag. Call it only after Envoy has
+// failed to listen, because several Envoys may share a listener's address.
 func taken(flag string, addr netip.AddrPort) error {
 	ln, err := net.Listen("tcp", addr.String())
 	if err != nil {
@@ -237,11 +238,11 @@ func taken(flag string, addr netip.AddrPort) error {
 	return ln.Close()
 }
 
-// lockAdmin is the remedy for an open admin interface, which can stop Envoy and shows its
+// adminAuthHint is the advice for an exposed admin interface, through which anyone could stop Envoy or inspect its
 // traffic.
 const lockAdmin = "--admin with a loopback address, since Envoy's admin interface has no lock"
 
-// findEnvoy is envoy.Find. A path that was given and has no Envoy is a usage error.
+// findEnvoy calls envoy.Find, and reports an explicit path that has no Envoy as a usage error.
 func findEnvoy(path string) (string, error) {
 	found, err := envoy.Find(path)
 	err = opterr.Rename(err, map[string]string{"Path": "--envoy"})
@@ -251,7 +252,7 @@ func findEnvoy(path string) (string, error) {
 	return found, err
 }
 
-// bootstrapFlags describe a bootstrap.
+// bootstrapFlags holds the flags that describe an Envoy bootstrap.
 type bootstrapFlags struct {
 	api     string
 	subsets []string
@@ -282,7 +283,7 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 	b.https.add(fs)
 }
 
-// unused returns an error when a flag is given that has no effect on a bootstrap file.
+// rejectIfSet returns an error if any of these flags is set. They have no effect together with --bootstrap.
 func (b *bootstrapFlags) unused(fs *pflag.FlagSet) error {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(bootstrapFlags).add(own)
@@ -320,13 +321,14 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 	b.opts.API, b.opts.Subsets = api, subsetsOf(b.subsets)
 	b.followMachine(fs)
 	yaml, err := envoy.Bootstrap(b.opts)
-	if err != nil { // all options are from flags
+	if err != nil { // Every option comes from a flag, so any error is a usage error.
 		return nil, cli.Usage(err)
 	}
 	return yaml, nil
 }
 
-// followMachine has Envoy follow what is renewed, if that is what it gets: the certificates of this machine, and the EDS servers that it knows.
+// watchMachineFiles applies when the TLS files are the ones that rollcall join wrote. It makes Envoy reload the
+// machine's certificates and list of EDS servers whenever they are renewed.
 func (b *bootstrapFlags) followMachine(fs *pflag.FlagSet) {
 	servers, certificate, ca, ok := joinclient.EnvoyFiles(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
 	if !ok {
@@ -338,8 +340,8 @@ func (b *bootstrapFlags) followMachine(fs *pflag.FlagSet) {
 	}
 }
 
-// advise says which tags endpoints have only if the EDS servers know that requests choose by them. It
-// cannot know whether they do: the port for discovery does not say so.
+// warnAboutSubsets prints a reminder for the tags that endpoints only carry if the EDS servers also list them in
+// --subset-keys. The discovery port does not reveal whether they do, so the reminder is unconditional.
 func (b *bootstrapFlags) advise(out io.Writer) {
 	var fields []string
 	for _, tag := range []string{"az", "canary", "region"} {
@@ -352,10 +354,10 @@ func (b *bootstrapFlags) advise(out io.Writer) {
 	}
 }
 
-// dynamic completes the flags of a dynamic bootstrap.
+// applyDynamic rejects the flags that conflict with --dynamic and sets its defaults.
 func (b *bootstrapFlags) dynamic(fs *pflag.FlagSet) error {
 	theirs := []string{"service", "no-retries", "refresh-delay"}
-	if b.opts.HTTPS == nil { // they send the listener, too
+	if b.opts.HTTPS == nil { // Without HTTPS, the EDS servers also supply the listener.
 		theirs = append(theirs, "access-log", "subset-keys")
 	}
 	for _, name := range theirs {

@@ -2,7 +2,7 @@ package main
 
 import "github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 
-// edsFlagGroups are the flags of an EDS server in its help: first what most servers set, last what few do.
+// edsFlagGroups arranges the flags in rollcall eds --help, with the most commonly used groups first.
 var edsFlagGroups = []cli.FlagGroup{
 	{Title: "Addresses and pool:", Flags: []string{"ip", "http", "xds", "gossip", "advertise", "join", "fleet", "profile"}},
 	{Title: "Endpoints and requests:", Flags: []string{

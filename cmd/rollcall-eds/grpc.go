@@ -83,8 +83,8 @@ func newGRPCEnv() *cobra.Command {
 	return c
 }
 
-// cached writes b to a file of the user's cache that is named after its content, so that
-// programs with other bootstraps keep theirs.
+// writeCachedBootstrap writes b to the user's cache directory and returns the path. The file is named after a hash of
+// its content, so it never overwrites a bootstrap that another application uses.
 func cached(b []byte) (file string, err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -100,7 +100,7 @@ func cached(b []byte) (file string, err error) {
 	return file, err
 }
 
-// grpcFlags describe a bootstrap.
+// grpcFlags holds the flags that describe a gRPC xDS bootstrap.
 type grpcFlags struct {
 	eds    []string
 	nodeID string
@@ -118,11 +118,11 @@ func (g *grpcFlags) add(fs *pflag.FlagSet) {
 	cli.FileVar(fs, &g.tls.Key, "tls-key", "PEM key of --tls-cert", cli.Secret)
 }
 
-// features has grpc-go before 1.54 and grpcio before 1.51 speak version 3 of xDS (gRFC A30).
+// serverFeatures makes grpc-go before 1.54 and grpcio before 1.51 use xDS version 3 (gRFC A30).
 var features = []string{"xds_v3"}
 
-// The bootstrap of a gRPC client (gRFC A27 and A65). grpc-js fails without the node's
-// locality.
+// These types form the JSON bootstrap of a gRPC client (gRFC A27 and A65). The node's locality is always included,
+// because grpc-js fails without it.
 type (
 	grpcBootstrap struct {
 		Servers []grpcServer `json:"xds_servers"`
@@ -152,14 +152,15 @@ type (
 	}
 )
 
-// warn says what of the flags does not do what it seems to, such as a list of EDS servers. By gRFC A71 a program leaves
-// the first one only while something that it asks for is not in its cache.
+// warn prints warnings about flags that do not work as the user may expect. In particular, a list of EDS servers gives
+// little failover: under gRFC A71, a client only leaves the first server while a resource that it needs is missing from
+// its cache.
 func (g *grpcFlags) warn(w io.Writer) {
 	advisePEM(g.tls, w)
 	if len(g.eds) < 2 {
 		return
 	}
-	_, port, _ := net.SplitHostPort(g.eds[0]) // bootstrap has read it
+	_, port, _ := net.SplitHostPort(g.eds[0]) // bootstrap has already validated the address.
 	fmt.Fprintf(w, "rollcall: a gRPC program that has its endpoints stays with %s, even after that EDS server has died, and then receives no change; "+
 		"give it one DNS name with an address for each EDS server, such as --eds eds.example.org:%s\n", g.eds[0], port)
 }
@@ -187,7 +188,7 @@ func (g *grpcFlags) bootstrap() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// absolute returns the files of a TLS configuration as programs in any folder find them.
+// absoluteTLSPaths returns the TLS files with absolute paths, so that the bootstrap works from any working directory.
 func absolute(tls envoy.TLS) (*grpcTLS, error) {
 	if tls.CA == "" || (tls.Cert == "") != (tls.Key == "") {
 		return nil, errors.New("TLS needs --tls-ca, and --tls-cert and --tls-key either both or not at all")

@@ -16,11 +16,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// healthcheckTimeout is below that of the image.
+// healthcheckTimeout is shorter than the timeout of the container image's HEALTHCHECK.
 const healthcheckTimeout = 4 * time.Second
 
-// newHealthcheck is the health check of the image. A container engine runs it beside the server, with
-// the variables of the container, but without the flags of the server.
+// newHealthcheck returns the command behind the container image's HEALTHCHECK. The container engine runs it with the
+// container's environment but without the server's flags, so it reads those from /proc.
 func newHealthcheck() *cobra.Command {
 	return &cobra.Command{
 		Use:     "healthcheck",
@@ -30,7 +30,8 @@ func newHealthcheck() *cobra.Command {
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			service, err := neighbour()
-			if err != nil || service.Name() != "eds" { // others have no port for it: they run
+			// Other commands have no health endpoint, so running is enough.
+			if err != nil || service.Name() != "eds" {
 				return err
 			}
 			return answers(c.Context(), service)
@@ -38,8 +39,8 @@ func newHealthcheck() *cobra.Command {
 	}
 }
 
-// neighbour returns the service of rollcall in the container of this process, with its flags set.
-// Process 1 may be an engine's init, or that of the host.
+// findContainerService returns the long-running rollcall command in this container, with its flags parsed. It searches
+// all processes, because process 1 may be the engine's init or the host's.
 func neighbour() (*cobra.Command, error) {
 	processes, err := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range processes {
@@ -49,7 +50,7 @@ func neighbour() (*cobra.Command, error) {
 		}
 		args, getenv, err := startedWith(pid)
 		if err != nil {
-			continue // it has just ended
+			continue // The process has just exited.
 		}
 		if service, err := planned(args, getenv); err == nil {
 			return service, nil
@@ -58,15 +59,15 @@ func neighbour() (*cobra.Command, error) {
 	return nil, errors.Join(errors.New("no EDS server runs in this container"), err)
 }
 
-// sameLink reports whether a link in the folder of a process is that of this one.
+// sameProcLink reports whether the symbolic link name has the same target in the /proc directory dir as in /proc/self.
 func sameLink(dir, name string) bool {
 	its, err := os.Readlink(filepath.Join(dir, name))
 	own, _ := os.Readlink(filepath.Join("/proc/self", name))
 	return err == nil && its == own
 }
 
-// answers asks the EDS server with the flags of service. It trusts any certificate, which is for
-// the name by which others reach the server, and uses no proxy.
+// checkHealthz requests /healthz from the EDS server that service describes. It uses no proxy, and skips certificate
+// verification because the certificate is issued for the name that other machines use.
 func answers(ctx context.Context, service *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, healthcheckTimeout)
 	defer cancel()

@@ -16,13 +16,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// httpsFlags describe a listener that speaks HTTPS.
+// httpsFlags holds the flags of Envoy's HTTPS listener.
 type httpsFlags struct {
 	dir   certificateFolder
 	https envoy.HTTPS
 }
 
-// certificateFolder is the value of a flag. Other users may not read the keys in it.
+// certDirFlag is the value of --tls-dir. It lists the files in the directory, so that their permissions get checked.
 type certificateFolder string
 
 func (c *certificateFolder) Set(text string) error { *c = certificateFolder(text); return nil }
@@ -44,7 +44,7 @@ func (c *certificateFolder) Named() (files []cli.File) {
 	return files
 }
 
-// unused returns an error when a flag is given that needs certificates, and there is no folder of them.
+// requireTLSDir returns an error if an HTTPS flag is set without --tls-dir.
 func (h *httpsFlags) unused(fs *pflag.FlagSet) error {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(httpsFlags).add(own)
@@ -70,7 +70,8 @@ func (h *httpsFlags) add(fs *pflag.FlagSet) {
 	cli.AddrPortVar(fs, &h.https.Challenges, "acme", envoy.DefaultChallenges, "where certbot or lego answers the challenges of ACME, which arrive at --redirect")
 }
 
-// once has Envoy read the certificates when it starts, and not again. The error says which of them cannot be used.
+// loadCertsOnce adds the current certificates to o as static files, which Envoy reads only at startup. The error lists
+// the certificates that cannot be used.
 func (h *httpsFlags) once(o *envoy.Options) error {
 	if h.dir == "" {
 		return nil
@@ -87,13 +88,15 @@ func (h *httpsFlags) once(o *envoy.Options) error {
 	return nil
 }
 
-// apisOf returns where the EDS servers of an Envoy have their APIs, if that is known. Named are those of --server.
+// apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. named is the value
+// of --server, and given is whether that flag was set.
 func apisOf(o envoy.Options, named []string, given bool) []string {
 	switch {
 	case given:
 		return named
-	case o.Followed.Certificate != "": // it is a machine's, whose servers may change
-		has, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings() // or none
+	case o.Followed.Certificate != "": // This machine has joined a fleet, whose servers may change.
+		// If the settings cannot be read, no servers are known.
+		has, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings()
 		return has.APIs()
 	case len(o.EDS) == 0:
 		return []string{client.DefaultServer}

@@ -1,5 +1,5 @@
-// Command rollcall-eds has all commands of rollcall, which executes it for those that need gRPC or
-// the types of Envoy's API: each file here is one of them. The others are in cmd/rollcall.
+// Command rollcall-eds contains every rollcall command. The smaller rollcall binary executes it for the commands that
+// need gRPC or Envoy's API types, which are defined in this package. The other commands are defined under cmd/rollcall.
 package main
 
 import (

@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	startsWithin  = 2 * time.Second // an Envoy that has its endpoints; it waits for them for 15 s
-	obstacleTries = time.Second     // for all that is tried at one EDS server
+	// An Envoy that gets its endpoints is ready by then. Otherwise it waits for 15 s.
+	startsWithin  = 2 * time.Second
+	obstacleTries = time.Second // Covers all attempts against one EDS server.
 )
 
-// reportObstacle says what Envoy waits for, unless ctx ends soon since it is ready.
+// reportSlowStart explains what Envoy is waiting for if it is not ready after diagnoseDelay. The caller cancels ctx
+// once Envoy is ready.
 func reportObstacle(ctx context.Context, o envoy.Options, say func(string)) {
 	select {
 	case <-ctx.Done():
@@ -41,7 +43,7 @@ func reportObstacle(ctx context.Context, o envoy.Options, say func(string)) {
 	}
 }
 
-// obstacle tries what Envoy does with an EDS server, and says which flag is about what fails.
+// diagnoseServer connects to an EDS server the way Envoy does, and describes what fails and which flag fixes it.
 func obstacle(ctx context.Context, server string, o envoy.Options) string {
 	ctx, cancel := context.WithTimeout(ctx, obstacleTries)
 	defer cancel()
@@ -81,7 +83,7 @@ func obstacle(ctx context.Context, server string, o envoy.Options) string {
 
 const silentServer = "it answers, but has sent no endpoints yet (rollcall status says whether it is ready, --service names the services)"
 
-// preface begins HTTP/2 and returns the first bytes of the answer.
+// sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.
 func preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {
 	var dialer interface {
 		DialContext(ctx context.Context, network, addr string) (net.Conn, error)
@@ -98,7 +100,7 @@ func preface(ctx context.Context, server string, config *tls.Config) ([]byte, er
 	if err := conn.SetDeadline(end.Add(-obstacleTries / 2)); err != nil {
 		return nil, err
 	}
-	// The preface, and an empty SETTINGS frame.
+	// Send the client connection preface and an empty SETTINGS frame.
 	if _, err := conn.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")); err != nil {
 		return nil, err
 	}
@@ -107,7 +109,7 @@ func preface(ctx context.Context, server string, config *tls.Config) ([]byte, er
 	return b[:n], err
 }
 
-// speaksTLS reports whether a server begins a TLS handshake.
+// speaksTLS reports whether the server responds to a TLS handshake.
 func speaksTLS(ctx context.Context, server string) bool {
 	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}} // #nosec G402 -- it finds out whether the server speaks TLS: nothing is sent
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", server)

@@ -11,20 +11,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// pemFile is a file of a bootstrap, which Envoy and gRPC read themselves. They skip what is indented there, or follows a byte
-// order mark.
+// pemFile is a PEM file that a bootstrap refers to. Envoy and gRPC read it themselves, and silently skip blocks that
+// are indented or follow a byte order mark.
 type pemFile struct {
 	flag   string
 	path   *string
-	secret bool // a key, of which no copy is made
+	secret bool // Whether this is a private key, which is never copied.
 }
 
 func pemFiles(tls *envoy.TLS) []pemFile {
 	return []pemFile{{"--tls-ca", &tls.CA, false}, {"--tls-cert", &tls.Cert, false}, {"--tls-key", &tls.Key, true}}
 }
 
-// copyPEM has the Envoy that this process runs read copies, until remove is called, of the files in which it would skip a
-// certificate. What rollcall cannot read or copy is an error if strict, else a warning: Envoy judges.
+// normalizePEMFiles replaces each file in which Envoy would skip a certificate with a cleaned-up temporary copy. remove
+// deletes the copies. A file that cannot be read or copied is an error if strict is set. Otherwise it is only a
+// warning, and Envoy decides whether it can use the file.
 func (b *bootstrapFlags) copyPEM(strict bool, warn func(said string, _ ...any)) (remove func(), err error) {
 	var copies []string
 	remove = func() {
@@ -54,7 +55,8 @@ func (b *bootstrapFlags) copyPEM(strict bool, warn func(said string, _ ...any)) 
 	return remove, nil
 }
 
-// copy returns the path of a copy, or "" where there is none; and what is wrong with the file, or keeps it from being copied.
+// normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
+// problem with the file or with copying it, and may accompany a path.
 func (f pemFile) copy() (made string, err error) {
 	text, err := certs.Plain(*f.path)
 	switch {
@@ -78,7 +80,7 @@ func (f pemFile) skipped() error {
 	return fmt.Errorf("%s has a part that is indented, or follows a byte order mark, or has UTF-16 or non-breaking spaces: Envoy and gRPC skip that, so save the file as plain ASCII", *f.path)
 }
 
-// writeTemp writes a new file for this user alone.
+// writeTemp writes text to a new temporary file that only this user can read.
 func writeTemp(text []byte) (path string, err error) {
 	f, err := os.CreateTemp("", "rollcall-*.pem")
 	if err != nil {
@@ -91,11 +93,11 @@ func writeTemp(text []byte) (path string, err error) {
 	return f.Name(), nil
 }
 
-// advisePEM says what the program skips that reads a bootstrap.
+// warnAboutPEM warns about PEM content that Envoy or gRPC would skip.
 func advisePEM(tls envoy.TLS, out io.Writer) {
 	for _, f := range pemFiles(&tls) {
 		text, err := certs.Plain(*f.path)
-		if err != nil { // there is none, or it is on another machine
+		if err != nil { // The flag is not set, or the file is on another machine.
 			continue
 		}
 		if !f.secret {

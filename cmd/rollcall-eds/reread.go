@@ -13,9 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// rereadAtHangup reads the flags of c, which is running, again at each SIGHUP: the file of --config
-// may have changed. The level of logs follows; what else differs needs a restart, and is named.
-// The files that flags name are followed without a signal. stop ends it.
+// reloadOnSIGHUP parses the flags of the running command c again on each SIGHUP, because the --config file may have
+// changed. Only the log level is applied. Other changes are logged as needing a restart. Files that flags refer to are
+// reloaded elsewhere, without a signal. Call stop to remove the handler.
 func rereadAtHangup(c *cobra.Command, logs *cli.LogFlags) (stop func()) {
 	hangups, done := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(hangups, syscall.SIGHUP)
@@ -46,7 +46,8 @@ func reread(c *cobra.Command, logs *cli.LogFlags, args []string) {
 	}
 	differ := changedFlags(c.Flags(), again.Flags())
 	if i := slices.Index(differ, "log-level"); i >= 0 {
-		_ = c.Flags().Set("log-level", again.Flags().Lookup("log-level").Value.String()) // it was parsed before
+		// This cannot fail, because the value has already been parsed.
+		_ = c.Flags().Set("log-level", again.Flags().Lookup("log-level").Value.String())
 		differ = slices.Delete(differ, i, i+1)
 	}
 	if len(differ) > 0 {

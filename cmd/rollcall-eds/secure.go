@@ -14,13 +14,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// The flags that lock an address.
+// These hints tell the user which flags secure an address.
 const (
 	lockXDS  = "--xds-cert FILE --xds-key FILE --xds-client-ca FILE (rollcall certs init makes some for trials)"
 	lockHTTP = "--http-cert FILE --http-key FILE with --http-tokens FILE (rollcall keygen token) or --http-client-ca FILE"
 )
 
-// accessFlags control access to the ports of an EDS server.
+// accessFlags holds the flags for authentication, authorization and limits on an EDS server's ports.
 type accessFlags struct {
 	insecure member.InsecureFlag
 	access   eds.Access
@@ -58,7 +58,8 @@ func certFlags(fs *pflag.FlagSet, f *certs.Files, port, what string) {
 	cli.FileVar(fs, &f.PeerCA, port+"-client-ca", "PEM certificates of the CAs of clients of "+what, cli.Certificate)
 }
 
-// apply checks the flags and the addresses in opts, and writes the flags to opts.
+// apply validates the flags, checks that no address in opts is exposed without authentication, and copies the flags to
+// opts. The caller must call stop before it exits.
 func (a *accessFlags) apply(opts *eds.Options, pool *member.PoolFlags) (stop func(), err error) {
 	for port, files := range map[string]certs.Files{"http": a.access.HTTP, "xds": a.access.XDS} {
 		if err := files.Check(port); err != nil {
@@ -70,7 +71,7 @@ func (a *accessFlags) apply(opts *eds.Options, pool *member.PoolFlags) (stop fun
 	}
 	opts.Access = a.access
 	opts.Access.Rate, opts.Access.DiscoveryRate = orNone(a.access.Rate), orNone(a.access.DiscoveryRate)
-	if opts.Machines.Join { // it makes what locks all of them but DNS
+	if opts.Machines.Join { // The server creates credentials for every port except DNS.
 		return a.insecure.Check(opts.Logger, exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: lockDNS})
 	}
 	return a.insecure.Check(opts.Logger, append(member.GossipAddresses(pool, netip.Addr{}),
@@ -81,13 +82,14 @@ func (a *accessFlags) apply(opts *eds.Options, pool *member.PoolFlags) (stop fun
 	)...)
 }
 
-// httpLocked reports whether these files lock the HTTP port. It needs TLS too, without which
-// a token can be read on the network.
+// isHTTPSecured reports whether these files secure the HTTP port. Tokens are not enough without TLS, because they could
+// be read on the network.
 func httpLocked(cert, tokens, clientCA string) bool {
 	return cert != "" && (tokens != "" || clientCA != "")
 }
 
-// orNone converts a limit for eds.Options, in which 0 stands for the default.
+// zeroAsDisabled converts a flag for which 0 means "disabled" to the convention of eds.Options, where 0 selects the
+// default and -1 disables.
 func orNone[N int | float64](n N) N {
 	if n == 0 {
 		return -1

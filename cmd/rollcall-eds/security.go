@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// endsSoon is the remaining validity below which a certificate is reported.
+// expiryWarningPeriod is how long before its expiry a certificate is reported.
 const endsSoon = 30 * 24 * time.Hour
 
 func newSecurity() *cobra.Command {
@@ -80,7 +80,7 @@ finds any.`,
 	return c
 }
 
-// startedWith returns the command line and the environment of a process.
+// readProcessArgs returns the arguments and the environment of a running process.
 func startedWith(pid int) (args []string, getenv func(string) string, err error) {
 	read := func(name string) []string {
 		b, e := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
@@ -101,7 +101,8 @@ func startedWith(pid int) (args []string, getenv func(string) string, err error)
 	}, nil
 }
 
-// planned returns the command that args call, with its flags set as for a run.
+// parseServiceCommand returns the long-running command that args invoke, with its flags resolved as they would be at
+// startup.
 func planned(args []string, getenv func(string) string) (*cobra.Command, error) {
 	root := newRoot()
 	command, rest, err := root.Find(args)
@@ -114,11 +115,11 @@ func planned(args []string, getenv func(string) string) (*cobra.Command, error) 
 	return command, cli.Complete(command, getenv)
 }
 
-// scan checks the flags of a command.
+// securityScan collects the findings of rollcall security check for one command.
 type scan struct {
 	flags   *pflag.FlagSet
 	command string
-	machine joinclient.Folder // whose group is there to read it
+	machine joinclient.Folder // Directory written by rollcall join. Its group is meant to have read access.
 	now     time.Time
 
 	found                   []string
@@ -129,7 +130,7 @@ func (s *scan) say(format string, args ...any) {
 	s.found = append(s.found, fmt.Sprintf(format, args...))
 }
 
-// value returns the value of a flag, or "" if the command does not have it.
+// flagValue returns the value of a flag, or "" if the command has no such flag.
 func (s *scan) value(flag string) string {
 	if f := s.flags.Lookup(flag); f != nil {
 		return f.Value.String()
@@ -152,13 +153,14 @@ func (s *scan) all() {
 	}
 }
 
-// invites reports whether it is an EDS server that locks its ports itself, for machines that are invited.
+// usesFleetCA reports whether the command is an EDS server that secures its own ports with the fleet's CA, as it does
+// with --ip.
 func (s *scan) invites() bool {
 	_, err := netip.ParseAddr(s.value("ip"))
 	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"}, func(flag string) bool { return s.value(flag) != "" })
 }
 
-// address returns that of a flag, as --ip completes it.
+// address returns the effective address of a flag, taking --ip into account.
 func (s *scan) address(flag string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddrPort(s.value(flag))
 	if ip, none := netip.ParseAddr(s.value("ip")); err == nil && none == nil && slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
@@ -167,7 +169,8 @@ func (s *scan) address(flag string) (netip.AddrPort, error) {
 	return addr, err
 }
 
-// open reports the addresses without a lock, and whether other machines reach any address.
+// checkAddresses adds a finding for each address that is exposed without authentication. It reports whether other
+// machines can reach any address, secured or not.
 func (s *scan) open() (reached bool) {
 	own := s.invites()
 	gossip := own || s.value("gossip-key-file") != ""
@@ -196,7 +199,7 @@ func (s *scan) open() (reached bool) {
 	return reached || err == nil && !ip.IsLoopback()
 }
 
-// unlocked reports further locks that a process does not use although others reach it.
+// checkOptionalProtections adds a finding for each additional protection that the command does not use.
 func (s *scan) unlocked() {
 	for _, l := range []struct{ flag, without string }{
 		{"eds-key", "any member with the gossip key can claim to be an EDS server: rollcall keygen eds"},
@@ -206,7 +209,7 @@ func (s *scan) unlocked() {
 		{"allow-cidr", "members may gossip from anywhere"},
 	} {
 		if l.flag == "allow-cidr" && s.machine != "" && filepath.Dir(s.value("gossip-key-file")) == string(s.machine) {
-			continue // the key is of machines that were invited
+			continue // Only invited machines have this key.
 		}
 		if s.has(l.flag) && (s.value(l.flag) == "" || s.value(l.flag) == "[]") {
 			s.say("not locked: without --%s %s", l.flag, l.without)
@@ -214,7 +217,7 @@ func (s *scan) unlocked() {
 	}
 }
 
-// plural is a number of things, such as "1 file" or "2 addresses".
+// plural formats a count with its noun, such as "1 file" or "2 addresses".
 func plural(n int, thing string) string {
 	switch {
 	case n == 1:
@@ -226,7 +229,7 @@ func plural(n int, thing string) string {
 	}
 }
 
-// file reports other users who may read or write a file.
+// checkFile adds a finding if other users can write the file, or can read it although it is secret.
 func (s *scan) file(f cli.File) {
 	info, err := os.Stat(f.Path)
 	if err != nil {
@@ -238,7 +241,8 @@ func (s *scan) file(f cli.File) {
 	if filepath.Dir(f.Path) == string(s.machine) {
 		group.Read = false
 	}
-	if f.Path == string(s.machine) { // the unit of an EDS server writes there, and those of programs cannot
+	// The EDS server's systemd unit needs to write here, and the units of applications cannot.
+	if f.Path == string(s.machine) {
 		group.Write = false
 	}
 	for _, o := range []struct {
@@ -254,10 +258,10 @@ func (s *scan) file(f cli.File) {
 	}
 }
 
-// certificates reports the certificates in a file that expire soon.
+// checkCertificates adds a finding for each certificate in the file that has expired or expires soon.
 func (s *scan) certificates(f cli.File) {
 	if _, err := os.Stat(f.Path); err != nil {
-		return // reported by file
+		return // checkFile has already reported this.
 	}
 	list, err := certs.Read(f.Path)
 	if err != nil {

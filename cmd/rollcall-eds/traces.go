@@ -12,15 +12,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds"
 )
 
-// openTelemetry reads the variables of OpenTelemetry's exporters, as its specification has them
-// (opentelemetry.io/docs/specs/otel/protocol/exporter). Platforms set them for all programs: what cannot be used
-// is a warning, and never keeps an EDS server from starting.
+// otelEnv reads the standard OpenTelemetry exporter variables (opentelemetry.io/docs/specs/otel/protocol/exporter).
+// Platforms often set them for every process, so an unusable value only causes a warning and never prevents an EDS
+// server from starting.
 type openTelemetry struct {
 	getenv func(string) string
 	warn   func(said string, attrs ...any)
 }
 
-// set says in opts where traces go, if anywhere.
+// apply sets the trace collector in opts, if the environment specifies one.
 func (o openTelemetry) set(opts *eds.Options) {
 	own, where, err := o.endpoint()
 	switch {
@@ -45,8 +45,8 @@ func (o openTelemetry) set(opts *eds.Options) {
 	to.Headers, to.Timeout = o.headers(), o.timeout()
 }
 
-// endpoint returns where traces go, "" for nowhere, and whether that is the URL for traces alone, which is used as
-// it is.
+// endpoint returns the collector's URL, or "" if tracing is off. tracesOnly reports whether the URL came from the
+// variable for traces, in which case it is used as is, without appending a path.
 func (o openTelemetry) endpoint() (own bool, where string, err error) {
 	exporters := strings.FieldsFunc(o.getenv("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
 	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") || len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
@@ -70,7 +70,8 @@ const (
 	forTraces = forAll + "TRACES_"
 )
 
-// exporter returns the variable for traces, or else the one for all signals. An empty one counts as not set.
+// lookup returns the trace-specific variable for a setting, falling back to the variable for all signals. An empty
+// variable is treated as unset.
 func (o openTelemetry) exporter(setting string) (name, value string) {
 	for _, name := range []string{forTraces + setting, forAll + setting} {
 		if value := strings.TrimSpace(o.getenv(name)); value != "" {
@@ -80,8 +81,8 @@ func (o openTelemetry) exporter(setting string) (name, value string) {
 	return "", ""
 }
 
-// headers are written name=value, separated by commas, with values as in a URL. They may be secrets, which no
-// warning shows.
+// headers parses the comma-separated name=value pairs, whose values are URL-encoded. Warnings never include a value,
+// because it may be a secret.
 func (o openTelemetry) headers() map[string]string {
 	name, text := o.exporter("HEADERS")
 	headers := make(map[string]string)
@@ -100,7 +101,7 @@ func (o openTelemetry) headers() map[string]string {
 	return headers
 }
 
-// timeout is written in milliseconds.
+// timeout parses the export timeout, which is given in milliseconds. It returns 0 to select the default.
 func (o openTelemetry) timeout() time.Duration {
 	name, text := o.exporter("TIMEOUT")
 	if text == "" {

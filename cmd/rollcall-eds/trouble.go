@@ -14,15 +14,17 @@ import (
 
 const reportWithin = 3 * time.Second
 
-// reporter has an EDS server show what is wrong with the certificates of an Envoy. It sends nothing while all is well.
+// certProblemReporter sends an Envoy's certificate problems to an EDS server, so that rollcall status can show them. It
+// sends nothing while there are no problems.
 type reporter struct {
-	servers func() []string // their APIs; none: not known
+	servers func() []string // Returns the EDS servers' API addresses, or nil if they are unknown.
 	envoy   envoy.Options
 	logger  *slog.Logger
-	failing bool // and the log says so
+	failing bool // Whether the last report failed. Used to log a failure only once.
 }
 
-// run reports the problems that it receives, and again as long as they last, until ctx ends.
+// run sends each list of problems that it receives, and repeats it periodically while the problems persist. When ctx is
+// done, it clears the report and returns.
 func (r *reporter) run(ctx context.Context, changed <-chan []client.CertificateProblem) {
 	again := time.NewTicker(client.CertificatesEvery)
 	defer again.Stop()
@@ -36,7 +38,8 @@ func (r *reporter) run(ctx context.Context, changed <-chan []client.CertificateP
 			}
 		case <-ctx.Done():
 			if len(problems) > 0 && !r.failing {
-				_ = r.send(context.WithoutCancel(ctx), nil) // else the server forgets them by itself
+				// If this fails, the server expires the report on its own.
+				_ = r.send(context.WithoutCancel(ctx), nil)
 			}
 			return
 		}
@@ -48,7 +51,7 @@ func (r *reporter) run(ctx context.Context, changed <-chan []client.CertificateP
 	}
 }
 
-// send reads the files of TLS each time: they are renewed.
+// send reports problems to an EDS server. It rereads the TLS files on each call, because they may have been renewed.
 func (r *reporter) send(ctx context.Context, problems []client.CertificateProblem) error {
 	servers := r.servers()
 	if len(servers) == 0 {

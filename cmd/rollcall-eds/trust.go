@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
-// edsTrust are an EDS server's flags about keys and limits of members.
+// edsTrustFlags holds an EDS server's flags for keys and for limits on what members may register.
 type edsTrust struct {
 	t           eds.Trust
 	key, public string

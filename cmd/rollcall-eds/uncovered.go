@@ -15,26 +15,28 @@ import (
 )
 
 const (
-	comparedEvery = 5 // looks at the folder
-	takenAfter    = 2 // of them Envoy has a certificate that has changed
+	comparedEvery = 5 // Number of certificate polls between two checks of Envoy's state.
+	takenAfter    = 2 // Number of polls to give Envoy to load a changed certificate.
 
-	// maxCompared is how many routes are compared with the certificates. Envoy writes 2.4 KB about each, and follows no endpoints meanwhile.
+	// maxComparedRoutes limits how many routes are compared with the certificates. Envoy's configuration dump takes 2.4
+	// KB per route, and Envoy applies no endpoint updates while it writes the dump.
 	maxCompared = 500
 )
 
-// uncovered finds the hosts that Envoy has routes for, and no certificate: who asks for one sees that of another host.
+// certCoverage finds the hosts for which Envoy has a route but no certificate. Callers of such a host would be shown
+// another host's certificate.
 type uncovered struct {
-	routes string   // the version that hosts is from
-	hosts  []string // with a route
-	said   []string // that have no certificate
-	many   bool     // routes: more than maxCompared
+	routes string   // Version of the route configuration that hosts was read from.
+	hosts  []string // Hosts that have a route.
+	said   []string // Hosts without a certificate, as last logged.
+	many   bool     // Whether there are more than maxComparedRoutes routes.
 	logger *slog.Logger
 }
 
-// report returns these hosts, and logs them when they have changed.
+// report returns the hosts without a certificate, and logs them whenever the list changes.
 func (u *uncovered) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
 	hosts, err := u.find(ctx, admin, certificates)
-	if err != nil || slices.Equal(hosts, u.said) { // an Envoy that does not answer says so elsewhere
+	if err != nil || slices.Equal(hosts, u.said) { // An unresponsive Envoy is reported elsewhere.
 		return u.said
 	}
 	if u.said = hosts; len(hosts) > 0 {
@@ -43,7 +45,8 @@ func (u *uncovered) report(ctx context.Context, admin string, certificates []cer
 	return hosts
 }
 
-// find returns these hosts, sorted. admin is the address of Envoy's admin interface.
+// uncoveredHosts returns the sorted hosts that have a route but no certificate. admin is the address of Envoy's admin
+// interface.
 func (u *uncovered) find(ctx context.Context, admin string, certificates []certdir.Certificate) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
 	version, err := get(ctx, "http://"+admin+"/stats?filter="+stat)
@@ -75,17 +78,19 @@ func (u *uncovered) find(ctx context.Context, admin string, certificates []certd
 	}), nil
 }
 
-// routesIn reads from the version of routes how many there are: the number between its hyphens.
+// routeCount extracts the number of routes from a route configuration's version, where it appears between the two
+// hyphens.
 func routesIn(version string) int {
 	parts := strings.Split(version, "-")
 	if len(parts) != 3 {
 		return 0
 	}
-	n, _ := strconv.Atoi(parts[1]) // 0 before there are any
+	n, _ := strconv.Atoi(parts[1]) // The count is 0 until the first routes arrive.
 	return n
 }
 
-// routed returns the hosts of an Envoy's routes. The name of a service alone is for callers inside, who have no need of a certificate.
+// routedHosts returns the hosts in Envoy's routes. It omits plain service names, which are for internal callers and
+// need no certificate.
 func routed(ctx context.Context, admin string) (hosts []string, err error) {
 	answer, err := get(ctx, "http://"+admin+"/config_dump?resource=dynamic_route_configs")
 	if err != nil {
