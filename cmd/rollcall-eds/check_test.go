@@ -146,7 +146,7 @@ func TestEnvoyRunsWithItsCAsWhereNoCopyCanBeMade(t *testing.T) {
 		var flags bootstrapFlags
 		flags.opts.TLS.CA = path
 		said := ""
-		remove, err := flags.copyPEM(strict, func(text string, _ ...any) { said += text })
+		remove, err := flags.normalizePEMFiles(strict, func(text string, _ ...any) { said += text })
 		remove()
 		if (err != nil) != strict || strings.Contains(said, "no copy can be made") == strict || flags.opts.TLS.CA != path {
 			t.Errorf("strict %t: %v, it warns %q, and Envoy reads %s", strict, err, said, flags.opts.TLS.CA)

@@ -7,14 +7,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds"
 )
 
-const lockDNS = "--dns-allow-cidr NETWORK, once for each network of the resolvers"
+const dnsAuthHint = "--dns-allow-cidr NETWORK, once for each network of the resolvers"
 
 // addDNSFlags defines the flags of the DNS server.
-func dnsFlags(fs *pflag.FlagSet, d *eds.DNS) {
-	byDefault := eds.DefaultOptions().DNS
+func addDNSFlags(fs *pflag.FlagSet, d *eds.DNS) {
+	defaults := eds.DefaultOptions().DNS
 	cli.AddrPortVar(fs, &d.Address, "dns", "", "address of DNS, over UDP and TCP")
-	fs.StringVar(&d.Domain, "dns-domain", byDefault.Domain, "domain of the services in DNS, such as rollcall.internal")
+	fs.StringVar(&d.Domain, "dns-domain", defaults.Domain, "domain of the services in DNS, such as rollcall.internal")
 	fs.StringVar(&d.Zone, "dns-zone", "", "zone whose endpoints have priority in SRV records")
 	cli.NetworksVar(fs, &d.Allow, "dns-allow-cidr", "network that may ask --dns, beside this machine, repeated for several (default any)")
-	fs.IntVar(&d.Rate, "dns-rate", byDefault.Rate, "answers per second to one network (IPv4 /24, IPv6 /56) over UDP, and to one address over TCP; 0: no limit")
+	fs.IntVar(&d.Rate, "dns-rate", defaults.Rate, "answers per second to one network (IPv4 /24, IPv6 /56) over UDP, and to one address over TCP; 0: no limit")
 }

@@ -43,20 +43,20 @@ is at the root of the HTTP address.`,
 				return err
 			}
 			defer stop()
-			if err := letJoin(&opts, cli.Machine(c)); err != nil {
+			if err := prepareInvitations(&opts, cli.Machine(c)); err != nil {
 				return err
 			}
 			if check {
 				if err := opts.CheckFiles(); err != nil {
-					return explainEDS(opterr.Rename(err, edsOptions))
+					return explainEDSError(opterr.Rename(err, edsFlagByOption))
 				}
 				return cli.WouldStart(c)
 			}
 			opts.Notify = true
 			gctune.CollectEarly()
 			defer gctune.Follow()()
-			defer rereadAtHangup(c, &flags.logs)()
-			return explainEDS(opterr.Rename(eds.Run(c.Context(), opts), edsOptions))
+			defer reloadOnSIGHUP(c, &flags.logs)()
+			return explainEDSError(opterr.Rename(eds.Run(c.Context(), opts), edsFlagByOption))
 		},
 	}
 	flags.add(c.Flags())
@@ -71,39 +71,39 @@ type edsFlags struct {
 	subsets []string
 	pool    member.PoolFlags
 	access  accessFlags
-	trust   edsTrust
+	trust   edsTrustFlags
 	logs    cli.LogFlags
 	strict  bool
 	ip      netip.Addr
 }
 
 func (e *edsFlags) add(fs *pflag.FlagSet) {
-	opts, byDefault := &e.opts, eds.DefaultOptions()
+	opts, defaults := &e.opts, eds.DefaultOptions()
 	cli.StrictVar(fs, &e.strict)
 	cli.IPVar(fs, &e.ip, "ip", "IP address of this machine, at which all ports listen; makes the keys and certificates that are missing, so that other machines can join (rollcall invite)")
-	cli.AddrPortVar(fs, &opts.HTTP, "http", byDefault.HTTP.String(), "address of the API, the console and REST discovery")
-	cli.AddrPortVar(fs, &opts.XDS, "xds", byDefault.XDS.String(), "address of gRPC discovery")
+	cli.AddrPortVar(fs, &opts.HTTP, "http", defaults.HTTP.String(), "address of the API, the console and REST discovery")
+	cli.AddrPortVar(fs, &opts.XDS, "xds", defaults.XDS.String(), "address of gRPC discovery")
 	fs.BoolVar(&opts.Consul, "consul", false, "answer Consul's API at --http, for programs that find services in Consul, or register there")
 	cli.AddrPortVar(fs, &opts.ConsulHTTP, "consul-http", "", "address of a port for Consul's API alone, such as 127.0.0.1:8500, where Consul's clients look by default; turns --consul on")
 	cli.AddrPortVar(fs, &opts.Debug, "debug", "", "loopback address of Go's profiles and gRPC's channelz")
 	cli.FolderVar(fs, &opts.DataDir, "data-dir", defaultDataDir(), "folder of the database: overrides, their audit, history, remembered members", database.File)
 	fs.BoolVar(&opts.Recover, "recover", false, "if the database in --data-dir is damaged, move it aside and start with a new one")
-	fs.DurationVar(&opts.ProbeInterval, "probe-interval", byDefault.ProbeInterval, "interval between two health probes of an endpoint")
-	fs.Float64Var(&opts.Guard, "guard", byDefault.Guard, "share of a service's endpoints that may fall silent at once before all are kept in service; 0 turns the guard off")
-	fs.DurationVar(&opts.GuardHold, "guard-hold", byDefault.GuardHold, "longest time for which the guard keeps endpoints in service")
-	fs.Float64Var(&opts.MaxFailed, "max-failed", byDefault.MaxFailed, "share of a service's requests from which rollcall status says that they fail, of at least 50 within 10 s; 0 turns that off")
-	fs.DurationVar(&opts.Forget, "forget", byDefault.Forget, "time for which a service without members keeps its cluster and routes, so that callers receive 503 and not 404")
+	fs.DurationVar(&opts.ProbeInterval, "probe-interval", defaults.ProbeInterval, "interval between two health probes of an endpoint")
+	fs.Float64Var(&opts.Guard, "guard", defaults.Guard, "share of a service's endpoints that may fall silent at once before all are kept in service; 0 turns the guard off")
+	fs.DurationVar(&opts.GuardHold, "guard-hold", defaults.GuardHold, "longest time for which the guard keeps endpoints in service")
+	fs.Float64Var(&opts.MaxFailed, "max-failed", defaults.MaxFailed, "share of a service's requests from which rollcall status says that they fail, of at least 50 within 10 s; 0 turns that off")
+	fs.DurationVar(&opts.Forget, "forget", defaults.Forget, "time for which a service without members keeps its cluster and routes, so that callers receive 503 and not 404")
 	fs.StringSliceVar(&e.subsets, "subset-keys", nil, "tags by which requests may choose among the endpoints of a service, with a header such as x-rollcall-tag-version, comma-separated; stage+version for both at once")
 	fs.BoolVar(&opts.LeanEndpoints, "lean-endpoints", false, "send endpoints without metadata, but for the tags in --subset-keys, to every Envoy that does not say what it uses of it: a change of a large service then costs an Envoy a quarter")
 	fs.IntVar(&opts.Aperture, "aperture", 0, "endpoints of a larger service that each Envoy and gRPC program has, and more where these are few; 0 for all")
-	cli.ChoiceVar(fs, &opts.Near, "near", byDefault.Near, "endpoints that clients with a locality prefer: those of their zone and then of their region (zone), of their region (region), or none (off)", "zone", "region", "off")
+	cli.ChoiceVar(fs, &opts.Near, "near", defaults.Near, "endpoints that clients with a locality prefer: those of their zone and then of their region (zone), of their region (region), or none (off)", "zone", "region", "off")
 	fs.BoolVar(&opts.BelieveEnvoys, "believe-envoys", false, "take an endpoint out of service while all requests of Envoys to it fail, although its health check passes; at most as many of a service as --guard allows")
 	cli.FileVar(fs, &opts.Notifications, "notify", "YAML file of a webhook, or of Alertmanagers, to report problems to that last (docs/notify.md); read again when it changes", cli.Plain)
 	fs.Lookup("notify").Value = notifyFile{fs.Lookup("notify").Value}
-	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, byDefault.ShutdownTimeout, "time limit of a stop, including requests in flight and leaving the pool")
-	e.pool.Add(fs, byDefault.Gossip.String(), nil)
+	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, defaults.ShutdownTimeout, "time limit of a stop, including requests in flight and leaving the pool")
+	e.pool.Add(fs, defaults.Gossip.String(), nil)
 	e.access.add(fs)
-	dnsFlags(fs, &opts.DNS)
+	addDNSFlags(fs, &opts.DNS)
 	e.trust.add(fs)
 	e.logs.Add(fs)
 }
@@ -111,7 +111,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 // options validates the flags, reads the files that they refer to, and returns the server's options. The caller must
 // call stop before it exits.
 func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), err error) {
-	e.listen(fs)
+	e.applyIPFlag(fs)
 	opts = e.opts
 	opts.Logger, opts.Version = e.logs.Logger(), cli.ThisBuild().Version
 	if err := cli.CheckFiles(opts.Logger.Warn, e.strict, fs); err != nil {
@@ -120,9 +120,9 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 	if opts.Keys, err = e.pool.Keys(); err != nil {
 		return opts, nil, err
 	}
-	opts.Subsets = subsetsOf(e.subsets)
-	openTelemetry{os.Getenv, opts.Logger.Warn}.set(&opts)
-	if err := checkEDS(&opts); err != nil {
+	opts.Subsets = parseSubsets(e.subsets)
+	otelEnv{os.Getenv, opts.Logger.Warn}.apply(&opts)
+	if err := checkEDSOptions(&opts); err != nil {
 		return opts, nil, err
 	}
 	if err := e.pool.Check(e.pool.Gossip); err != nil {
@@ -139,7 +139,7 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 
 // applyIPFlag makes --ip the address of every port whose own flag is not set. Unless the user supplied certificates
 // from another CA, it also enables the fleet's own CA, so that machines can join.
-func (e *edsFlags) listen(fs *pflag.FlagSet) {
+func (e *edsFlags) applyIPFlag(fs *pflag.FlagSet) {
 	if !e.ip.IsValid() {
 		return
 	}
@@ -154,7 +154,7 @@ func (e *edsFlags) listen(fs *pflag.FlagSet) {
 // prepareInvitations configures an EDS server that uses the fleet's own CA. If this machine has already joined a fleet,
 // the server starts with that fleet's CA, gossip keys and server list. Otherwise the machine joins the new server once
 // that is running.
-func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
+func prepareInvitations(opts *eds.Options, machine joinclient.Folder) (err error) {
 	if !opts.Machines.Join {
 		return nil
 	}
@@ -162,8 +162,8 @@ func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
 	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
 	if err == nil && opts.Machines.Authority != nil {
 		opts.Machines.Keys, err = machine.GossipKeys()
-		has, _ := machine.Settings() // If the settings cannot be read, no other servers are known.
-		opts.Machines.Known = has.APIs()
+		settings, _ := machine.Settings() // If the settings cannot be read, no other servers are known.
+		opts.Machines.Known = settings.APIs()
 	}
 	if err != nil {
 		return fmt.Errorf("read what this machine has of its fleet: %w", err)
@@ -184,7 +184,7 @@ func letJoin(opts *eds.Options, machine joinclient.Folder) (err error) {
 }
 
 // explainEDSError marks configuration mistakes as usage errors, and adds advice to the error for a damaged database.
-func explainEDS(err error) error {
+func explainEDSError(err error) error {
 	if _, mistake := errors.AsType[eds.Mistake](err); mistake {
 		return cli.Usage(err)
 	}
@@ -210,7 +210,7 @@ func (n notifyFile) Named() (files []cli.File) {
 }
 
 // edsFlagByOption maps the fields of eds.Options to their flags, so that errors can mention the flag.
-var edsOptions = map[string]string{
+var edsFlagByOption = map[string]string{
 	"HTTP": "--http", "XDS": "--xds", "Gossip": "--gossip", "Advertise": "--advertise", "Seeds": "--join", "Debug": "--debug", "ConsulHTTP": "--consul-http", "DataDir": "--data-dir",
 	"ProbeInterval": "--probe-interval", "Guard": "--guard", "GuardHold": "--guard-hold", "MaxFailed": "--max-failed",
 	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near", "Aperture": "--aperture", "Reserved": "--reserved-names",
@@ -219,7 +219,7 @@ var edsOptions = map[string]string{
 
 // checkEDSOptions validates the individual flags. It also translates zero values, because 0 selects the default in
 // eds.Options but is taken literally in a flag.
-func checkEDS(opts *eds.Options) error {
+func checkEDSOptions(opts *eds.Options) error {
 	switch {
 	case opts.Guard < 0:
 		return cli.Usage(fmt.Errorf("--guard is %v: want 0 (off) to 1", opts.Guard))
@@ -234,9 +234,9 @@ func checkEDS(opts *eds.Options) error {
 	case opts.DNS.Rate < 0:
 		return cli.Usage(fmt.Errorf("--dns-rate is %d: want 0 (no limit) or more", opts.DNS.Rate))
 	}
-	opts.Guard, opts.MaxFailed, opts.DNS.Rate = orNone(opts.Guard), orNone(opts.MaxFailed), orNone(opts.DNS.Rate)
+	opts.Guard, opts.MaxFailed, opts.DNS.Rate = zeroAsDisabled(opts.Guard), zeroAsDisabled(opts.MaxFailed), zeroAsDisabled(opts.DNS.Rate)
 	if err := opts.Check(); err != nil {
-		return cli.Usage(opterr.Rename(err, edsOptions))
+		return cli.Usage(opterr.Rename(err, edsFlagByOption))
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func defaultDataDir() string {
 }
 
 // parseSubsets parses --subset-keys. Each value is a tag or a set of tags, such as stage+version.
-func subsetsOf(texts []string) (sets [][]string) {
+func parseSubsets(texts []string) (sets [][]string) {
 	for _, text := range texts {
 		set := strings.Split(text, "+")
 		for i, tag := range set {

@@ -57,15 +57,15 @@ each service that exists is reached by its name as Host.`,
     --tls-ca ca.pem --tls-cert envoy.pem --tls-key envoy-key.pem`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if wrong := flags.https.once(&flags.opts); wrong != nil {
+			if wrong := flags.https.loadCertsOnce(&flags.opts); wrong != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "rollcall: %v\n", wrong)
 			}
 			yaml, err := flags.bootstrap(c.Flags())
 			if err != nil {
 				return err
 			}
-			flags.advise(c.ErrOrStderr())
-			advisePEM(flags.opts.TLS, c.ErrOrStderr())
+			flags.warnAboutSubsets(c.ErrOrStderr())
+			warnAboutPEM(flags.opts.TLS, c.ErrOrStderr())
 			_, err = c.OutOrStdout().Write(yaml)
 			return err
 		},
@@ -76,7 +76,7 @@ each service that exists is reached by its name as Host.`,
 }
 
 // envoyRunCommand holds the flags of rollcall envoy run and implements the command.
-type envoyRun struct {
+type envoyRunCommand struct {
 	flags bootstrapFlags
 	opts  envoy.RunOptions
 	path  string
@@ -86,7 +86,7 @@ type envoyRun struct {
 }
 
 func newEnvoyRun() *cobra.Command {
-	var r envoyRun
+	var r envoyRunCommand
 	c := &cobra.Command{
 		Use:         "run",
 		Annotations: cli.Service,
@@ -114,54 +114,54 @@ the first of --envoy, $ENVOY, envoy on the PATH, and the cache that make envoy f
 }
 
 // run generates the bootstrap, unless --bootstrap supplies one, and starts Envoy.
-func (r *envoyRun) run(c *cobra.Command) (err error) {
-	warn := func(said string, _ ...any) { fmt.Fprintln(c.ErrOrStderr(), "rollcall: "+said) }
+func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
+	warn := func(message string, _ ...any) { fmt.Fprintln(c.ErrOrStderr(), "rollcall: "+message) }
 	if err := cli.CheckFiles(warn, false, c.Flags()); err != nil {
 		return err
 	}
 	flags := &r.flags
 	if r.opts.BootstrapFile != "" {
-		if err := flags.unused(c.Flags()); err != nil {
+		if err := flags.rejectIfSet(c.Flags()); err != nil {
 			return err
 		}
 		return r.start(c, nil)
 	}
-	if _, err := exposure.Check(r.insecure, exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), Lock: lockAdmin}); err != nil {
+	if _, err := exposure.Check(r.insecure, exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), Lock: adminAuthHint}); err != nil {
 		return cli.Usage(err)
 	}
-	remove, err := flags.copyPEM(r.check, warn)
+	remove, err := flags.normalizePEMFiles(r.check, warn)
 	defer remove()
 	if err != nil {
 		return err
 	}
-	var callers *edge
+	var watcher *certWatcher
 	if r.check {
-		err = flags.https.once(&flags.opts)
+		err = flags.https.loadCertsOnce(&flags.opts)
 	} else {
-		callers, err = flags.https.open(&flags.opts)
+		watcher, err = flags.https.newCertWatcher(&flags.opts)
 	}
 	if err != nil {
 		return cli.Usage(err)
 	}
-	defer callers.close()
+	defer watcher.close()
 	if r.opts.Bootstrap, err = flags.bootstrap(c.Flags()); err != nil {
 		return err
 	}
-	if err := callers.start(c.Context(), flags.opts, func() []string { return apisOf(flags.opts, r.apis, c.Flags().Changed("server")) }); err != nil {
+	if err := watcher.start(c.Context(), flags.opts, func() []string { return apiAddresses(flags.opts, r.apis, c.Flags().Changed("server")) }); err != nil {
 		return err
 	}
-	return r.start(c, callers)
+	return r.start(c, watcher)
 }
 
 // start runs Envoy, or only validates the bootstrap if --check is set.
-func (r *envoyRun) start(c *cobra.Command, callers *edge) (err error) {
-	r.flags.advise(c.ErrOrStderr())
+func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err error) {
+	r.flags.warnAboutSubsets(c.ErrOrStderr())
 	opts := r.opts
 	if opts.Path, err = findEnvoy(r.path); err != nil {
 		return err
 	}
 	if r.check {
-		if err := validate(c.Context(), opts); err != nil {
+		if err := validateBootstrap(c.Context(), opts); err != nil {
 			return err
 		}
 		return cli.WouldStart(c)
@@ -169,13 +169,13 @@ func (r *envoyRun) start(c *cobra.Command, callers *edge) (err error) {
 	// cli.Stderr never blocks. A blocked log would stall Envoy's main thread.
 	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr
 	if opts.BootstrapFile == "" {
-		return runDescribed(c.Context(), opts, r.flags.opts, callers, c.ErrOrStderr())
+		return runGeneratedBootstrap(c.Context(), opts, r.flags.opts, watcher, c.ErrOrStderr())
 	}
 	return runEnvoy(c.Context(), opts)
 }
 
 // validateBootstrap runs Envoy in validation mode, which only reads the bootstrap and the files that it refers to.
-func validate(ctx context.Context, opts envoy.RunOptions) error {
+func validateBootstrap(ctx context.Context, opts envoy.RunOptions) error {
 	args := []string{"--mode", "validate", "--log-level", "critical", "--config-path", opts.BootstrapFile}
 	if opts.BootstrapFile == "" {
 		args = append(args[:4], "--config-yaml", string(opts.Bootstrap))
@@ -188,11 +188,11 @@ func validate(ctx context.Context, opts envoy.RunOptions) error {
 
 // runGeneratedBootstrap runs Envoy with a bootstrap generated from o. It prints where Envoy accepts requests, or what
 // Envoy is waiting for, because Envoy itself only logs that with --log-level info.
-func runDescribed(ctx context.Context, opts envoy.RunOptions, o envoy.Options, callers *edge, out io.Writer) error {
+func runGeneratedBootstrap(ctx context.Context, opts envoy.RunOptions, o envoy.Options, watcher *certWatcher, out io.Writer) error {
 	watched, ready := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		reportObstacle(watched, o, func(said string) { fmt.Fprintln(out, "rollcall: "+said) })
+		reportSlowStart(watched, o, func(message string) { fmt.Fprintln(out, "rollcall: "+message) })
 	})
 	defer watching.Wait()
 	defer ready()
@@ -200,7 +200,7 @@ func runDescribed(ctx context.Context, opts envoy.RunOptions, o envoy.Options, c
 	defer stop(nil)
 	opts.Ready = func(admin string) {
 		ready()
-		at, err := callers.opened(running, admin, o)
+		at, err := watcher.listenerAddress(running, admin, o)
 		if err != nil {
 			stop(err)
 			return
@@ -214,7 +214,7 @@ func runDescribed(ctx context.Context, opts envoy.RunOptions, o envoy.Options, c
 	case running.Err() != nil:
 		return errors.Join(context.Cause(running), err)
 	case err != nil:
-		return errors.Join(taken("--listen", o.Listener), taken("--admin", o.Admin), err)
+		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin), err)
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
 
 // checkAddressFree returns an error if another process is using the address given by flag. Call it only after Envoy has
 // failed to listen, because several Envoys may share a listener's address.
-func taken(flag string, addr netip.AddrPort) error {
+func checkAddressFree(flag string, addr netip.AddrPort) error {
 	ln, err := net.Listen("tcp", addr.String())
 	if err != nil {
 		return opterr.Listen(flag, addr, err)
@@ -240,7 +240,7 @@ func taken(flag string, addr netip.AddrPort) error {
 
 // adminAuthHint is the advice for an exposed admin interface, through which anyone could stop Envoy or inspect its
 // traffic.
-const lockAdmin = "--admin with a loopback address, since Envoy's admin interface has no lock"
+const adminAuthHint = "--admin with a loopback address, since Envoy's admin interface has no lock"
 
 // findEnvoy calls envoy.Find, and reports an explicit path that has no Envoy as a usage error.
 func findEnvoy(path string) (string, error) {
@@ -284,17 +284,17 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 }
 
 // rejectIfSet returns an error if any of these flags is set. They have no effect together with --bootstrap.
-func (b *bootstrapFlags) unused(fs *pflag.FlagSet) error {
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(bootstrapFlags).add(own)
-	var both []string
-	own.VisitAll(func(f *pflag.Flag) {
+func (b *bootstrapFlags) rejectIfSet(fs *pflag.FlagSet) error {
+	bootstrapSet := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(bootstrapFlags).add(bootstrapSet)
+	var conflicting []string
+	bootstrapSet.VisitAll(func(f *pflag.Flag) {
 		if fs.Changed(f.Name) {
-			both = append(both, "--"+f.Name)
+			conflicting = append(conflicting, "--"+f.Name)
 		}
 	})
-	if len(both) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect with --bootstrap: set it in the file", strings.Join(both, ", ")))
+	if len(conflicting) > 0 {
+		return cli.Usage(fmt.Errorf("%s has no effect with --bootstrap: set it in the file", strings.Join(conflicting, ", ")))
 	}
 	return nil
 }
@@ -306,11 +306,11 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 	if fs.Changed("eds") && (len(b.opts.EDS) == 0 || slices.Contains(b.opts.EDS, "")) {
 		return nil, cli.Usage(errors.New("--eds is empty: want an EDS server as host:port"))
 	}
-	if err := b.https.unused(fs); err != nil {
+	if err := b.https.requireTLSDir(fs); err != nil {
 		return nil, err
 	}
 	if b.opts.Dynamic {
-		if err := b.dynamic(fs); err != nil {
+		if err := b.applyDynamic(fs); err != nil {
 			return nil, err
 		}
 	}
@@ -318,8 +318,8 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--api: %w", err))
 	}
-	b.opts.API, b.opts.Subsets = api, subsetsOf(b.subsets)
-	b.followMachine(fs)
+	b.opts.API, b.opts.Subsets = api, parseSubsets(b.subsets)
+	b.watchMachineFiles(fs)
 	yaml, err := envoy.Bootstrap(b.opts)
 	if err != nil { // Every option comes from a flag, so any error is a usage error.
 		return nil, cli.Usage(err)
@@ -329,7 +329,7 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 
 // watchMachineFiles applies when the TLS files are the ones that rollcall join wrote. It makes Envoy reload the
 // machine's certificates and list of EDS servers whenever they are renewed.
-func (b *bootstrapFlags) followMachine(fs *pflag.FlagSet) {
+func (b *bootstrapFlags) watchMachineFiles(fs *pflag.FlagSet) {
 	servers, certificate, ca, ok := joinclient.EnvoyFiles(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
 	if !ok {
 		return
@@ -342,7 +342,7 @@ func (b *bootstrapFlags) followMachine(fs *pflag.FlagSet) {
 
 // warnAboutSubsets prints a reminder for the tags that endpoints only carry if the EDS servers also list them in
 // --subset-keys. The discovery port does not reveal whether they do, so the reminder is unconditional.
-func (b *bootstrapFlags) advise(out io.Writer) {
+func (b *bootstrapFlags) warnAboutSubsets(out io.Writer) {
 	var fields []string
 	for _, tag := range []string{"az", "canary", "region"} {
 		if slices.Contains(slices.Concat(b.opts.Subsets...), tag) {
@@ -355,12 +355,12 @@ func (b *bootstrapFlags) advise(out io.Writer) {
 }
 
 // applyDynamic rejects the flags that conflict with --dynamic and sets its defaults.
-func (b *bootstrapFlags) dynamic(fs *pflag.FlagSet) error {
-	theirs := []string{"service", "no-retries", "refresh-delay"}
+func (b *bootstrapFlags) applyDynamic(fs *pflag.FlagSet) error {
+	serverControlled := []string{"service", "no-retries", "refresh-delay"}
 	if b.opts.HTTPS == nil { // Without HTTPS, the EDS servers also supply the listener.
-		theirs = append(theirs, "access-log", "subset-keys")
+		serverControlled = append(serverControlled, "access-log", "subset-keys")
 	}
-	for _, name := range theirs {
+	for _, name := range serverControlled {
 		if fs.Changed(name) {
 			return cli.Usage(fmt.Errorf("--%s has no effect with --dynamic: the EDS servers send the routes to all services", name))
 		}

@@ -9,6 +9,6 @@ import (
 // gRPC clients read the bootstrap file.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
-		grpcBootstrap{}, grpcServer{}, grpcCredentials{}, grpcTLS{}, grpcNode{}, grpcPlace{},
+		grpcBootstrap{}, grpcServer{}, grpcCredentials{}, grpcTLS{}, grpcNode{}, grpcLocality{},
 	)
 }

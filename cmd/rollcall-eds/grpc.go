@@ -71,7 +71,7 @@ func newGRPCEnv() *cobra.Command {
 				return err
 			}
 			flags.warn(c.ErrOrStderr())
-			file, err := cached(b)
+			file, err := writeCachedBootstrap(b)
 			if err != nil {
 				return err
 			}
@@ -85,7 +85,7 @@ func newGRPCEnv() *cobra.Command {
 
 // writeCachedBootstrap writes b to the user's cache directory and returns the path. The file is named after a hash of
 // its content, so it never overwrites a bootstrap that another application uses.
-func cached(b []byte) (file string, err error) {
+func writeCachedBootstrap(b []byte) (file string, err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find a folder for the bootstrap: %w; rollcall grpc bootstrap writes it to standard output", err)
@@ -102,24 +102,24 @@ func cached(b []byte) (file string, err error) {
 
 // grpcFlags holds the flags that describe a gRPC xDS bootstrap.
 type grpcFlags struct {
-	eds    []string
-	nodeID string
-	place  grpcPlace
-	tls    envoy.TLS
+	eds      []string
+	nodeID   string
+	locality grpcLocality
+	tls      envoy.TLS
 }
 
 func (g *grpcFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&g.eds, "eds", []string{envoy.DefaultGRPCServer}, "EDS servers, as host:port: one DNS name with an address for each of them")
 	fs.StringVar(&g.nodeID, "node-id", "grpc", "id of the program at the EDS servers")
-	fs.StringVar(&g.place.Region, "region", "", "region in which the program runs, as upstreams name it")
-	fs.StringVar(&g.place.Zone, "zone", "", "zone in which the program runs, as upstreams name it with --az")
+	fs.StringVar(&g.locality.Region, "region", "", "region in which the program runs, as upstreams name it")
+	fs.StringVar(&g.locality.Zone, "zone", "", "zone in which the program runs, as upstreams name it with --az")
 	cli.FileVar(fs, &g.tls.CA, "tls-ca", "PEM certificates of the CAs of the EDS servers; turns TLS on", cli.Certificate)
 	cli.FileVar(fs, &g.tls.Cert, "tls-cert", "PEM client certificate chain for the EDS servers", cli.Certificate)
 	cli.FileVar(fs, &g.tls.Key, "tls-key", "PEM key of --tls-cert", cli.Secret)
 }
 
 // serverFeatures makes grpc-go before 1.54 and grpcio before 1.51 use xDS version 3 (gRFC A30).
-var features = []string{"xds_v3"}
+var serverFeatures = []string{"xds_v3"}
 
 // These types form the JSON bootstrap of a gRPC client (gRFC A27 and A65). The node's locality is always included,
 // because grpc-js fails without it.
@@ -143,10 +143,10 @@ type (
 		Key  string `json:"private_key_file,omitempty"`
 	}
 	grpcNode struct {
-		ID       string    `json:"id"`
-		Locality grpcPlace `json:"locality"`
+		ID       string       `json:"id"`
+		Locality grpcLocality `json:"locality"`
 	}
-	grpcPlace struct {
+	grpcLocality struct {
 		Region string `json:"region,omitempty"`
 		Zone   string `json:"zone,omitempty"`
 	}
@@ -156,7 +156,7 @@ type (
 // little failover: under gRFC A71, a client only leaves the first server while a resource that it needs is missing from
 // its cache.
 func (g *grpcFlags) warn(w io.Writer) {
-	advisePEM(g.tls, w)
+	warnAboutPEM(g.tls, w)
 	if len(g.eds) < 2 {
 		return
 	}
@@ -168,7 +168,7 @@ func (g *grpcFlags) warn(w io.Writer) {
 func (g *grpcFlags) bootstrap() ([]byte, error) {
 	credentials := grpcCredentials{Type: "insecure"}
 	if g.tls != (envoy.TLS{}) {
-		files, err := absolute(g.tls)
+		files, err := absoluteTLSPaths(g.tls)
 		if err != nil {
 			return nil, cli.Usage(err)
 		}
@@ -177,19 +177,19 @@ func (g *grpcFlags) bootstrap() ([]byte, error) {
 	if len(g.eds) == 0 || g.nodeID == "" {
 		return nil, cli.Usage(errors.New("--eds or --node-id is empty"))
 	}
-	boot := grpcBootstrap{Node: grpcNode{g.nodeID, g.place}}
+	boot := grpcBootstrap{Node: grpcNode{g.nodeID, g.locality}}
 	for _, server := range g.eds {
 		if _, _, err := userinput.HostPort(server, 0); err != nil {
 			return nil, cli.Usage(fmt.Errorf("--eds is %q: %w", server, err))
 		}
-		boot.Servers = append(boot.Servers, grpcServer{server, []grpcCredentials{credentials}, features})
+		boot.Servers = append(boot.Servers, grpcServer{server, []grpcCredentials{credentials}, serverFeatures})
 	}
 	b, err := json.MarshalIndent(boot, "", "  ")
 	return append(b, '\n'), err
 }
 
 // absoluteTLSPaths returns the TLS files with absolute paths, so that the bootstrap works from any working directory.
-func absolute(tls envoy.TLS) (*grpcTLS, error) {
+func absoluteTLSPaths(tls envoy.TLS) (*grpcTLS, error) {
 	if tls.CA == "" || (tls.Cert == "") != (tls.Key == "") {
 		return nil, errors.New("TLS needs --tls-ca, and --tls-cert and --tls-key either both or not at all")
 	}

@@ -29,30 +29,30 @@ func newHealthcheck() *cobra.Command {
 		Example: "  rollcall healthcheck",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			service, err := neighbour()
+			service, err := findContainerService()
 			// Other commands have no health endpoint, so running is enough.
 			if err != nil || service.Name() != "eds" {
 				return err
 			}
-			return answers(c.Context(), service)
+			return checkHealthz(c.Context(), service)
 		},
 	}
 }
 
 // findContainerService returns the long-running rollcall command in this container, with its flags parsed. It searches
 // all processes, because process 1 may be the engine's init or the host's.
-func neighbour() (*cobra.Command, error) {
+func findContainerService() (*cobra.Command, error) {
 	processes, err := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range processes {
 		pid, _ := strconv.Atoi(filepath.Base(dir))
-		if pid == os.Getpid() || !sameLink(dir, "exe") || !sameLink(dir, "ns/mnt") {
+		if pid == os.Getpid() || !sameProcLink(dir, "exe") || !sameProcLink(dir, "ns/mnt") {
 			continue
 		}
-		args, getenv, err := startedWith(pid)
+		args, getenv, err := readProcessArgs(pid)
 		if err != nil {
 			continue // The process has just exited.
 		}
-		if service, err := planned(args, getenv); err == nil {
+		if service, err := parseServiceCommand(args, getenv); err == nil {
 			return service, nil
 		}
 	}
@@ -60,15 +60,15 @@ func neighbour() (*cobra.Command, error) {
 }
 
 // sameProcLink reports whether the symbolic link name has the same target in the /proc directory dir as in /proc/self.
-func sameLink(dir, name string) bool {
-	its, err := os.Readlink(filepath.Join(dir, name))
-	own, _ := os.Readlink(filepath.Join("/proc/self", name))
-	return err == nil && its == own
+func sameProcLink(dir, name string) bool {
+	theirs, err := os.Readlink(filepath.Join(dir, name))
+	ours, _ := os.Readlink(filepath.Join("/proc/self", name))
+	return err == nil && theirs == ours
 }
 
 // checkHealthz requests /healthz from the EDS server that service describes. It uses no proxy, and skips certificate
 // verification because the certificate is issued for the name that other machines use.
-func answers(ctx context.Context, service *cobra.Command) error {
+func checkHealthz(ctx context.Context, service *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, healthcheckTimeout)
 	defer cancel()
 	scheme, flags := "http", service.Flags()

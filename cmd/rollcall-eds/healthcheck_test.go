@@ -35,13 +35,13 @@ func TestHealthcheckAsksWhereTheServerListens(t *testing.T) {
 		{"eds --http 127.0.0.1:1", address(plain), false},
 		{"eds", address(secured), false},
 	} {
-		service, err := planned(strings.Fields(tt.line), func(name string) string {
+		service, err := parseServiceCommand(strings.Fields(tt.line), func(name string) string {
 			return map[string]string{"ROLLCALL_HTTP": tt.variable}[name]
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := answers(t.Context(), service); (err == nil) != tt.healthy {
+		if err := checkHealthz(t.Context(), service); (err == nil) != tt.healthy {
 			t.Errorf("%s with ROLLCALL_HTTP=%s: %v", tt.line, tt.variable, err)
 		}
 	}

@@ -18,19 +18,19 @@ import (
 
 // httpsFlags holds the flags of Envoy's HTTPS listener.
 type httpsFlags struct {
-	dir   certificateFolder
+	dir   certDirFlag
 	https envoy.HTTPS
 }
 
 // certDirFlag is the value of --tls-dir. It lists the files in the directory, so that their permissions get checked.
-type certificateFolder string
+type certDirFlag string
 
-func (c *certificateFolder) Set(text string) error { *c = certificateFolder(text); return nil }
-func (c *certificateFolder) String() string        { return string(*c) }
-func (c *certificateFolder) Type() string          { return "string" }
+func (c *certDirFlag) Set(text string) error { *c = certDirFlag(text); return nil }
+func (c *certDirFlag) String() string        { return string(*c) }
+func (c *certDirFlag) Type() string          { return "string" }
 
 // Named implements cli.Naming.
-func (c *certificateFolder) Named() (files []cli.File) {
+func (c *certDirFlag) Named() (files []cli.File) {
 	if *c == "" {
 		return nil
 	}
@@ -45,17 +45,17 @@ func (c *certificateFolder) Named() (files []cli.File) {
 }
 
 // requireTLSDir returns an error if an HTTPS flag is set without --tls-dir.
-func (h *httpsFlags) unused(fs *pflag.FlagSet) error {
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(httpsFlags).add(own)
-	var lost []string
-	own.VisitAll(func(f *pflag.Flag) {
+func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
+	httpsSet := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(httpsFlags).add(httpsSet)
+	var ignored []string
+	httpsSet.VisitAll(func(f *pflag.Flag) {
 		if h.dir == "" && f.Name != "tls-dir" && fs.Changed(f.Name) {
-			lost = append(lost, "--"+f.Name)
+			ignored = append(ignored, "--"+f.Name)
 		}
 	})
-	if len(lost) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: name the folder of certificates", strings.Join(lost, ", ")))
+	if len(ignored) > 0 {
+		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: name the folder of certificates", strings.Join(ignored, ", ")))
 	}
 	return nil
 }
@@ -72,13 +72,13 @@ func (h *httpsFlags) add(fs *pflag.FlagSet) {
 
 // loadCertsOnce adds the current certificates to o as static files, which Envoy reads only at startup. The error lists
 // the certificates that cannot be used.
-func (h *httpsFlags) once(o *envoy.Options) error {
+func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 	if h.dir == "" {
 		return nil
 	}
 	found := certdir.New(string(h.dir), slog.New(slog.DiscardHandler))
 	found.Look(time.Now())
-	for _, c := range shown(found.Certificates()) {
+	for _, c := range defaultCertFirst(found.Certificates()) {
 		h.https.Certificates = append(h.https.Certificates, envoy.Certificate{Names: c.Names, Chain: c.File, Key: c.Key})
 	}
 	o.HTTPS = &h.https
@@ -90,14 +90,14 @@ func (h *httpsFlags) once(o *envoy.Options) error {
 
 // apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. named is the value
 // of --server, and given is whether that flag was set.
-func apisOf(o envoy.Options, named []string, given bool) []string {
+func apiAddresses(o envoy.Options, named []string, given bool) []string {
 	switch {
 	case given:
 		return named
 	case o.Followed.Certificate != "": // This machine has joined a fleet, whose servers may change.
 		// If the settings cannot be read, no servers are known.
-		has, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings()
-		return has.APIs()
+		settings, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings()
+		return settings.APIs()
 	case len(o.EDS) == 0:
 		return []string{client.DefaultServer}
 	case o.API == envoy.REST:

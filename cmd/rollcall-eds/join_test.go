@@ -98,7 +98,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 			}
 		}
 		opts := eds.Options{Machines: eds.Machines{Join: true}}
-		if err := letJoin(&opts, joinclient.Folder(dir)); err != nil {
+		if err := prepareInvitations(&opts, joinclient.Folder(dir)); err != nil {
 			t.Fatal(err)
 		}
 		if m := opts.Machines; (m.Keys != nil) != shares || (m.Authority != nil) != shares || (len(m.Known) == 2) != shares || m.Here != nil {
@@ -111,7 +111,7 @@ func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
 	s, folder := invited(t)
 	s.Set(func(a *joinclient.Answer) { a.Role = joinclient.EDS })
 	opts := eds.Options{Machines: eds.Machines{Join: true}, Logger: slog.New(slog.DiscardHandler)}
-	if err := letJoin(&opts, folder); err != nil {
+	if err := prepareInvitations(&opts, folder); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -17,6 +17,6 @@ import (
 func main() { os.Exit(cli.Execute(newRoot())) }
 
 func newRoot() *cobra.Command {
-	own := []*cobra.Command{newEDS(), newEnvoy(), newGRPC(), newDemo(), newHealthcheck(), newSecurity()}
-	return cli.Root(slices.Concat(own, member.Commands(), operator.Commands(), setup.Commands())...)
+	edsCommands := []*cobra.Command{newEDS(), newEnvoy(), newGRPC(), newDemo(), newHealthcheck(), newSecurity()}
+	return cli.Root(slices.Concat(edsCommands, member.Commands(), operator.Commands(), setup.Commands())...)
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // expiryWarningPeriod is how long before its expiry a certificate is reported.
-const endsSoon = 30 * 24 * time.Hour
+const expiryWarningPeriod = 30 * 24 * time.Hour
 
 func newSecurity() *cobra.Command {
 	c := &cobra.Command{
@@ -55,20 +55,20 @@ finds any.`,
 					return cli.Usage(errors.New("--pid and a command exclude each other: pass one of them"))
 				}
 				var err error
-				if args, getenv, err = startedWith(pid); err != nil {
+				if args, getenv, err = readProcessArgs(pid); err != nil {
 					return err
 				}
 			}
-			command, err := planned(args, getenv)
+			command, err := parseServiceCommand(args, getenv)
 			if err != nil {
 				return err
 			}
-			s := &scan{flags: command.Flags(), command: command.Name(), machine: cli.Machine(command), now: time.Now()}
-			s.all()
-			for _, line := range s.found {
+			s := &securityScan{flags: command.Flags(), command: command.Name(), machine: cli.Machine(command), now: time.Now()}
+			s.run()
+			for _, line := range s.findings {
 				fmt.Fprintln(c.OutOrStdout(), line)
 			}
-			if n := len(s.found); n > 0 {
+			if n := len(s.findings); n > 0 {
 				return fmt.Errorf("rollcall %s: %s", s.command, plural(n, "finding"))
 			}
 			fmt.Fprintf(c.OutOrStdout(), "rollcall %s: no finding in %s, %s and %s\n", s.command, plural(s.addresses, "address"), plural(s.files, "file"), plural(s.certs, "certificate"))
@@ -81,7 +81,7 @@ finds any.`,
 }
 
 // readProcessArgs returns the arguments and the environment of a running process.
-func startedWith(pid int) (args []string, getenv func(string) string, err error) {
+func readProcessArgs(pid int) (args []string, getenv func(string) string, err error) {
 	read := func(name string) []string {
 		b, e := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
 		err = errors.Join(err, e)
@@ -103,7 +103,7 @@ func startedWith(pid int) (args []string, getenv func(string) string, err error)
 
 // parseServiceCommand returns the long-running command that args invoke, with its flags resolved as they would be at
 // startup.
-func planned(args []string, getenv func(string) string) (*cobra.Command, error) {
+func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Command, error) {
 	root := newRoot()
 	command, rest, err := root.Find(args)
 	if err != nil || command == root || command.Annotations == nil {
@@ -116,54 +116,54 @@ func planned(args []string, getenv func(string) string) (*cobra.Command, error) 
 }
 
 // securityScan collects the findings of rollcall security check for one command.
-type scan struct {
+type securityScan struct {
 	flags   *pflag.FlagSet
 	command string
 	machine joinclient.Folder // Directory written by rollcall join. Its group is meant to have read access.
 	now     time.Time
 
-	found                   []string
+	findings                []string
 	addresses, files, certs int
 }
 
-func (s *scan) say(format string, args ...any) {
-	s.found = append(s.found, fmt.Sprintf(format, args...))
+func (s *securityScan) addFinding(format string, args ...any) {
+	s.findings = append(s.findings, fmt.Sprintf(format, args...))
 }
 
 // flagValue returns the value of a flag, or "" if the command has no such flag.
-func (s *scan) value(flag string) string {
+func (s *securityScan) flagValue(flag string) string {
 	if f := s.flags.Lookup(flag); f != nil {
 		return f.Value.String()
 	}
 	return ""
 }
 
-func (s *scan) has(flag string) bool { return s.flags.Lookup(flag) != nil }
+func (s *securityScan) hasFlag(flag string) bool { return s.flags.Lookup(flag) != nil }
 
-func (s *scan) all() {
-	open := s.open()
-	if open && !s.invites() {
-		s.unlocked()
+func (s *securityScan) run() {
+	open := s.checkAddresses()
+	if open && !s.usesFleetCA() {
+		s.checkOptionalProtections()
 	}
 	for _, f := range cli.Files(s.flags) {
-		s.file(f)
+		s.checkFile(f)
 		if f.Kind == cli.Certificate {
-			s.certificates(f)
+			s.checkCertificates(f)
 		}
 	}
 }
 
 // usesFleetCA reports whether the command is an EDS server that secures its own ports with the fleet's CA, as it does
 // with --ip.
-func (s *scan) invites() bool {
-	_, err := netip.ParseAddr(s.value("ip"))
-	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"}, func(flag string) bool { return s.value(flag) != "" })
+func (s *securityScan) usesFleetCA() bool {
+	_, err := netip.ParseAddr(s.flagValue("ip"))
+	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"}, func(flag string) bool { return s.flagValue(flag) != "" })
 }
 
 // address returns the effective address of a flag, taking --ip into account.
-func (s *scan) address(flag string) (netip.AddrPort, error) {
-	addr, err := netip.ParseAddrPort(s.value(flag))
-	if ip, none := netip.ParseAddr(s.value("ip")); err == nil && none == nil && slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
+func (s *securityScan) address(flag string) (netip.AddrPort, error) {
+	addr, err := netip.ParseAddrPort(s.flagValue(flag))
+	if ip, none := netip.ParseAddr(s.flagValue("ip")); err == nil && none == nil && slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
 		addr = netip.AddrPortFrom(ip, addr.Port())
 	}
 	return addr, err
@@ -171,36 +171,36 @@ func (s *scan) address(flag string) (netip.AddrPort, error) {
 
 // checkAddresses adds a finding for each address that is exposed without authentication. It reports whether other
 // machines can reach any address, secured or not.
-func (s *scan) open() (reached bool) {
-	own := s.invites()
-	gossip := own || s.value("gossip-key-file") != ""
+func (s *securityScan) checkAddresses() (reachable bool) {
+	fleetCA := s.usesFleetCA()
+	gossip := fleetCA || s.flagValue("gossip-key-file") != ""
 	for _, a := range []struct {
 		flag, lock string
 		locked     bool
 	}{
-		{"http", lockHTTP, own || httpLocked(s.value("http-cert"), s.value("http-tokens"), s.value("http-client-ca"))},
-		{"xds", lockXDS, own || s.value("xds-client-ca") != ""},
-		{"dns", lockDNS, s.value("dns-allow-cidr") != "[]"},
+		{"http", httpAuthHint, fleetCA || isHTTPSecured(s.flagValue("http-cert"), s.flagValue("http-tokens"), s.flagValue("http-client-ca"))},
+		{"xds", xdsAuthHint, fleetCA || s.flagValue("xds-client-ca") != ""},
+		{"dns", dnsAuthHint, s.flagValue("dns-allow-cidr") != "[]"},
 		{"gossip", member.GossipAuthHint, gossip}, {"advertise", member.GossipAuthHint, gossip},
-		{"admin", lockAdmin, false},
+		{"admin", adminAuthHint, false},
 	} {
 		addr, err := s.address(a.flag)
 		if err != nil {
 			continue
 		}
 		s.addresses++
-		reached = reached || !addr.Addr().Unmap().IsLoopback()
+		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
 		open, _ := exposure.Check(true, exposure.Address{Flag: "--" + a.flag, Addr: addr.Addr(), Locked: a.locked, Lock: a.lock})
 		for _, o := range open {
-			s.say("open: %s %s can be reached from other machines without a lock: pass %s", o.Flag, o.Addr, o.Lock)
+			s.addFinding("open: %s %s can be reached from other machines without a lock: pass %s", o.Flag, o.Addr, o.Lock)
 		}
 	}
-	ip, err := netip.ParseAddr(s.value("address"))
-	return reached || err == nil && !ip.IsLoopback()
+	ip, err := netip.ParseAddr(s.flagValue("address"))
+	return reachable || err == nil && !ip.IsLoopback()
 }
 
 // checkOptionalProtections adds a finding for each additional protection that the command does not use.
-func (s *scan) unlocked() {
+func (s *securityScan) checkOptionalProtections() {
 	for _, l := range []struct{ flag, without string }{
 		{"eds-key", "any member with the gossip key can claim to be an EDS server: rollcall keygen eds"},
 		{"service-keys", "any member may serve any service: rollcall keygen service NAME"},
@@ -208,11 +208,11 @@ func (s *scan) unlocked() {
 		{"eds-pub", "any member can claim to be an EDS server: rollcall keygen eds"},
 		{"allow-cidr", "members may gossip from anywhere"},
 	} {
-		if l.flag == "allow-cidr" && s.machine != "" && filepath.Dir(s.value("gossip-key-file")) == string(s.machine) {
+		if l.flag == "allow-cidr" && s.machine != "" && filepath.Dir(s.flagValue("gossip-key-file")) == string(s.machine) {
 			continue // Only invited machines have this key.
 		}
-		if s.has(l.flag) && (s.value(l.flag) == "" || s.value(l.flag) == "[]") {
-			s.say("not locked: without --%s %s", l.flag, l.without)
+		if s.hasFlag(l.flag) && (s.flagValue(l.flag) == "" || s.flagValue(l.flag) == "[]") {
+			s.addFinding("not locked: without --%s %s", l.flag, l.without)
 		}
 	}
 }
@@ -230,10 +230,10 @@ func plural(n int, thing string) string {
 }
 
 // checkFile adds a finding if other users can write the file, or can read it although it is secret.
-func (s *scan) file(f cli.File) {
+func (s *securityScan) checkFile(f cli.File) {
 	info, err := os.Stat(f.Path)
 	if err != nil {
-		s.say("file: %s: %v", f.Flag, err)
+		s.addFinding("file: %s: %v", f.Flag, err)
 		return
 	}
 	s.files++
@@ -251,29 +251,29 @@ func (s *scan) file(f cli.File) {
 	}{{"its group", group}, {"every user", everyone}} {
 		switch {
 		case o.can.Write:
-			s.say("file: %s %s (mode %04o) can be written by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
+			s.addFinding("file: %s %s (mode %04o) can be written by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
 		case o.can.Read:
-			s.say("file: %s %s (mode %04o) is a secret and can be read by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
+			s.addFinding("file: %s %s (mode %04o) is a secret and can be read by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
 		}
 	}
 }
 
 // checkCertificates adds a finding for each certificate in the file that has expired or expires soon.
-func (s *scan) certificates(f cli.File) {
+func (s *securityScan) checkCertificates(f cli.File) {
 	if _, err := os.Stat(f.Path); err != nil {
 		return // checkFile has already reported this.
 	}
 	list, err := certs.Read(f.Path)
 	if err != nil {
-		s.say("certificate: %s %v", f.Flag, err)
+		s.addFinding("certificate: %s %v", f.Flag, err)
 	}
 	for _, cert := range list {
 		s.certs++
 		switch left := cert.NotAfter.Sub(s.now); {
 		case left < 0:
-			s.say("certificate: %q in %s %s expired on %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly))
-		case left < endsSoon:
-			s.say("certificate: %q in %s %s expires on %s, in %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural(int(left.Hours()/24), "day"))
+			s.addFinding("certificate: %q in %s %s expired on %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly))
+		case left < expiryWarningPeriod:
+			s.addFinding("certificate: %q in %s %s expires on %s, in %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural(int(left.Hours()/24), "day"))
 		}
 	}
 }

@@ -15,29 +15,29 @@ import (
 // otelEnv reads the standard OpenTelemetry exporter variables (opentelemetry.io/docs/specs/otel/protocol/exporter).
 // Platforms often set them for every process, so an unusable value only causes a warning and never prevents an EDS
 // server from starting.
-type openTelemetry struct {
+type otelEnv struct {
 	getenv func(string) string
 	warn   func(said string, attrs ...any)
 }
 
 // apply sets the trace collector in opts, if the environment specifies one.
-func (o openTelemetry) set(opts *eds.Options) {
-	own, where, err := o.endpoint()
+func (o otelEnv) apply(opts *eds.Options) {
+	tracesOnly, endpointURL, err := o.endpoint()
 	switch {
 	case err != nil:
 		o.warn("no traces are sent; OTEL_TRACES_EXPORTER=none ends this warning", "err", err)
 		return
-	case where == "":
+	case endpointURL == "":
 		return
-	case own:
-		opts.Collector.URL = where
+	case tracesOnly:
+		opts.Collector.URL = endpointURL
 	default:
-		opts.Traces = where
+		opts.Traces = endpointURL
 	}
 	to := &opts.Collector
-	_, to.TLS.PeerCA = o.exporter("CERTIFICATE")
-	_, to.TLS.Cert = o.exporter("CLIENT_CERTIFICATE")
-	_, to.TLS.Key = o.exporter("CLIENT_KEY")
+	_, to.TLS.PeerCA = o.lookup("CERTIFICATE")
+	_, to.TLS.Cert = o.lookup("CLIENT_CERTIFICATE")
+	_, to.TLS.Key = o.lookup("CLIENT_KEY")
 	if (to.TLS.Cert == "") != (to.TLS.Key == "") {
 		o.warn("traces are sent without a client certificate: set both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY")
 		to.TLS.Cert, to.TLS.Key = "", ""
@@ -47,33 +47,33 @@ func (o openTelemetry) set(opts *eds.Options) {
 
 // endpoint returns the collector's URL, or "" if tracing is off. tracesOnly reports whether the URL came from the
 // variable for traces, in which case it is used as is, without appending a path.
-func (o openTelemetry) endpoint() (own bool, where string, err error) {
+func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 	exporters := strings.FieldsFunc(o.getenv("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
 	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") || len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
 		return false, "", nil
 	}
-	name, where := o.exporter("ENDPOINT")
-	if where == "" {
+	name, endpointURL := o.lookup("ENDPOINT")
+	if endpointURL == "" {
 		return false, "", nil
 	}
-	if by, protocol := o.exporter("PROTOCOL"); protocol == "grpc" {
+	if by, protocol := o.lookup("PROTOCOL"); protocol == "grpc" {
 		return false, "", fmt.Errorf("%s is %q: want http/json, and the collector's port for HTTP, usually 4318", by, protocol)
 	}
-	if err := (eds.Collector{URL: where}).Check(); err != nil {
+	if err := (eds.Collector{URL: endpointURL}).Check(); err != nil {
 		return false, "", fmt.Errorf("%s is %w", name, err)
 	}
-	return name == forTraces+"ENDPOINT", where, nil
+	return name == otlpTracesPrefix+"ENDPOINT", endpointURL, nil
 }
 
 const (
-	forAll    = "OTEL_EXPORTER_OTLP_"
-	forTraces = forAll + "TRACES_"
+	otlpPrefix       = "OTEL_EXPORTER_OTLP_"
+	otlpTracesPrefix = otlpPrefix + "TRACES_"
 )
 
 // lookup returns the trace-specific variable for a setting, falling back to the variable for all signals. An empty
 // variable is treated as unset.
-func (o openTelemetry) exporter(setting string) (name, value string) {
-	for _, name := range []string{forTraces + setting, forAll + setting} {
+func (o otelEnv) lookup(setting string) (name, value string) {
+	for _, name := range []string{otlpTracesPrefix + setting, otlpPrefix + setting} {
 		if value := strings.TrimSpace(o.getenv(name)); value != "" {
 			return name, value
 		}
@@ -83,8 +83,8 @@ func (o openTelemetry) exporter(setting string) (name, value string) {
 
 // headers parses the comma-separated name=value pairs, whose values are URL-encoded. Warnings never include a value,
 // because it may be a secret.
-func (o openTelemetry) headers() map[string]string {
-	name, text := o.exporter("HEADERS")
+func (o otelEnv) headers() map[string]string {
+	name, text := o.lookup("HEADERS")
 	headers := make(map[string]string)
 	for pair := range strings.SplitSeq(text, ",") {
 		if strings.TrimSpace(pair) == "" {
@@ -102,8 +102,8 @@ func (o openTelemetry) headers() map[string]string {
 }
 
 // timeout parses the export timeout, which is given in milliseconds. It returns 0 to select the default.
-func (o openTelemetry) timeout() time.Duration {
-	name, text := o.exporter("TIMEOUT")
+func (o otelEnv) timeout() time.Duration {
+	name, text := o.lookup("TIMEOUT")
 	if text == "" {
 		return 0
 	}

@@ -45,7 +45,7 @@ func TestVariablesOfOpenTelemetrySayWhereTracesGo(t *testing.T) {
 		}
 		var got eds.Options
 		var warned []string
-		openTelemetry{func(name string) string { return env[name] }, func(said string, attrs ...any) { warned = append(warned, said+fmt.Sprint(attrs...)) }}.set(&got)
+		otelEnv{func(name string) string { return env[name] }, func(said string, attrs ...any) { warned = append(warned, said+fmt.Sprint(attrs...)) }}.apply(&got)
 		if len(got.Collector.Headers) == 0 {
 			got.Collector.Headers = nil
 		}

@@ -69,7 +69,7 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		{expired.Listener.Addr().String(), another, "wants a new one in its --xds-cert"},
 		{strict.Listener.Addr().String(), trusted, "(--tls-cert and --tls-key)"},
 	} {
-		if got := obstacle(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}); !strings.Contains(got, tt.want) {
+		if got := diagnoseServer(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}); !strings.Contains(got, tt.want) {
 			t.Errorf("%s with %+v: %s\nwant %s", tt.server, tt.tls, got, tt.want)
 		}
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-const reportWithin = 3 * time.Second
+const reportTimeout = 3 * time.Second
 
 // certProblemReporter sends an Envoy's certificate problems to an EDS server, so that rollcall status can show them. It
 // sends nothing while there are no problems.
-type reporter struct {
+type certProblemReporter struct {
 	servers func() []string // Returns the EDS servers' API addresses, or nil if they are unknown.
 	envoy   envoy.Options
 	logger  *slog.Logger
@@ -25,7 +25,7 @@ type reporter struct {
 
 // run sends each list of problems that it receives, and repeats it periodically while the problems persist. When ctx is
 // done, it clears the report and returns.
-func (r *reporter) run(ctx context.Context, changed <-chan []client.CertificateProblem) {
+func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.CertificateProblem) {
 	again := time.NewTicker(client.CertificatesEvery)
 	defer again.Stop()
 	var problems []client.CertificateProblem
@@ -52,7 +52,7 @@ func (r *reporter) run(ctx context.Context, changed <-chan []client.CertificateP
 }
 
 // send reports problems to an EDS server. It rereads the TLS files on each call, because they may have been renewed.
-func (r *reporter) send(ctx context.Context, problems []client.CertificateProblem) error {
+func (r *certProblemReporter) send(ctx context.Context, problems []client.CertificateProblem) error {
 	servers := r.servers()
 	if len(servers) == 0 {
 		return fmt.Errorf("--eds %s does not say where an API is", r.envoy.EDS[0])
@@ -64,7 +64,7 @@ func (r *reporter) send(ctx context.Context, problems []client.CertificateProble
 	if config != nil {
 		config.ServerName = r.envoy.TLS.Name
 	}
-	api, err := client.New(client.Options{Servers: servers, TLS: config, Timeout: reportWithin})
+	api, err := client.New(client.Options{Servers: servers, TLS: config, Timeout: reportTimeout})
 	if err != nil {
 		return err
 	}

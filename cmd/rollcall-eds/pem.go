@@ -26,30 +26,30 @@ func pemFiles(tls *envoy.TLS) []pemFile {
 // normalizePEMFiles replaces each file in which Envoy would skip a certificate with a cleaned-up temporary copy. remove
 // deletes the copies. A file that cannot be read or copied is an error if strict is set. Otherwise it is only a
 // warning, and Envoy decides whether it can use the file.
-func (b *bootstrapFlags) copyPEM(strict bool, warn func(said string, _ ...any)) (remove func(), err error) {
+func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string, _ ...any)) (remove func(), err error) {
 	var copies []string
 	remove = func() {
 		for _, path := range copies {
 			_ = os.Remove(path)
 		}
 	}
-	var wrong []error
+	var errs []error
 	for _, f := range pemFiles(&b.opts.TLS) {
 		if *f.path == "" {
 			continue
 		}
-		made, err := f.copy()
+		made, err := f.normalizedCopy()
 		if made != "" {
 			*f.path, copies = made, append(copies, made)
 		}
 		if err != nil {
-			wrong = append(wrong, fmt.Errorf("%s: %w", f.flag, err))
+			errs = append(errs, fmt.Errorf("%s: %w", f.flag, err))
 		}
 	}
-	if strict && len(wrong) > 0 {
-		return remove, cli.Usage(errors.Join(wrong...))
+	if strict && len(errs) > 0 {
+		return remove, cli.Usage(errors.Join(errs...))
 	}
-	for _, err := range wrong {
+	for _, err := range errs {
 		warn(err.Error())
 	}
 	return remove, nil
@@ -57,11 +57,11 @@ func (b *bootstrapFlags) copyPEM(strict bool, warn func(said string, _ ...any)) 
 
 // normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
 // problem with the file or with copying it, and may accompany a path.
-func (f pemFile) copy() (made string, err error) {
+func (f pemFile) normalizedCopy() (made string, err error) {
 	text, err := certs.Plain(*f.path)
 	switch {
 	case f.secret && text != nil:
-		return "", f.skipped()
+		return "", f.formatError()
 	case f.secret:
 		return "", err
 	}
@@ -71,12 +71,12 @@ func (f pemFile) copy() (made string, err error) {
 	}
 	made, failed := writeTemp(text)
 	if failed != nil {
-		return "", errors.Join(err, f.skipped(), fmt.Errorf("no copy can be made: %w", failed))
+		return "", errors.Join(err, f.formatError(), fmt.Errorf("no copy can be made: %w", failed))
 	}
 	return made, err
 }
 
-func (f pemFile) skipped() error {
+func (f pemFile) formatError() error {
 	return fmt.Errorf("%s has a part that is indented, or follows a byte order mark, or has UTF-16 or non-breaking spaces: Envoy and gRPC skip that, so save the file as plain ASCII", *f.path)
 }
 
@@ -94,7 +94,7 @@ func writeTemp(text []byte) (path string, err error) {
 }
 
 // warnAboutPEM warns about PEM content that Envoy or gRPC would skip.
-func advisePEM(tls envoy.TLS, out io.Writer) {
+func warnAboutPEM(tls envoy.TLS, out io.Writer) {
 	for _, f := range pemFiles(&tls) {
 		text, err := certs.Plain(*f.path)
 		if err != nil { // The flag is not set, or the file is on another machine.
@@ -104,7 +104,7 @@ func advisePEM(tls envoy.TLS, out io.Writer) {
 			_, err = certs.Read(*f.path)
 		}
 		if text != nil {
-			err = errors.Join(err, f.skipped())
+			err = errors.Join(err, f.formatError())
 		}
 		if err != nil {
 			fmt.Fprintf(out, "rollcall: %s: %v\n", f.flag, err)

@@ -16,8 +16,8 @@ import (
 
 // These hints tell the user which flags secure an address.
 const (
-	lockXDS  = "--xds-cert FILE --xds-key FILE --xds-client-ca FILE (rollcall certs init makes some for trials)"
-	lockHTTP = "--http-cert FILE --http-key FILE with --http-tokens FILE (rollcall keygen token) or --http-client-ca FILE"
+	xdsAuthHint  = "--xds-cert FILE --xds-key FILE --xds-client-ca FILE (rollcall certs init makes some for trials)"
+	httpAuthHint = "--http-cert FILE --http-key FILE with --http-tokens FILE (rollcall keygen token) or --http-client-ca FILE"
 )
 
 // accessFlags holds the flags for authentication, authorization and limits on an EDS server's ports.
@@ -28,31 +28,31 @@ type accessFlags struct {
 
 func (a *accessFlags) add(fs *pflag.FlagSet) {
 	a.insecure.Add(fs)
-	x, byDefault := &a.access, eds.DefaultOptions().Access
+	x, defaults := &a.access, eds.DefaultOptions().Access
 	cli.FileVar(fs, &x.Tokens, "http-tokens", "file of bearer tokens for the HTTP port (rollcall keygen token); read again when it changes", cli.Plain)
 	fs.StringSliceVar(&x.Registrars, "http-registrars", nil, "SPIFFE ids or common names of client certificates that may register endpoints, and nothing else")
 	fs.StringSliceVar(&x.Operators, "http-operators", nil, "SPIFFE ids or common names of client certificates that may read and write")
 	fs.StringSliceVar(&x.Viewers, "http-viewers", nil, "SPIFFE ids or common names of client certificates that may read")
 	fs.StringSliceVar(&x.Hosts, "http-host", nil, "names allowed in Host headers at the HTTP port, in addition to loopback names and --http; * for any")
-	fs.IntVar(&x.Rate, "http-rate", byDefault.Rate, "requests per second of one address, discovery excepted; 0: no limit")
-	fs.IntVar(&x.DiscoveryRate, "http-discovery-rate", byDefault.DiscoveryRate, "discovery requests per second of one address; 0: no limit")
-	fs.IntVar(&x.Connections, "max-connections", byDefault.Connections, "maximum of open connections of one address, at each of --http and --xds")
+	fs.IntVar(&x.Rate, "http-rate", defaults.Rate, "requests per second of one address, discovery excepted; 0: no limit")
+	fs.IntVar(&x.DiscoveryRate, "http-discovery-rate", defaults.DiscoveryRate, "discovery requests per second of one address; 0: no limit")
+	fs.IntVar(&x.Connections, "max-connections", defaults.Connections, "maximum of open connections of one address, at each of --http and --xds")
 	cli.FileVar(fs, &x.Policy, "xds-policy", "YAML file of the services that each Envoy may read, by certificate or node id, such as envoy-1: [payments, users]; read again when it changes", cli.Plain)
-	fs.IntVar(&x.Clients, "xds-max-clients", byDefault.Clients, "maximum of streams and polling clients")
-	fs.IntVar(&x.Streams, "xds-max-streams", byDefault.Streams, "maximum of streams of one connection; further ones wait")
-	fs.IntVar(&x.Names, "xds-max-names", byDefault.Names, "maximum of services in one stream's subscription")
-	fs.IntVar(&x.NameBytes, "xds-max-name-bytes", byDefault.NameBytes, "maximum of bytes of the service names in one stream's subscription")
-	fs.Int64Var(&x.RequestBytes, "max-request-bytes", byDefault.RequestBytes, "maximum of bytes of requests being read")
+	fs.IntVar(&x.Clients, "xds-max-clients", defaults.Clients, "maximum of streams and polling clients")
+	fs.IntVar(&x.Streams, "xds-max-streams", defaults.Streams, "maximum of streams of one connection; further ones wait")
+	fs.IntVar(&x.Names, "xds-max-names", defaults.Names, "maximum of services in one stream's subscription")
+	fs.IntVar(&x.NameBytes, "xds-max-name-bytes", defaults.NameBytes, "maximum of bytes of the service names in one stream's subscription")
+	fs.Int64Var(&x.RequestBytes, "max-request-bytes", defaults.RequestBytes, "maximum of bytes of requests being read")
 	fs.BoolVar(&x.CutExpired, "xds-cut-expired", false, "end the streams of clients whose certificate has expired")
-	fs.IntVar(&x.Overrides, "max-overrides", byDefault.Overrides, "maximum of overrides in force")
-	fs.IntVar(&x.Readers, "max-event-readers", byDefault.Readers, "maximum of readers of GET /events")
-	fs.IntVar(&x.Held, "max-held", byDefault.Held, "maximum of requests that registered programs keep open (PUT /register/...?hold=true)")
-	fs.IntVar(&x.Blocking, "max-blocking", byDefault.Blocking, "maximum of queries of --consul that wait for a change, half of them from one address")
-	certFlags(fs, &a.access.HTTP, "http", "the HTTP port")
-	certFlags(fs, &a.access.XDS, "xds", "the gRPC port")
+	fs.IntVar(&x.Overrides, "max-overrides", defaults.Overrides, "maximum of overrides in force")
+	fs.IntVar(&x.Readers, "max-event-readers", defaults.Readers, "maximum of readers of GET /events")
+	fs.IntVar(&x.Held, "max-held", defaults.Held, "maximum of requests that registered programs keep open (PUT /register/...?hold=true)")
+	fs.IntVar(&x.Blocking, "max-blocking", defaults.Blocking, "maximum of queries of --consul that wait for a change, half of them from one address")
+	addCertFlags(fs, &a.access.HTTP, "http", "the HTTP port")
+	addCertFlags(fs, &a.access.XDS, "xds", "the gRPC port")
 }
 
-func certFlags(fs *pflag.FlagSet, f *certs.Files, port, what string) {
+func addCertFlags(fs *pflag.FlagSet, f *certs.Files, port, what string) {
 	cli.FileVar(fs, &f.Cert, port+"-cert", "PEM certificate chain of "+what+"; read again when it changes", cli.Certificate)
 	cli.FileVar(fs, &f.Key, port+"-key", "PEM key of --"+port+"-cert", cli.Secret)
 	cli.FileVar(fs, &f.PeerCA, port+"-client-ca", "PEM certificates of the CAs of clients of "+what, cli.Certificate)
@@ -70,27 +70,27 @@ func (a *accessFlags) apply(opts *eds.Options, pool *member.PoolFlags) (stop fun
 		return nil, cli.Usage(err)
 	}
 	opts.Access = a.access
-	opts.Access.Rate, opts.Access.DiscoveryRate = orNone(a.access.Rate), orNone(a.access.DiscoveryRate)
+	opts.Access.Rate, opts.Access.DiscoveryRate = zeroAsDisabled(a.access.Rate), zeroAsDisabled(a.access.DiscoveryRate)
 	if opts.Machines.Join { // The server creates credentials for every port except DNS.
-		return a.insecure.Check(opts.Logger, exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: lockDNS})
+		return a.insecure.Check(opts.Logger, exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: dnsAuthHint})
 	}
 	return a.insecure.Check(opts.Logger, append(member.GossipAddresses(pool, netip.Addr{}),
-		exposure.Address{Flag: "--http", Addr: opts.HTTP.Addr(), Locked: httpLocked(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: lockHTTP},
-		exposure.Address{Flag: "--consul-http", Addr: opts.ConsulHTTP.Addr(), Locked: httpLocked(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: lockHTTP},
-		exposure.Address{Flag: "--xds", Addr: opts.XDS.Addr(), Locked: a.access.XDS.PeerCA != "", Lock: lockXDS},
-		exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: lockDNS},
+		exposure.Address{Flag: "--http", Addr: opts.HTTP.Addr(), Locked: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: httpAuthHint},
+		exposure.Address{Flag: "--consul-http", Addr: opts.ConsulHTTP.Addr(), Locked: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: httpAuthHint},
+		exposure.Address{Flag: "--xds", Addr: opts.XDS.Addr(), Locked: a.access.XDS.PeerCA != "", Lock: xdsAuthHint},
+		exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: dnsAuthHint},
 	)...)
 }
 
 // isHTTPSecured reports whether these files secure the HTTP port. Tokens are not enough without TLS, because they could
 // be read on the network.
-func httpLocked(cert, tokens, clientCA string) bool {
+func isHTTPSecured(cert, tokens, clientCA string) bool {
 	return cert != "" && (tokens != "" || clientCA != "")
 }
 
 // zeroAsDisabled converts a flag for which 0 means "disabled" to the convention of eds.Options, where 0 selects the
 // default and -1 disables.
-func orNone[N int | float64](n N) N {
+func zeroAsDisabled[N int | float64](n N) N {
 	if n == 0 {
 		return -1
 	}

@@ -30,7 +30,7 @@ func TestAFileReadAgainChangesTheLevelOfLogsAlone(t *testing.T) {
 		{"near: zone", "INFO"},
 	} {
 		write(step.text)
-		reread(c, new(cli.LogFlags), args)
+		reloadFlags(c, new(cli.LogFlags), args)
 		if near := c.Flags().Lookup("near").Value.String(); level() != step.want || near != "zone" {
 			t.Errorf("after %q: level %s, near %s", step.text, level(), near)
 		}

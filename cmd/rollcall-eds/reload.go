@@ -16,7 +16,7 @@ import (
 // reloadOnSIGHUP parses the flags of the running command c again on each SIGHUP, because the --config file may have
 // changed. Only the log level is applied. Other changes are logged as needing a restart. Files that flags refer to are
 // reloaded elsewhere, without a signal. Call stop to remove the handler.
-func rereadAtHangup(c *cobra.Command, logs *cli.LogFlags) (stop func()) {
+func reloadOnSIGHUP(c *cobra.Command, logs *cli.LogFlags) (stop func()) {
 	hangups, done := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(hangups, syscall.SIGHUP)
 	var reader sync.WaitGroup
@@ -24,7 +24,7 @@ func rereadAtHangup(c *cobra.Command, logs *cli.LogFlags) (stop func()) {
 		for {
 			select {
 			case <-hangups:
-				reread(c, logs, os.Args[1:])
+				reloadFlags(c, logs, os.Args[1:])
 			case <-done:
 				return
 			}
@@ -37,21 +37,21 @@ func rereadAtHangup(c *cobra.Command, logs *cli.LogFlags) (stop func()) {
 	}
 }
 
-func reread(c *cobra.Command, logs *cli.LogFlags, args []string) {
+func reloadFlags(c *cobra.Command, logs *cli.LogFlags, args []string) {
 	logger := logs.Logger()
-	again, err := cli.Parse(newRoot(), args)
+	reloaded, err := cli.Parse(newRoot(), args)
 	if err != nil {
 		logger.Error("flags read again and not followed", "err", err)
 		return
 	}
-	differ := changedFlags(c.Flags(), again.Flags())
-	if i := slices.Index(differ, "log-level"); i >= 0 {
+	changed := changedFlags(c.Flags(), reloaded.Flags())
+	if i := slices.Index(changed, "log-level"); i >= 0 {
 		// This cannot fail, because the value has already been parsed.
-		_ = c.Flags().Set("log-level", again.Flags().Lookup("log-level").Value.String())
-		differ = slices.Delete(differ, i, i+1)
+		_ = c.Flags().Set("log-level", reloaded.Flags().Lookup("log-level").Value.String())
+		changed = slices.Delete(changed, i, i+1)
 	}
-	if len(differ) > 0 {
-		logger.Warn("these flags have changed and need a restart", "flags", differ)
+	if len(changed) > 0 {
+		logger.Warn("these flags have changed and need a restart", "flags", changed)
 		return
 	}
 	logger.Info("flags read again")

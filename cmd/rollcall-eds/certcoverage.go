@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	comparedEvery = 5 // Number of certificate polls between two checks of Envoy's state.
-	takenAfter    = 2 // Number of polls to give Envoy to load a changed certificate.
+	pollsPerCheck    = 5 // Number of certificate polls between two checks of Envoy's state.
+	pollsAfterReload = 2 // Number of polls to give Envoy to load a changed certificate.
 
 	// maxComparedRoutes limits how many routes are compared with the certificates. Envoy's configuration dump takes 2.4
 	// KB per route, and Envoy applies no endpoint updates while it writes the dump.
-	maxCompared = 500
+	maxComparedRoutes = 500
 )
 
 // certCoverage finds the hosts for which Envoy has a route but no certificate. Callers of such a host would be shown
 // another host's certificate.
-type uncovered struct {
-	routes string   // Version of the route configuration that hosts was read from.
-	hosts  []string // Hosts that have a route.
-	said   []string // Hosts without a certificate, as last logged.
-	many   bool     // Whether there are more than maxComparedRoutes routes.
-	logger *slog.Logger
+type certCoverage struct {
+	routesVersion string   // Version of the route configuration that hosts was read from.
+	hosts         []string // Hosts that have a route.
+	reported      []string // Hosts without a certificate, as last logged.
+	tooManyRoutes bool     // Whether there are more than maxComparedRoutes routes.
+	logger        *slog.Logger
 }
 
 // report returns the hosts without a certificate, and logs them whenever the list changes.
-func (u *uncovered) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
-	hosts, err := u.find(ctx, admin, certificates)
-	if err != nil || slices.Equal(hosts, u.said) { // An unresponsive Envoy is reported elsewhere.
-		return u.said
+func (u *certCoverage) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
+	hosts, err := u.uncoveredHosts(ctx, admin, certificates)
+	if err != nil || slices.Equal(hosts, u.reported) { // An unresponsive Envoy is reported elsewhere.
+		return u.reported
 	}
-	if u.said = hosts; len(hosts) > 0 {
+	if u.reported = hosts; len(hosts) > 0 {
 		u.logger.Warn("hosts have a route and no certificate: browsers refuse them", "hosts", sanitize.Few(hosts))
 	}
 	return hosts
@@ -47,21 +47,21 @@ func (u *uncovered) report(ctx context.Context, admin string, certificates []cer
 
 // uncoveredHosts returns the sorted hosts that have a route but no certificate. admin is the address of Envoy's admin
 // interface.
-func (u *uncovered) find(ctx context.Context, admin string, certificates []certdir.Certificate) ([]string, error) {
+func (u *certCoverage) uncoveredHosts(ctx context.Context, admin string, certificates []certdir.Certificate) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
-	version, err := get(ctx, "http://"+admin+"/stats?filter="+stat)
+	version, err := httpGet(ctx, "http://"+admin+"/stats?filter="+stat)
 	if err != nil {
 		return nil, err
 	}
-	if version != u.routes {
-		u.routes, u.hosts = version, nil
-		n := routesIn(version)
-		if n > maxCompared && !u.many {
-			u.logger.Warn("too many routes to compare them with the certificates: hosts without one are not named", "routes", n, "most", maxCompared)
+	if version != u.routesVersion {
+		u.routesVersion, u.hosts = version, nil
+		n := routeCount(version)
+		if n > maxComparedRoutes && !u.tooManyRoutes {
+			u.logger.Warn("too many routes to compare them with the certificates: hosts without one are not named", "routes", n, "most", maxComparedRoutes)
 		}
-		if u.many = n > maxCompared; !u.many {
-			if u.hosts, err = routed(ctx, admin); err != nil {
-				u.routes = ""
+		if u.tooManyRoutes = n > maxComparedRoutes; !u.tooManyRoutes {
+			if u.hosts, err = routedHosts(ctx, admin); err != nil {
+				u.routesVersion = ""
 				return nil, err
 			}
 		}
@@ -80,7 +80,7 @@ func (u *uncovered) find(ctx context.Context, admin string, certificates []certd
 
 // routeCount extracts the number of routes from a route configuration's version, where it appears between the two
 // hyphens.
-func routesIn(version string) int {
+func routeCount(version string) int {
 	parts := strings.Split(version, "-")
 	if len(parts) != 3 {
 		return 0
@@ -91,8 +91,8 @@ func routesIn(version string) int {
 
 // routedHosts returns the hosts in Envoy's routes. It omits plain service names, which are for internal callers and
 // need no certificate.
-func routed(ctx context.Context, admin string) (hosts []string, err error) {
-	answer, err := get(ctx, "http://"+admin+"/config_dump?resource=dynamic_route_configs")
+func routedHosts(ctx context.Context, admin string) (hosts []string, err error) {
+	answer, err := httpGet(ctx, "http://"+admin+"/config_dump?resource=dynamic_route_configs")
 	if err != nil {
 		return nil, err
 	}
@@ -117,10 +117,10 @@ func routed(ctx context.Context, admin string) (hosts []string, err error) {
 	for _, config := range dump.Configs {
 		for _, host := range config.Routes.Hosts {
 			for _, domain := range host.Domains {
-				own := slices.ContainsFunc(host.Routes, func(r route) bool {
+				isServiceName := slices.ContainsFunc(host.Routes, func(r route) bool {
 					return strings.EqualFold(r.Route.Cluster, domain)
 				})
-				if !own && strings.Contains(domain, ".") {
+				if !isServiceName && strings.Contains(domain, ".") {
 					hosts = append(hosts, domain)
 				}
 			}

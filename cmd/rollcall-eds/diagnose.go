@@ -17,17 +17,17 @@ import (
 
 const (
 	// An Envoy that gets its endpoints is ready by then. Otherwise it waits for 15 s.
-	startsWithin  = 2 * time.Second
-	obstacleTries = time.Second // Covers all attempts against one EDS server.
+	diagnoseDelay   = 2 * time.Second
+	diagnoseTimeout = time.Second // Covers all attempts against one EDS server.
 )
 
 // reportSlowStart explains what Envoy is waiting for if it is not ready after diagnoseDelay. The caller cancels ctx
 // once Envoy is ready.
-func reportObstacle(ctx context.Context, o envoy.Options, say func(string)) {
+func reportSlowStart(ctx context.Context, o envoy.Options, say func(string)) {
 	select {
 	case <-ctx.Done():
 		return
-	case <-time.After(startsWithin):
+	case <-time.After(diagnoseDelay):
 	}
 	servers := o.EDS
 	if len(servers) == 0 {
@@ -37,22 +37,22 @@ func reportObstacle(ctx context.Context, o envoy.Options, say func(string)) {
 		}
 	}
 	for _, server := range servers {
-		if why := obstacle(ctx, server, o); ctx.Err() == nil {
+		if why := diagnoseServer(ctx, server, o); ctx.Err() == nil {
 			say(fmt.Sprintf("Envoy waits for its endpoints from the EDS server %s: %s", server, why))
 		}
 	}
 }
 
 // diagnoseServer connects to an EDS server the way Envoy does, and describes what fails and which flag fixes it.
-func obstacle(ctx context.Context, server string, o envoy.Options) string {
-	ctx, cancel := context.WithTimeout(ctx, obstacleTries)
+func diagnoseServer(ctx context.Context, server string, o envoy.Options) string {
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
 	config, err := certs.Client(certs.Files{PeerCA: o.TLS.CA, Cert: o.TLS.Cert, Key: o.TLS.Key})
 	if !reload.Usable(err) {
 		return err.Error()
 	}
 	if config == nil {
-		answer, err := preface(ctx, server, nil)
+		answer, err := sendHTTP2Preface(ctx, server, nil)
 		switch {
 		case errors.As(err, new(*net.OpError)) && len(answer) == 0 && !speaksTLS(ctx, server):
 			return err.Error() + " (--eds says where it is)"
@@ -61,10 +61,10 @@ func obstacle(ctx context.Context, server string, o envoy.Options) string {
 		case o.API != envoy.REST && bytes.HasPrefix(answer, []byte("HTTP/1")):
 			return "this is an HTTP port (--eds wants the port of gRPC, 18000 by default, or use --api rest)"
 		}
-		return silentServer
+		return noEndpointsYetMessage
 	}
 	config.NextProtos, config.ServerName = []string{"h2"}, o.TLS.Name
-	answer, err := preface(ctx, server, config)
+	answer, err := sendHTTP2Preface(ctx, server, config)
 	invalid, _ := errors.AsType[x509.CertificateInvalidError](err)
 	switch {
 	case invalid.Cert != nil && invalid.Reason == x509.Expired:
@@ -78,13 +78,13 @@ func obstacle(ctx context.Context, server string, o envoy.Options) string {
 	case err != nil && len(answer) == 0:
 		return err.Error() + " (--eds says where it is)"
 	}
-	return silentServer
+	return noEndpointsYetMessage
 }
 
-const silentServer = "it answers, but has sent no endpoints yet (rollcall status says whether it is ready, --service names the services)"
+const noEndpointsYetMessage = "it answers, but has sent no endpoints yet (rollcall status says whether it is ready, --service names the services)"
 
 // sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.
-func preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {
+func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {
 	var dialer interface {
 		DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 	} = &net.Dialer{}
@@ -97,7 +97,7 @@ func preface(ctx context.Context, server string, config *tls.Config) ([]byte, er
 	}
 	defer conn.Close()
 	end, _ := ctx.Deadline()
-	if err := conn.SetDeadline(end.Add(-obstacleTries / 2)); err != nil {
+	if err := conn.SetDeadline(end.Add(-diagnoseTimeout / 2)); err != nil {
 		return nil, err
 	}
 	// Send the client connection preface and an empty SETTINGS frame.
