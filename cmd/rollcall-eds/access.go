@@ -29,33 +29,41 @@ type accessFlags struct {
 func (a *accessFlags) add(fs *pflag.FlagSet) {
 	a.insecure.Add(fs)
 	x, defaults := &a.access, eds.DefaultOptions().Access
-	cli.FileVar(fs, &x.Tokens, "http-tokens", "file of bearer tokens for the HTTP port (rollcall keygen token); read again when it changes", cli.Plain)
-	fs.StringSliceVar(&x.Registrars, "http-registrars", nil, "SPIFFE ids or common names of client certificates that may register endpoints, and nothing else")
-	fs.StringSliceVar(&x.Operators, "http-operators", nil, "SPIFFE ids or common names of client certificates that may read and write")
-	fs.StringSliceVar(&x.Viewers, "http-viewers", nil, "SPIFFE ids or common names of client certificates that may read")
-	fs.StringSliceVar(&x.Hosts, "http-host", nil, "names allowed in Host headers at the HTTP port, in addition to loopback names and --http; * for any")
-	fs.IntVar(&x.Rate, "http-rate", defaults.Rate, "requests per second of one address, discovery excepted; 0: no limit")
-	fs.IntVar(&x.DiscoveryRate, "http-discovery-rate", defaults.DiscoveryRate, "discovery requests per second of one address; 0: no limit")
-	fs.IntVar(&x.Connections, "max-connections", defaults.Connections, "maximum of open connections of one address, at each of --http and --xds")
-	cli.FileVar(fs, &x.Policy, "xds-policy", "YAML file of the services that each Envoy may read, by certificate or node id, such as envoy-1: [payments, users]; read again when it changes", cli.Plain)
-	fs.IntVar(&x.Clients, "xds-max-clients", defaults.Clients, "maximum of streams and polling clients")
-	fs.IntVar(&x.Streams, "xds-max-streams", defaults.Streams, "maximum of streams of one connection; further ones wait")
-	fs.IntVar(&x.Names, "xds-max-names", defaults.Names, "maximum of services in one stream's subscription")
-	fs.IntVar(&x.NameBytes, "xds-max-name-bytes", defaults.NameBytes, "maximum of bytes of the service names in one stream's subscription")
-	fs.Int64Var(&x.RequestBytes, "max-request-bytes", defaults.RequestBytes, "maximum of bytes of requests being read")
-	fs.BoolVar(&x.CutExpired, "xds-cut-expired", false, "end the streams of clients whose certificate has expired")
-	fs.IntVar(&x.Overrides, "max-overrides", defaults.Overrides, "maximum of overrides in force")
-	fs.IntVar(&x.Readers, "max-event-readers", defaults.Readers, "maximum of readers of GET /events")
-	fs.IntVar(&x.Held, "max-held", defaults.Held, "maximum of requests that registered programs keep open (PUT /register/...?hold=true)")
-	fs.IntVar(&x.Blocking, "max-blocking", defaults.Blocking, "maximum of queries of --consul that wait for a change, half of them from one address")
+	cli.FileVar(fs, &x.Tokens, "http-tokens",
+		"file of bearer tokens for the HTTP port (see rollcall keygen token); reloaded when it changes", cli.Plain)
+	fs.StringSliceVar(&x.Registrars, "http-registrars", nil,
+		"SPIFFE IDs or common names of client certificates that may only register endpoints")
+	fs.StringSliceVar(&x.Operators, "http-operators", nil, "SPIFFE IDs or common names of client certificates that may read and write")
+	fs.StringSliceVar(&x.Viewers, "http-viewers", nil, "SPIFFE IDs or common names of client certificates that may read")
+	fs.StringSliceVar(&x.Hosts, "http-host", nil,
+		"Host header values to accept on the HTTP port, in addition to loopback names and --http; * for any")
+	fs.IntVar(&x.Rate, "http-rate", defaults.Rate,
+		"maximum requests per second per address, excluding discovery; 0 for no limit")
+	fs.IntVar(&x.DiscoveryRate, "http-discovery-rate", defaults.DiscoveryRate, "maximum discovery requests per second per address; 0 for no limit")
+	fs.IntVar(&x.Connections, "max-connections", defaults.Connections,
+		"maximum number of open connections per address, counted separately for --http and --xds")
+	cli.FileVar(fs, &x.Policy, "xds-policy", "YAML file that lists the services each Envoy may read, by "+
+		"certificate or node ID, such as envoy-1: [payments, users]; reloaded when it changes", cli.Plain)
+	fs.IntVar(&x.Clients, "xds-max-clients", defaults.Clients, "maximum number of xDS streams and polling clients")
+	fs.IntVar(&x.Streams, "xds-max-streams", defaults.Streams, "maximum number of streams per connection; additional ones wait")
+	fs.IntVar(&x.Names, "xds-max-names", defaults.Names, "maximum number of services that one stream may subscribe to")
+	fs.IntVar(&x.NameBytes, "xds-max-name-bytes", defaults.NameBytes, "maximum total bytes of the service names that one stream subscribes to")
+	fs.Int64Var(&x.RequestBytes, "max-request-bytes", defaults.RequestBytes, "maximum total bytes of requests being read at the same time")
+	fs.BoolVar(&x.CutExpired, "xds-cut-expired", false, "close the streams of clients whose certificate has expired")
+	fs.IntVar(&x.Overrides, "max-overrides", defaults.Overrides, "maximum number of active overrides")
+	fs.IntVar(&x.Readers, "max-event-readers", defaults.Readers, "maximum number of concurrent GET /events requests")
+	fs.IntVar(&x.Held, "max-held", defaults.Held,
+		"maximum number of registration requests held open (PUT /register/...?hold=true)")
+	fs.IntVar(&x.Blocking, "max-blocking", defaults.Blocking,
+		"maximum number of Consul blocking queries; one address may use half of them")
 	addCertFlags(fs, &a.access.HTTP, "http", "the HTTP port")
 	addCertFlags(fs, &a.access.XDS, "xds", "the gRPC port")
 }
 
 func addCertFlags(fs *pflag.FlagSet, f *certs.Files, port, what string) {
-	cli.FileVar(fs, &f.Cert, port+"-cert", "PEM certificate chain of "+what+"; read again when it changes", cli.Certificate)
-	cli.FileVar(fs, &f.Key, port+"-key", "PEM key of --"+port+"-cert", cli.Secret)
-	cli.FileVar(fs, &f.PeerCA, port+"-client-ca", "PEM certificates of the CAs of clients of "+what, cli.Certificate)
+	cli.FileVar(fs, &f.Cert, port+"-cert", "PEM certificate chain for "+what+"; reloaded when it changes", cli.Certificate)
+	cli.FileVar(fs, &f.Key, port+"-key", "PEM private key for --"+port+"-cert", cli.Secret)
+	cli.FileVar(fs, &f.PeerCA, port+"-client-ca", "PEM file with the CA certificates that verify clients of "+what, cli.Certificate)
 }
 
 // apply validates the flags, checks that no address in opts is exposed without authentication, and copies the flags to
@@ -115,7 +123,7 @@ func (a *accessFlags) checkLimits() error {
 		}
 	}
 	if a.access.HTTP.PeerCA == "" && len(a.access.Viewers)+len(a.access.Operators)+len(a.access.Registrars) > 0 {
-		return errors.New("--http-viewers, --http-operators and --http-registrars are about client certificates: pass --http-client-ca too")
+		return errors.New("--http-viewers, --http-operators and --http-registrars refer to client certificates: pass --http-client-ca too")
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (u *certCoverage) report(ctx context.Context, admin string, certificates []
 		return u.reported
 	}
 	if u.reported = hosts; len(hosts) > 0 {
-		u.logger.Warn("hosts have a route and no certificate: browsers refuse them", "hosts", sanitize.Few(hosts))
+		u.logger.Warn("hosts have a route but no certificate; browsers will reject them", "hosts", sanitize.Few(hosts))
 	}
 	return hosts
 }
@@ -57,7 +57,8 @@ func (u *certCoverage) uncoveredHosts(ctx context.Context, admin string, certifi
 		u.routesVersion, u.hosts = version, nil
 		n := routeCount(version)
 		if n > maxComparedRoutes && !u.tooManyRoutes {
-			u.logger.Warn("too many routes to compare them with the certificates: hosts without one are not named", "routes", n, "most", maxComparedRoutes)
+			u.logger.Warn("too many routes to compare with the certificates; hosts without a certificate will not "+
+				"be reported", "routes", n, "most", maxComparedRoutes)
 		}
 		if u.tooManyRoutes = n > maxComparedRoutes; !u.tooManyRoutes {
 			if u.hosts, err = routedHosts(ctx, admin); err != nil {
@@ -112,7 +113,7 @@ func routedHosts(ctx context.Context, admin string) (hosts []string, err error) 
 		} `json:"configs"`
 	}
 	if err := json.Unmarshal([]byte(answer), &dump); err != nil {
-		return nil, fmt.Errorf("read the routes of envoy: %w", err)
+		return nil, fmt.Errorf("decode Envoy's routes: %w", err)
 	}
 	for _, config := range dump.Configs {
 		for _, host := range config.Routes.Hosts {

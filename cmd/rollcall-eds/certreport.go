@@ -45,7 +45,7 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 		}
 		err := r.send(ctx, problems)
 		if err != nil && !r.failing && len(problems) > 0 && ctx.Err() == nil {
-			r.logger.Warn("rollcall status does not show the problems of certificates yet", "err", err, "do", "name the API of an EDS server with --server")
+			r.logger.Warn("cannot report certificate problems, so rollcall status does not show them yet", "err", err, "do", "set --server to the API address of an EDS server")
 		}
 		r.failing = err != nil
 	}
@@ -55,7 +55,7 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 func (r *certProblemReporter) send(ctx context.Context, problems []client.CertificateProblem) error {
 	servers := r.servers()
 	if len(servers) == 0 {
-		return fmt.Errorf("--eds %s does not say where an API is", r.envoy.EDS[0])
+		return fmt.Errorf("cannot derive an API address from --eds %s", r.envoy.EDS[0])
 	}
 	config, err := certs.Client(certs.Files{PeerCA: r.envoy.TLS.CA, Cert: r.envoy.TLS.Cert, Key: r.envoy.TLS.Key})
 	if !reload.Usable(err) {

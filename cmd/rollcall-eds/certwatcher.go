@@ -38,7 +38,7 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 	}
 	files, dirLock, err := makeLockedTempDir("rollcall-https-*")
 	if err != nil {
-		return nil, fmt.Errorf("make a folder for the listeners of envoy: %w", err)
+		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
 	e := &certWatcher{logger: new(cli.LogFlags).Logger(), dir: files, dirLock: dirLock, written: make(map[string]string), secretPaths: make(map[string]string), stop: func() {}}
 	e.certificates = certdir.New(string(h.dir), e.logger)
@@ -135,7 +135,7 @@ func (e *certWatcher) close() {
 	}
 	e.stop()
 	if err := errors.Join(os.RemoveAll(e.dir), e.dirLock.Close()); err != nil {
-		e.logger.Warn("files for Envoy not removed", "err", err)
+		e.logger.Warn("could not remove Envoy's temporary files", "err", err)
 	}
 }
 
@@ -149,7 +149,7 @@ func (e *certWatcher) listenerAddress(ctx context.Context, admin string, o envoy
 	defer e.admin.Store(admin)
 	list, err := httpGet(ctx, "http://"+admin+"/listeners")
 	if err != nil {
-		return "", fmt.Errorf("ask envoy for its listeners: %w", err)
+		return "", fmt.Errorf("list Envoy's listeners: %w", err)
 	}
 	if o.HTTPS.Redirect.IsValid() && !strings.Contains(list, "http::") {
 		return "", listenerError("--redirect", o.HTTPS.Redirect)
@@ -203,8 +203,8 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		problems := e.certificates.Lasting()
 		if dirty {
 			if err := e.writeFiles(o); err != nil { // The disk may be full, for example. The next poll retries.
-				e.logger.Error("changed certificates not passed to Envoy", "err", err)
-				problems["--tls-dir"] = "changed certificates are not passed to Envoy: " + err.Error()
+				e.logger.Error("could not pass changed certificates to Envoy", "err", err)
+				problems["--tls-dir"] = "could not pass changed certificates to Envoy: " + err.Error()
 			} else {
 				dirty, pollsUntilCheck = false, pollsAfterReload
 				e.logger.Info("changed certificates loaded")
@@ -230,14 +230,14 @@ func (e *certWatcher) findEnvoyProblems(ctx context.Context, admin string, o env
 	// The listener opens only once it has a certificate, and by then another process may have taken its port.
 	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil && len(certificates) > 0 && !strings.Contains(list, "https::") {
 		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); before["--listen"] == "" {
-			e.logger.Error("Envoy takes no requests by HTTPS: mend it, and start again", "err", problems["--listen"])
+			e.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it", "err", problems["--listen"])
 		}
 	}
 	if !o.Dynamic {
 		return problems
 	}
 	for _, host := range coverage.report(ctx, admin, certificates) {
-		problems[host] = "the host has a route and no certificate: callers are refused"
+		problems[host] = "the host has a route but no certificate, so callers are rejected"
 	}
 	return problems
 }

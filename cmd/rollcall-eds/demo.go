@@ -15,10 +15,11 @@ func newDemo() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: cli.InEDS["demo"],
-		Long: `Starts an EDS server, three upstreams and Envoy on loopback, reports what happens, and
-runs until Ctrl-C. With --once it goes through all steps, checks each, and exits.
-It uses these ports of 127.0.0.1: 8080, 18000 and 7946 for the EDS server,
-8081 to 8083 for the upstreams, 10000 and 9901 for Envoy.`,
+		Long: `Starts an EDS server, three upstreams and Envoy on loopback, prints what happens, and runs
+until you press Ctrl-C. With --once it runs every step, verifies each one, and exits.
+
+It uses these ports on 127.0.0.1: 8080, 18000 and 7946 for the EDS server, 8081 to 8083
+for the upstreams, and 10000 and 9901 for Envoy.`,
 		Example: `  rollcall demo
   rollcall demo --once --api delta-ads`,
 		Args: cli.NoArgs,
@@ -34,9 +35,9 @@ It uses these ports of 127.0.0.1: 8080, 18000 and 7946 for the EDS server,
 			return demo.Run(c.Context(), opts)
 		},
 	}
-	c.Flags().BoolVar(&opts.Once, "once", false, "go through all steps, check each, and exit")
-	c.Flags().StringVar(&opts.API, "api", "grpc", "transport of discovery: rest, grpc, delta, ads or delta-ads")
-	c.Flags().StringVar(&opts.Envoy, "envoy", "", "Envoy binary (default the one that rollcall envoy run finds)")
+	c.Flags().BoolVar(&opts.Once, "once", false, "run every step, verify each one, and exit")
+	c.Flags().StringVar(&opts.API, "api", "grpc", "discovery transport: rest, grpc, delta, ads or delta-ads")
+	c.Flags().StringVar(&opts.Envoy, "envoy", "", "path to the Envoy binary (default: the one that rollcall envoy run finds)")
 	cli.TakesPath(c.Flags(), "envoy")
 	return c
 }

@@ -38,7 +38,7 @@ func reportSlowStart(ctx context.Context, o envoy.Options, say func(string)) {
 	}
 	for _, server := range servers {
 		if why := diagnoseServer(ctx, server, o); ctx.Err() == nil {
-			say(fmt.Sprintf("Envoy waits for its endpoints from the EDS server %s: %s", server, why))
+			say(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
 		}
 	}
 }
@@ -55,11 +55,11 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 		answer, err := sendHTTP2Preface(ctx, server, nil)
 		switch {
 		case errors.As(err, new(*net.OpError)) && len(answer) == 0 && !speaksTLS(ctx, server):
-			return err.Error() + " (--eds says where it is)"
+			return err.Error() + " (check the address in --eds)"
 		case len(answer) == 0 && speaksTLS(ctx, server):
-			return "it wants TLS (--tls-ca, --tls-cert and --tls-key turn it on)"
+			return "it requires TLS (set --tls-ca, --tls-cert and --tls-key)"
 		case o.API != envoy.REST && bytes.HasPrefix(answer, []byte("HTTP/1")):
-			return "this is an HTTP port (--eds wants the port of gRPC, 18000 by default, or use --api rest)"
+			return "this is an HTTP port (set --eds to the gRPC port, 18000 by default, or use --api rest)"
 		}
 		return noEndpointsYetMessage
 	}
@@ -68,20 +68,22 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 	invalid, _ := errors.AsType[x509.CertificateInvalidError](err)
 	switch {
 	case invalid.Cert != nil && invalid.Reason == x509.Expired:
-		return err.Error() + " (that server wants a new one in its --xds-cert, with --api rest in --http-cert, or this machine the right time)"
+		return err.Error() + "(renew that server's --xds-cert, or its --http-cert with --api rest, or correct this " +
+			"machine's clock)"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return err.Error() + " (--tls-ca has its authority, --tls-name its name)"
+		return err.Error() + " (--tls-ca must contain its CA, and --tls-name must match its name)"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "it does not use TLS (leave out --tls-ca)"
 	case errors.As(err, new(tls.AlertError)), errors.As(err, new(*net.OpError)) && len(answer) == 0 && speaksTLS(ctx, server):
-		return fmt.Sprintf("it refuses the certificate of this Envoy: %v (--tls-cert and --tls-key)", err)
+		return fmt.Sprintf("it rejects this Envoy's certificate: %v (check --tls-cert and --tls-key)", err)
 	case err != nil && len(answer) == 0:
-		return err.Error() + " (--eds says where it is)"
+		return err.Error() + " (check the address in --eds)"
 	}
 	return noEndpointsYetMessage
 }
 
-const noEndpointsYetMessage = "it answers, but has sent no endpoints yet (rollcall status says whether it is ready, --service names the services)"
+const noEndpointsYetMessage = "it responds but has sent no endpoints yet (check that it is ready with rollcall status, and " +
+	"check the names in --service)"
 
 // sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.
 func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {
@@ -111,7 +113,7 @@ func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([
 
 // speaksTLS reports whether the server responds to a TLS handshake.
 func speaksTLS(ctx context.Context, server string) bool {
-	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}} // #nosec G402 -- it finds out whether the server speaks TLS: nothing is sent
+	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}} // #nosec G402 -- This only detects TLS and sends no data.
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", server)
 	if err == nil {
 		_ = conn.Close()

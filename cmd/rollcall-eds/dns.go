@@ -12,9 +12,12 @@ const dnsAuthHint = "--dns-allow-cidr NETWORK, once for each network of the reso
 // addDNSFlags defines the flags of the DNS server.
 func addDNSFlags(fs *pflag.FlagSet, d *eds.DNS) {
 	defaults := eds.DefaultOptions().DNS
-	cli.AddrPortVar(fs, &d.Address, "dns", "", "address of DNS, over UDP and TCP")
-	fs.StringVar(&d.Domain, "dns-domain", defaults.Domain, "domain of the services in DNS, such as rollcall.internal")
+	cli.AddrPortVar(fs, &d.Address, "dns", "", "address to serve DNS on (UDP and TCP)")
+	fs.StringVar(&d.Domain, "dns-domain", defaults.Domain, "DNS domain for services, such as rollcall.internal")
 	fs.StringVar(&d.Zone, "dns-zone", "", "zone whose endpoints have priority in SRV records")
-	cli.NetworksVar(fs, &d.Allow, "dns-allow-cidr", "network that may ask --dns, beside this machine, repeated for several (default any)")
-	fs.IntVar(&d.Rate, "dns-rate", defaults.Rate, "answers per second to one network (IPv4 /24, IPv6 /56) over UDP, and to one address over TCP; 0: no limit")
+	cli.NetworksVar(fs, &d.Allow, "dns-allow-cidr",
+		"network that may query --dns, in addition to this machine; repeatable (default: any)")
+	fs.IntVar(&d.Rate, "dns-rate", defaults.Rate,
+		"maximum responses per second, per network (IPv4 /24, IPv6 /56) over UDP and per address over TCP; 0 "+
+			"for no limit")
 }

@@ -30,9 +30,9 @@ func newEDS() *cobra.Command {
 		Use:         "eds",
 		Annotations: cli.Service,
 		Short:       cli.InEDS["eds"],
-		Long: `Joins the gossip pool, turns its upstreams into endpoints, and serves those over
-gRPC and REST to every Envoy that asks. Operators override it over HTTP; the console
-is at the root of the HTTP address.`,
+		Long: `Runs rollcall's control plane. The EDS server joins the gossip pool, checks the health of
+every registered endpoint, and serves the endpoints to Envoy over gRPC and REST. The
+--http address also serves the operator API and, at its root, the web console.`,
 		Example: `  rollcall eds
   rollcall eds --join 10.0.0.5 --gossip 10.0.0.6:7946 --gossip-key-file gossip.key \
     --xds 10.0.0.6:18000 --xds-cert eds.pem --xds-key eds-key.pem --xds-client-ca ca.pem`,
@@ -80,27 +80,49 @@ type edsFlags struct {
 func (e *edsFlags) add(fs *pflag.FlagSet) {
 	opts, defaults := &e.opts, eds.DefaultOptions()
 	cli.StrictVar(fs, &e.strict)
-	cli.IPVar(fs, &e.ip, "ip", "IP address of this machine, at which all ports listen; makes the keys and certificates that are missing, so that other machines can join (rollcall invite)")
-	cli.AddrPortVar(fs, &opts.HTTP, "http", defaults.HTTP.String(), "address of the API, the console and REST discovery")
-	cli.AddrPortVar(fs, &opts.XDS, "xds", defaults.XDS.String(), "address of gRPC discovery")
-	fs.BoolVar(&opts.Consul, "consul", false, "answer Consul's API at --http, for programs that find services in Consul, or register there")
-	cli.AddrPortVar(fs, &opts.ConsulHTTP, "consul-http", "", "address of a port for Consul's API alone, such as 127.0.0.1:8500, where Consul's clients look by default; turns --consul on")
-	cli.AddrPortVar(fs, &opts.Debug, "debug", "", "loopback address of Go's profiles and gRPC's channelz")
-	cli.FolderVar(fs, &opts.DataDir, "data-dir", defaultDataDir(), "folder of the database: overrides, their audit, history, remembered members", database.File)
+	cli.IPVar(fs, &e.ip, "ip", "this machine's IP address, on which all ports listen; also creates any missing "+
+		"keys and certificates so that other machines can join (see rollcall invite)")
+	cli.AddrPortVar(fs, &opts.HTTP, "http", defaults.HTTP.String(), "address for the API, the console and REST discovery")
+	cli.AddrPortVar(fs, &opts.XDS, "xds", defaults.XDS.String(), "address for gRPC discovery (xDS)")
+	fs.BoolVar(&opts.Consul, "consul", false,
+		"serve the Consul API at --http, for applications that use Consul to register or to find services")
+	cli.AddrPortVar(fs, &opts.ConsulHTTP, "consul-http", "",
+		"address that serves only the Consul API, such as 127.0.0.1:8500 (the default of Consul clients); "+
+			"implies --consul")
+	cli.AddrPortVar(fs, &opts.Debug, "debug", "", "loopback address for Go profiling (pprof) and gRPC channelz")
+	cli.FolderVar(fs, &opts.DataDir, "data-dir", defaultDataDir(),
+		"directory for the database, which stores overrides, the audit trail, history and known members", database.File)
 	fs.BoolVar(&opts.Recover, "recover", false, "if the database in --data-dir is damaged, move it aside and start with a new one")
-	fs.DurationVar(&opts.ProbeInterval, "probe-interval", defaults.ProbeInterval, "interval between two health probes of an endpoint")
-	fs.Float64Var(&opts.Guard, "guard", defaults.Guard, "share of a service's endpoints that may fall silent at once before all are kept in service; 0 turns the guard off")
-	fs.DurationVar(&opts.GuardHold, "guard-hold", defaults.GuardHold, "longest time for which the guard keeps endpoints in service")
-	fs.Float64Var(&opts.MaxFailed, "max-failed", defaults.MaxFailed, "share of a service's requests from which rollcall status says that they fail, of at least 50 within 10 s; 0 turns that off")
-	fs.DurationVar(&opts.Forget, "forget", defaults.Forget, "time for which a service without members keeps its cluster and routes, so that callers receive 503 and not 404")
-	fs.StringSliceVar(&e.subsets, "subset-keys", nil, "tags by which requests may choose among the endpoints of a service, with a header such as x-rollcall-tag-version, comma-separated; stage+version for both at once")
-	fs.BoolVar(&opts.LeanEndpoints, "lean-endpoints", false, "send endpoints without metadata, but for the tags in --subset-keys, to every Envoy that does not say what it uses of it: a change of a large service then costs an Envoy a quarter")
-	fs.IntVar(&opts.Aperture, "aperture", 0, "endpoints of a larger service that each Envoy and gRPC program has, and more where these are few; 0 for all")
-	cli.ChoiceVar(fs, &opts.Near, "near", defaults.Near, "endpoints that clients with a locality prefer: those of their zone and then of their region (zone), of their region (region), or none (off)", "zone", "region", "off")
-	fs.BoolVar(&opts.BelieveEnvoys, "believe-envoys", false, "take an endpoint out of service while all requests of Envoys to it fail, although its health check passes; at most as many of a service as --guard allows")
-	cli.FileVar(fs, &opts.Notifications, "notify", "YAML file of a webhook, or of Alertmanagers, to report problems to that last (docs/notify.md); read again when it changes", cli.Plain)
+	fs.DurationVar(&opts.ProbeInterval, "probe-interval", defaults.ProbeInterval, "interval between health checks of each endpoint")
+	fs.Float64Var(&opts.Guard, "guard", defaults.Guard,
+		"if more than this fraction of a service's endpoints time out at once, keep them all in service; 0 "+
+			"disables the guard")
+	fs.DurationVar(&opts.GuardHold, "guard-hold", defaults.GuardHold, "maximum time that the guard keeps endpoints in service")
+	fs.Float64Var(&opts.MaxFailed, "max-failed", defaults.MaxFailed,
+		"fraction of failed requests at which rollcall status reports a service, given at least 50 requests "+
+			"in 10 s; 0 disables this")
+	fs.DurationVar(&opts.Forget, "forget", defaults.Forget,
+		"how long a service without endpoints keeps its cluster and routes, so that callers get 503 instead "+
+			"of 404")
+	fs.StringSliceVar(&e.subsets, "subset-keys", nil,
+		"comma-separated tags that requests can select endpoints by, with a header such as "+
+			"x-rollcall-tag-version; write stage+version to select on both")
+	fs.BoolVar(&opts.LeanEndpoints, "lean-endpoints", false,
+		"omit endpoint metadata, except the --subset-keys tags, for Envoys that do not declare which "+
+			"metadata they use; cuts Envoy's cost of updating a large service to a quarter")
+	fs.IntVar(&opts.Aperture, "aperture", 0, "send each client only this many endpoints of a large service, or "+
+		"more if there are few clients; 0 sends all")
+	cli.ChoiceVar(fs, &opts.Near, "near", defaults.Near,
+		"which endpoints clients prefer: zone (their zone, then their region), region, or off", "zone", "region", "off")
+	fs.BoolVar(&opts.BelieveEnvoys, "believe-envoys", false,
+		"take an endpoint out of service while Envoys report that all requests to it fail, even if its "+
+			"health check passes; limited to the fraction set by --guard")
+	cli.FileVar(fs, &opts.Notifications, "notify",
+		"YAML file that lists a webhook or Alertmanagers to notify of persistent problems (docs/notify.md); "+
+			"reloaded when it changes", cli.Plain)
 	fs.Lookup("notify").Value = notifyFile{fs.Lookup("notify").Value}
-	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, defaults.ShutdownTimeout, "time limit of a stop, including requests in flight and leaving the pool")
+	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, defaults.ShutdownTimeout,
+		"maximum time to shut down, including finishing requests and leaving the gossip pool")
 	e.pool.Add(fs, defaults.Gossip.String(), nil)
 	e.access.add(fs)
 	addDNSFlags(fs, &opts.DNS)
@@ -166,7 +188,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Folder) (err error
 		opts.Machines.Known = settings.APIs()
 	}
 	if err != nil {
-		return fmt.Errorf("read what this machine has of its fleet: %w", err)
+		return fmt.Errorf("read this machine's fleet credentials: %w", err)
 	}
 	if !machine.Joined() {
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
@@ -176,7 +198,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Folder) (err error
 				<-ctx.Done()
 				stop()
 			} else if ctx.Err() == nil {
-				opts.Logger.Warn("the commands of this machine cannot use this server yet", "err", err, "do", "as the user who types them: rollcall join "+server+" TOKEN, with the token of `rollcall invite` elsewhere")
+				opts.Logger.Warn("commands on this machine cannot use this server yet", "err", err, "do", "as the user who runs the commands: rollcall join "+server+" TOKEN, with a token from `rollcall invite` on another machine")
 			}
 		}
 	}
@@ -189,7 +211,8 @@ func explainEDSError(err error) error {
 		return cli.Usage(err)
 	}
 	if _, damaged := errors.AsType[*database.DamagedError](err); damaged {
-		return fmt.Errorf("%w: put a backup in its place, or start once with --recover, which moves it aside in --data-dir and takes overrides from the other EDS servers", err)
+		return fmt.Errorf("%w: restore a backup, or start once with --recover, which moves it aside in --data-dir "+
+			"and fetches overrides from the other EDS servers", err)
 	}
 	return err
 }

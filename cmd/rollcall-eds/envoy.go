@@ -45,12 +45,12 @@ func newEnvoyBootstrap() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Write a bootstrap to standard output",
-		Long: `Writes a bootstrap with which an Envoy gets its endpoints from the EDS servers. Its
-listener sends every request to the first service; further services are reached
-by their name as Host.
+		Long: `Writes a bootstrap that makes Envoy get its endpoints from the EDS servers. The listener
+routes a request to the service named in its Host header, and to the first service if no
+other one matches.
 
-With --dynamic the EDS servers send the clusters, the routes and the listener, too:
-each service that exists is reached by its name as Host.`,
+With --dynamic, the EDS servers also supply the clusters, routes and listener, so every
+service is reachable by using its name as the Host header.`,
 		Example: `  rollcall envoy bootstrap --api rest
   rollcall envoy bootstrap --dynamic --listen 0.0.0.0:10000
   rollcall envoy bootstrap --api delta-ads --service payments --service users --eds 10.0.0.5:18000 \
@@ -71,7 +71,9 @@ each service that exists is reached by its name as Host.`,
 		},
 	}
 	flags.add(c.Flags())
-	c.Flags().BoolVar(&flags.opts.LeanEndpoints, "lean-endpoints", false, "receive endpoints without metadata that this bootstrap does not use, such as ids for an access log of your own: a change of a large service then costs Envoy a quarter")
+	c.Flags().BoolVar(&flags.opts.LeanEndpoints, "lean-endpoints", false,
+		"omit endpoint metadata that this bootstrap does not use, such as IDs for a custom access log; cuts "+
+			"Envoy's cost of updating a large service to a quarter")
 	return c
 }
 
@@ -91,8 +93,9 @@ func newEnvoyRun() *cobra.Command {
 		Use:         "run",
 		Annotations: cli.Service,
 		Short:       "Run Envoy with a bootstrap",
-		Long: `Runs Envoy with the bootstrap that rollcall envoy bootstrap writes. The binary is
-the first of --envoy, $ENVOY, envoy on the PATH, and the cache that make envoy fills.`,
+		Long: `Runs Envoy with the bootstrap that rollcall envoy bootstrap would write. It looks for the
+Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, and the cache that make
+envoy fills.`,
 		Example: `  rollcall envoy run
   rollcall envoy run --dynamic
   rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir /etc/letsencrypt/live
@@ -102,13 +105,16 @@ the first of --envoy, $ENVOY, envoy on the PATH, and the cache that make envoy f
 	}
 	r.flags.add(c.Flags())
 	r.flags.opts.LeanEndpoints = true // Users cannot extend this bootstrap, so nothing else can need the metadata.
-	c.Flags().BoolVar(&r.insecure, "insecure", false, "let other machines reach Envoy's admin interface, which has no lock")
-	c.Flags().StringVar(&r.path, "envoy", "", "Envoy binary")
+	c.Flags().BoolVar(&r.insecure, "insecure", false,
+		"let other machines reach Envoy's admin interface, which has no authentication")
+	c.Flags().StringVar(&r.path, "envoy", "", "path to the Envoy binary")
 	cli.TakesPath(c.Flags(), "envoy")
-	c.Flags().StringSliceVar(&r.apis, "server", nil, "HTTP APIs of the EDS servers, for rollcall status to show what is wrong in --tls-dir (default those that the machine has joined; without --eds "+client.DefaultServer+")")
+	c.Flags().StringSliceVar(&r.apis, "server", nil,
+		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
+			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
-	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout, "time between SIGTERM and SIGKILL for Envoy")
-	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap", "bootstrap file, in place of the flags that describe one", cli.Plain)
+	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout, "how long Envoy has to exit between SIGTERM and SIGKILL")
+	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap", "use this bootstrap file instead of generating one from the flags", cli.Plain)
 	cli.ChoiceVar(c.Flags(), &r.opts.LogLevel, "log-level", envoy.DefaultLogLevel, "Envoy's own log level: trace, debug, info, warning, error, critical or off", envoy.LogLevels()...)
 	return c
 }
@@ -181,7 +187,7 @@ func validateBootstrap(ctx context.Context, opts envoy.RunOptions) error {
 		args = append(args[:4], "--config-yaml", string(opts.Bootstrap))
 	}
 	if out, err := exec.CommandContext(ctx, opts.Path, args...).CombinedOutput(); err != nil {
-		return cli.Usage(fmt.Errorf("bootstrap refused by Envoy: %w: %s", err, bytes.TrimSpace(out)))
+		return cli.Usage(fmt.Errorf("bootstrap rejected by Envoy: %w: %s", err, bytes.TrimSpace(out)))
 	}
 	return nil
 }
@@ -240,7 +246,7 @@ func checkAddressFree(flag string, addr netip.AddrPort) error {
 
 // adminAuthHint is the advice for an exposed admin interface, through which anyone could stop Envoy or inspect its
 // traffic.
-const adminAuthHint = "--admin with a loopback address, since Envoy's admin interface has no lock"
+const adminAuthHint = "--admin with a loopback address, since Envoy's admin interface has no authentication"
 
 // findEnvoy calls envoy.Find, and reports an explicit path that has no Envoy as a usage error.
 func findEnvoy(path string) (string, error) {
@@ -261,24 +267,31 @@ type bootstrapFlags struct {
 }
 
 func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
-	fs.StringVar(&b.api, "api", string(envoy.GRPC), "transport of discovery: rest, grpc, delta, ads or delta-ads (with --dynamic ads or delta-ads, default delta-ads)")
-	fs.BoolVar(&b.opts.Dynamic, "dynamic", false, "get clusters, routes and the listener from the EDS servers, for each service that exists")
+	fs.StringVar(&b.api, "api", string(envoy.GRPC),
+		"discovery transport: rest, grpc, delta, ads or delta-ads (--dynamic allows ads or delta-ads, and "+
+			"defaults to delta-ads)")
+	fs.BoolVar(&b.opts.Dynamic, "dynamic", false,
+		"get the listener, and clusters and routes for every service, from the EDS servers")
 	fs.StringSliceVar(&b.opts.EDS, "eds", nil, fmt.Sprintf("EDS servers, as host:port (default %s, with --api rest %s)", envoy.DefaultGRPCServer, envoy.DefaultRESTServer))
-	fs.StringSliceVar(&b.opts.Services, "service", []string{envoy.DefaultService}, "services; the first one gets requests for any Host, the others those for their name")
-	fs.StringVar(&b.opts.NodeID, "node-id", envoy.DefaultNodeID, "id of this Envoy at the EDS servers")
-	fs.StringVar(&b.opts.NodeCluster, "node-cluster", envoy.DefaultNodeCluster, "group of Envoys that it belongs to")
-	fs.StringSliceVar(&b.subsets, "subset-keys", nil, "tags by which requests may choose among the endpoints of a service, with a header such as x-rollcall-tag-version; stage+version for both at once")
-	fs.StringVar(&b.opts.Region, "region", "", "region in which this Envoy runs, as upstreams name it")
-	fs.StringVar(&b.opts.Zone, "zone", "", "zone in which this Envoy runs, as upstreams name it with --az")
-	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address for requests")
+	fs.StringSliceVar(&b.opts.Services, "service", []string{envoy.DefaultService},
+		"services to route to by Host header; the first one also gets requests for any other host")
+	fs.StringVar(&b.opts.NodeID, "node-id", envoy.DefaultNodeID, "ID with which this Envoy identifies itself to the EDS servers")
+	fs.StringVar(&b.opts.NodeCluster, "node-cluster", envoy.DefaultNodeCluster, "name of the group that this Envoy belongs to")
+	fs.StringSliceVar(&b.subsets, "subset-keys", nil,
+		"tags that requests can select endpoints by, with a header such as x-rollcall-tag-version; write "+
+			"stage+version to select on both")
+	fs.StringVar(&b.opts.Region, "region", "", "region that this Envoy runs in, matching the upstreams' --region")
+	fs.StringVar(&b.opts.Zone, "zone", "", "zone that this Envoy runs in, matching the upstreams' --az")
+	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address on which Envoy accepts requests")
 	cli.AddrPortVar(fs, &b.opts.Admin, "admin", envoy.DefaultAdmin, "address of Envoy's admin interface")
-	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "interval between two polls, with --api rest")
-	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout", envoy.DefaultConnectTimeout, "timeout of connecting to an endpoint or an EDS server")
-	cli.FileVar(fs, &b.opts.TLS.CA, "tls-ca", "PEM certificates of the CAs of the EDS servers; turns TLS on", cli.Certificate)
-	cli.FileVar(fs, &b.opts.TLS.Cert, "tls-cert", "PEM client certificate chain for the EDS servers", cli.Certificate)
-	cli.FileVar(fs, &b.opts.TLS.Key, "tls-key", "PEM key of --tls-cert", cli.Secret)
-	fs.StringVar(&b.opts.TLS.Name, "tls-name", "", "name in the EDS servers' certificates (default the host in --eds)")
-	fs.BoolVar(&b.opts.NoRetries, "no-retries", false, "return every failure to the caller")
+	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "polling interval for --api rest")
+	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout", envoy.DefaultConnectTimeout, "timeout for connecting to an endpoint or an EDS server")
+	cli.FileVar(fs, &b.opts.TLS.CA, "tls-ca", "PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
+	cli.FileVar(fs, &b.opts.TLS.Cert, "tls-cert", "PEM client certificate chain to present to the EDS servers", cli.Certificate)
+	cli.FileVar(fs, &b.opts.TLS.Key, "tls-key", "PEM private key for --tls-cert", cli.Secret)
+	fs.StringVar(&b.opts.TLS.Name, "tls-name", "",
+		"name to expect in the EDS servers' certificates (default: the host in --eds)")
+	fs.BoolVar(&b.opts.NoRetries, "no-retries", false, "do not retry failed requests")
 	fs.BoolVar(&b.opts.AccessLog, "access-log", false, "log each request to standard output")
 	b.https.add(fs)
 }
@@ -350,7 +363,7 @@ func (b *bootstrapFlags) warnAboutSubsets(out io.Writer) {
 		}
 	}
 	if len(fields) > 0 {
-		fmt.Fprintf(out, "rollcall: requests choose by %s only if the EDS servers run with --subset-keys %[1]s, too\n", strings.Join(fields, ","))
+		fmt.Fprintf(out, "rollcall: requests can select by %s only if the EDS servers also run with --subset-keys %[1]s\n", strings.Join(fields, ","))
 	}
 }
 

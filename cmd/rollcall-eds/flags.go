@@ -9,13 +9,13 @@ var edsFlagGroups = []cli.FlagGroup{
 		"probe-interval", "guard", "guard-hold", "max-failed", "believe-envoys", "near", "subset-keys", "lean-endpoints", "aperture", "forget", "reserved-names",
 	}},
 	{Title: "DNS and Consul's API:", Flags: []string{"dns", "dns-domain", "dns-zone", "consul", "consul-http"}},
-	{Title: "Locks and rights:", Flags: []string{
+	{Title: "Authentication and permissions:", Flags: []string{
 		"gossip-key-file", "allow-cidr", "allow-address", "eds-key", "eds-pub", "service-keys", "route-policy",
 		"xds-cert", "xds-key", "xds-client-ca", "xds-policy", "xds-cut-expired",
 		"http-cert", "http-key", "http-client-ca", "http-tokens", "http-operators", "http-viewers", "http-registrars", "http-host",
 		"dns-allow-cidr", "strict-files", "insecure",
 	}},
-	{Title: "Process, files and log:", Flags: []string{
+	{Title: "Process, files and logging:", Flags: []string{
 		"config", "joined", "check", "data-dir", "recover", "notify", "log-level", "log-format", "debug", "shutdown-timeout", "help",
 	}},
 	{Title: "Limits:", Flags: []string{

@@ -38,8 +38,8 @@ func newGRPCBootstrap() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bootstrap",
 		Short: "Write a bootstrap to standard output",
-		Long: `Writes the file that $GRPC_XDS_BOOTSTRAP must name. With it a gRPC program reaches
-the endpoints of a service as xds:///SERVICE, without a proxy.`,
+		Long: `Writes the bootstrap file for $GRPC_XDS_BOOTSTRAP. With it, a gRPC application can dial
+xds:///SERVICE to reach a service's endpoints without a proxy.`,
 		Example: `  rollcall grpc bootstrap > xds.json
   rollcall grpc bootstrap --eds eds.example.org:18000 --tls-ca ca.pem --tls-cert client.pem --tls-key client-key.pem`,
 		Args: cli.NoArgs,
@@ -61,7 +61,7 @@ func newGRPCEnv() *cobra.Command {
 	var flags grpcFlags
 	c := &cobra.Command{
 		Use:   "env",
-		Short: "Write a bootstrap to the cache, and the shell command that makes gRPC use it",
+		Short: "Write a bootstrap to the cache and print the shell command that makes gRPC use it",
 		Example: `  eval "$(rollcall grpc env)"
   eval "$(rollcall grpc env --eds eds.example.org:18000)"`,
 		Args: cli.NoArgs,
@@ -88,7 +88,8 @@ func newGRPCEnv() *cobra.Command {
 func writeCachedBootstrap(b []byte) (file string, err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("find a folder for the bootstrap: %w; rollcall grpc bootstrap writes it to standard output", err)
+		return "", fmt.Errorf("find a directory for the bootstrap: %w; use rollcall grpc bootstrap to write it to "+
+			"standard output", err)
 	}
 	dir := filepath.Join(cache, "rollcall")
 	sum := sha256.Sum256(b)
@@ -109,13 +110,14 @@ type grpcFlags struct {
 }
 
 func (g *grpcFlags) add(fs *pflag.FlagSet) {
-	fs.StringSliceVar(&g.eds, "eds", []string{envoy.DefaultGRPCServer}, "EDS servers, as host:port: one DNS name with an address for each of them")
-	fs.StringVar(&g.nodeID, "node-id", "grpc", "id of the program at the EDS servers")
-	fs.StringVar(&g.locality.Region, "region", "", "region in which the program runs, as upstreams name it")
-	fs.StringVar(&g.locality.Zone, "zone", "", "zone in which the program runs, as upstreams name it with --az")
-	cli.FileVar(fs, &g.tls.CA, "tls-ca", "PEM certificates of the CAs of the EDS servers; turns TLS on", cli.Certificate)
-	cli.FileVar(fs, &g.tls.Cert, "tls-cert", "PEM client certificate chain for the EDS servers", cli.Certificate)
-	cli.FileVar(fs, &g.tls.Key, "tls-key", "PEM key of --tls-cert", cli.Secret)
+	fs.StringSliceVar(&g.eds, "eds", []string{envoy.DefaultGRPCServer},
+		"EDS servers, as host:port; for failover, use one DNS name that resolves to all of them")
+	fs.StringVar(&g.nodeID, "node-id", "grpc", "ID with which the application identifies itself to the EDS servers")
+	fs.StringVar(&g.locality.Region, "region", "", "region that the application runs in, matching the upstreams' --region")
+	fs.StringVar(&g.locality.Zone, "zone", "", "zone that the application runs in, matching the upstreams' --az")
+	cli.FileVar(fs, &g.tls.CA, "tls-ca", "PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
+	cli.FileVar(fs, &g.tls.Cert, "tls-cert", "PEM client certificate chain to present to the EDS servers", cli.Certificate)
+	cli.FileVar(fs, &g.tls.Key, "tls-key", "PEM private key for --tls-cert", cli.Secret)
 }
 
 // serverFeatures makes grpc-go before 1.54 and grpcio before 1.51 use xDS version 3 (gRFC A30).
@@ -161,8 +163,9 @@ func (g *grpcFlags) warn(w io.Writer) {
 		return
 	}
 	_, port, _ := net.SplitHostPort(g.eds[0]) // bootstrap has already validated the address.
-	fmt.Fprintf(w, "rollcall: a gRPC program that has its endpoints stays with %s, even after that EDS server has died, and then receives no change; "+
-		"give it one DNS name with an address for each EDS server, such as --eds eds.example.org:%s\n", g.eds[0], port)
+	fmt.Fprintf(w, "rollcall: once it has endpoints, a gRPC application stays with %s and gets no updates if that "+
+		"EDS server dies; "+
+		"use one DNS name that resolves to all EDS servers, such as --eds eds.example.org:%s\n", g.eds[0], port)
 }
 
 func (g *grpcFlags) bootstrap() ([]byte, error) {
@@ -191,7 +194,7 @@ func (g *grpcFlags) bootstrap() ([]byte, error) {
 // absoluteTLSPaths returns the TLS files with absolute paths, so that the bootstrap works from any working directory.
 func absoluteTLSPaths(tls envoy.TLS) (*grpcTLS, error) {
 	if tls.CA == "" || (tls.Cert == "") != (tls.Key == "") {
-		return nil, errors.New("TLS needs --tls-ca, and --tls-cert and --tls-key either both or not at all")
+		return nil, errors.New("TLS needs --tls-ca, and --tls-cert and --tls-key must be set together")
 	}
 	files := &grpcTLS{tls.CA, tls.Cert, tls.Key}
 	for _, path := range []*string{&files.CA, &files.Cert, &files.Key} {

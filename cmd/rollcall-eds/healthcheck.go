@@ -25,7 +25,7 @@ func newHealthcheck() *cobra.Command {
 	return &cobra.Command{
 		Use:     "healthcheck",
 		Hidden:  true,
-		Short:   "Check that the EDS server of this container answers, wherever its flags say",
+		Short:   "Check that the EDS server in this container responds at its configured address",
 		Example: "  rollcall healthcheck",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -80,7 +80,7 @@ func checkHealthz(ctx context.Context, service *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // #nosec G402 -- it sends no secret
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // #nosec G402 -- The request contains no secret.
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req)
 	if err != nil {

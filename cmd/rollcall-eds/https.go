@@ -55,19 +55,24 @@ func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
 		}
 	})
 	if len(ignored) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: name the folder of certificates", strings.Join(ignored, ", ")))
+		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: set it to the certificate directory", strings.Join(ignored, ", ")))
 	}
 	return nil
 }
 
 func (h *httpsFlags) add(fs *pflag.FlagSet) {
-	fs.Var(&h.dir, "tls-dir", "folder of certificates for callers, as certbot, lego or Kubernetes write it; requests then come by HTTPS")
+	fs.Var(&h.dir, "tls-dir", "serve HTTPS with the certificates in this directory, as written by certbot, lego or "+
+		"Kubernetes")
 	cli.TakesPath(fs, "tls-dir")
-	cli.ListenerVar(fs, &h.https.Redirect, "redirect", "", "address for HTTP, such as :80, that sends callers to HTTPS, with --tls-dir")
-	fs.DurationVar(&h.https.HSTS, "hsts", 0, "for how long browsers use HTTPS alone for a host that they have seen, such as 365d, with --tls-dir")
-	fs.BoolVar(&h.https.ProxyProtocol, "proxy-protocol", false, "expect the PROXY protocol of a load balancer on each connection, with --tls-dir")
-	fs.BoolVar(&h.https.GRPCWeb, "grpc-web", false, "take gRPC from browsers, with --tls-dir")
-	cli.AddrPortVar(fs, &h.https.Challenges, "acme", envoy.DefaultChallenges, "where certbot or lego answers the challenges of ACME, which arrive at --redirect")
+	cli.ListenerVar(fs, &h.https.Redirect, "redirect", "",
+		"address on which to redirect HTTP to HTTPS, such as :80 (requires --tls-dir)")
+	fs.DurationVar(&h.https.HSTS, "hsts", 0, "how long browsers should use only HTTPS for a host, such as 365d "+
+		"(requires --tls-dir)")
+	fs.BoolVar(&h.https.ProxyProtocol, "proxy-protocol", false,
+		"expect a load balancer's PROXY protocol header on every connection (requires --tls-dir)")
+	fs.BoolVar(&h.https.GRPCWeb, "grpc-web", false, "accept gRPC-Web requests from browsers (requires --tls-dir)")
+	cli.AddrPortVar(fs, &h.https.Challenges, "acme", envoy.DefaultChallenges,
+		"address of certbot or lego, to which ACME challenges that arrive at --redirect are forwarded")
 }
 
 // loadCertsOnce adds the current certificates to o as static files, which Envoy reads only at startup. The error lists

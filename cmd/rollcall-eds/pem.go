@@ -71,13 +71,14 @@ func (f pemFile) normalizedCopy() (made string, err error) {
 	}
 	made, failed := writeTemp(text)
 	if failed != nil {
-		return "", errors.Join(err, f.formatError(), fmt.Errorf("no copy can be made: %w", failed))
+		return "", errors.Join(err, f.formatError(), fmt.Errorf("cannot create a corrected copy: %w", failed))
 	}
 	return made, err
 }
 
 func (f pemFile) formatError() error {
-	return fmt.Errorf("%s has a part that is indented, or follows a byte order mark, or has UTF-16 or non-breaking spaces: Envoy and gRPC skip that, so save the file as plain ASCII", *f.path)
+	return fmt.Errorf("%s contains indentation, a byte order mark, UTF-16 or non-breaking spaces: Envoy and gRPC "+
+		"skip such content, so save the file as plain ASCII", *f.path)
 }
 
 // writeTemp writes text to a new temporary file that only this user can read.

@@ -41,7 +41,7 @@ func reloadFlags(c *cobra.Command, logs *cli.LogFlags, args []string) {
 	logger := logs.Logger()
 	reloaded, err := cli.Parse(newRoot(), args)
 	if err != nil {
-		logger.Error("flags read again and not followed", "err", err)
+		logger.Error("could not reload the configuration", "err", err)
 		return
 	}
 	changed := changedFlags(c.Flags(), reloaded.Flags())
@@ -54,7 +54,7 @@ func reloadFlags(c *cobra.Command, logs *cli.LogFlags, args []string) {
 		logger.Warn("these flags have changed and need a restart", "flags", changed)
 		return
 	}
-	logger.Info("flags read again")
+	logger.Info("configuration reloaded")
 }
 
 // changedFlags returns the names of the flags whose values differ.

@@ -39,12 +39,16 @@ func newSecurityCheck() *cobra.Command {
 	var pid int
 	c := &cobra.Command{
 		Use:   "check [COMMAND [FLAG]...]",
-		Short: "List open addresses, unused locks, exposed files and expiring certificates",
-		Long: `Checks the flags of a command, with the variables of the environment and the file of
---config, or those of a running process. It opens nothing and changes nothing. It lists the addresses that other
-machines can reach without a lock, locks that are not used, files that other users can
-read or write, and certificates that expire within 30 days. The exit code is 1 if it
-finds any.`,
+		Short: "List unauthenticated addresses, unused protections, exposed files and expiring certificates",
+		Long: `Audits the configuration of a command (its flags, environment variables and --config file)
+or of a running process. It opens no ports and changes nothing. It reports:
+
+  - addresses that other machines can reach without authentication
+  - protections that are not in use
+  - files that other users can read or write
+  - certificates that expire within 30 days
+
+The exit code is 1 if there are any findings.`,
 		Example: `  rollcall security check eds --http 10.0.0.5:8080
   rollcall security check --pid 4711`,
 		Args: cobra.ArbitraryArgs,
@@ -76,7 +80,7 @@ finds any.`,
 		},
 	}
 	c.Flags().SetInterspersed(false)
-	c.Flags().IntVar(&pid, "pid", 0, "process id of a running rollcall, in place of a command")
+	c.Flags().IntVar(&pid, "pid", 0, "check the running rollcall process with this ID instead of a command")
 	return c
 }
 
@@ -192,7 +196,7 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
 		open, _ := exposure.Check(true, exposure.Address{Flag: "--" + a.flag, Addr: addr.Addr(), Locked: a.locked, Lock: a.lock})
 		for _, o := range open {
-			s.addFinding("open: %s %s can be reached from other machines without a lock: pass %s", o.Flag, o.Addr, o.Lock)
+			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s", o.Flag, o.Addr, o.Lock)
 		}
 	}
 	ip, err := netip.ParseAddr(s.flagValue("address"))

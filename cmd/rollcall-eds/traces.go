@@ -25,7 +25,7 @@ func (o otelEnv) apply(opts *eds.Options) {
 	tracesOnly, endpointURL, err := o.endpoint()
 	switch {
 	case err != nil:
-		o.warn("no traces are sent; OTEL_TRACES_EXPORTER=none ends this warning", "err", err)
+		o.warn("no traces are sent; set OTEL_TRACES_EXPORTER=none to silence this warning", "err", err)
 		return
 	case endpointURL == "":
 		return
@@ -93,7 +93,7 @@ func (o otelEnv) headers() map[string]string {
 		key, value, found := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
 		if key = strings.TrimSpace(key); !found || key == "" || err != nil {
-			o.warn("traces are sent without a header that cannot be read: want name=value, separated by commas, and % written as %25", "variable", name)
+			o.warn("ignoring a malformed trace header: want name=value, separated by commas, and % written as %25", "variable", name)
 			continue
 		}
 		headers[key] = value
@@ -109,7 +109,7 @@ func (o otelEnv) timeout() time.Duration {
 	}
 	ms, err := strconv.Atoi(text)
 	if err != nil || ms <= 0 {
-		o.warn("the usual timeout is used for traces", "err", errors.New(name+" is "+strconv.Quote(text)+": want milliseconds, such as 10000"))
+		o.warn("using the default timeout for traces", "err", errors.New(name+" is "+strconv.Quote(text)+": want milliseconds, such as 10000"))
 		return 0
 	}
 	return time.Duration(min(ms, 1<<30)) * time.Millisecond

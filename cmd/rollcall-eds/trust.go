@@ -20,15 +20,21 @@ type edsTrustFlags struct {
 func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	defaults := eds.DefaultOptions().Trust
 	member.AddBoundsFlags(fs, &e.t.Bounds)
-	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address", "network in which endpoints registered by another machine are allowed, repeated for several")
-	cli.FileVar(fs, &e.t.ServiceKeys, "service-keys", "file with the public keys of reserved services (rollcall keygen service NAME); read again when it changes", cli.Plain)
-	cli.FileVar(fs, &e.t.RoutePolicy, "route-policy", "YAML file of the hosts that services without a key may claim, such as shop: [shop.example.org, \"*.shop.example.org\"]; read again when it changes", cli.Plain)
-	fs.StringSliceVar(&e.t.Reserved, "reserved-names", nil, "names that no service may have, since your Envoys have static clusters with these names, comma-separated; xds_cluster is always reserved")
-	cli.FileVar(fs, &e.keyFile, "eds-key", "file with the private key of the EDS servers (rollcall keygen eds), the same on all of them", cli.Secret)
+	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address", "network whose endpoints may be registered from another machine; repeatable")
+	cli.FileVar(fs, &e.t.ServiceKeys, "service-keys",
+		"file with the public keys of reserved services (see rollcall keygen service NAME); reloaded when it "+
+			"changes", cli.Plain)
+	cli.FileVar(fs, &e.t.RoutePolicy, "route-policy",
+		"YAML file that lists the hosts that services without a key may claim, such as shop: "+
+			"[shop.example.org, \"*.shop.example.org\"]; reloaded when it changes", cli.Plain)
+	fs.StringSliceVar(&e.t.Reserved, "reserved-names", nil,
+		"comma-separated names that services may not use, because your Envoys have static clusters with "+
+			"those names; xds_cluster is always reserved")
+	cli.FileVar(fs, &e.keyFile, "eds-key", "file with the private key shared by all EDS servers (see rollcall keygen eds)", cli.Secret)
 	member.AddEDSPublicFlag(fs, &e.pubFile)
-	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints, "maximum of endpoints that the agent of one machine may bring")
-	fs.IntVar(&e.t.MaxServices, "max-services", defaults.MaxServices, "maximum of services of all members")
-	fs.IntVar(&e.t.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum of live endpoints of a service")
+	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints, "maximum number of endpoints that one agent may register")
+	fs.IntVar(&e.t.MaxServices, "max-services", defaults.MaxServices, "maximum number of services across all members")
+	fs.IntVar(&e.t.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum number of live endpoints per service")
 }
 
 func (e *edsTrustFlags) trust() (eds.Trust, error) {
