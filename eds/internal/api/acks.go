@@ -9,14 +9,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// acks are how far the clients of all EDS servers are with one service, and what they report of it.
+// fleetAcks holds the ACK state and the load reports for one service, covering the clients of all EDS servers.
 type acks struct {
 	load   loadstats.Loads
 	own    ledger.ServiceAcks
 	others []peers.ServiceAcks
 }
 
-// acksOf asks the other servers for theirs.
+// collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.
 func (a *api) acksOf(ctx context.Context, services ...string) map[string]acks {
 	all, heard := make(map[string]acks, len(services)), a.Peers.Acks(ctx, services, nil)
 	for _, name := range services {
@@ -31,7 +31,7 @@ func (a *api) acksOf(ctx context.Context, services ...string) map[string]acks {
 	return all
 }
 
-// clients returns how many ask for the service.
+// clientCount returns the number of clients that subscribe to the service.
 func (s acks) clients() int {
 	n := s.own.Clients()
 	for _, o := range s.others {
@@ -40,7 +40,7 @@ func (s acks) clients() int {
 	return n
 }
 
-// at returns how far they are with the endpoint at addr.
+// statusAt returns how many clients have acknowledged the current state of the endpoint at addr.
 func (s acks) at(addr netip.AddrPort) ledger.AckStatus {
 	st := s.own.At(addr)
 	for _, o := range s.others {

@@ -1,7 +1,10 @@
-// Package api is the HTTP port of an EDS server: the API for operators, discovery
-// over REST, and the console. Handlers read the registry's Snapshot and write to the
-// override store; edge turns their errors into problem documents. The package has no
-// state of its own.
+// Package api implements the handlers on an EDS server's HTTP port: the operator API, HTTP registration, xDS over REST,
+// and the web console. Package eds mounts it behind package middleware, which handles authentication and limits.
+//
+// Handlers read the registry's immutable Snapshot, and write to the override store. An override is an operator's
+// instruction, such as a drain, a weight or a traffic split, that takes precedence over what rollcall observes.
+// Handlers return errors, and handleErrors converts them to RFC 9457 problem documents. The package keeps no state of
+// its own.
 package api
 
 import (
@@ -39,26 +42,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
-// Registry has the current Snapshot.
+// Registry provides the current Snapshot of all services and endpoints.
 type Registry interface {
-	// Snapshot returns the latest Snapshot, never nil.
+	// Snapshot returns the latest Snapshot, which is never nil.
 	Snapshot() *registry.Snapshot
-	// Wait returns nil once Snapshot().Revision is at least revision, and an error
-	// when ctx ends first.
+	// Wait blocks until Snapshot().Revision is at least revision. It returns an error if ctx is done first.
 	Wait(ctx context.Context, revision uint64) error
-	// Preview returns the latest Snapshot, and the one that would follow it if these
-	// overrides were in force, sorted by key.
+	// Preview returns the latest Snapshot, and the Snapshot that would result if the given overrides were the active
+	// ones. They must be sorted by key.
 	Preview(ctx context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error)
-	// Confirm ends the guard of a service, and reports whether it was active.
+	// ReleaseGuard stops the guard from keeping a service's unresponsive endpoints in service. It reports whether the
+	// guard was active.
 	Confirm(ctx context.Context, service string) (bool, error)
 }
 
-// Overrides stores operators' overrides. A write returns once it is durable, with
-// the revision that includes it.
+// Overrides is the store of operators' overrides. A write returns once it is durable, with the first revision that
+// includes it.
 type Overrides interface {
 	EditAll(edits []override.Edit, check func(inForce []override.Override) error) ([]override.Override, uint64, error)
 	InForce() ([]override.Override, uint64)
-	Most() int // that can be in force
+	Most() int // The maximum number of active overrides.
 	Get(id string) (override.Override, bool)
 	Newest(k override.Key) override.Override
 	ServiceTag(service string) string
@@ -69,77 +72,86 @@ type Overrides interface {
 	Steer(of override.Ramp, back bool, c split.Course, actor, reason string) error
 }
 
-// Discovery answers Envoys that poll over REST, and limits what it reads from them.
+// Discovery serves Envoys that poll over REST. It enforces its own limit on request size.
 type Discovery interface {
 	ServeRESTv3(w http.ResponseWriter, r *http.Request)
 	ServeRESTv2(w http.ResponseWriter, r *http.Request)
 	ServeRegistration(w http.ResponseWriter, r *http.Request, service string)
 }
 
-// Catalog answers Consul's paths.
+// ConsulAPI serves the Consul-compatible paths.
 type Catalog interface {
 	http.Handler
-	Clients() []ledger.Client // its readers
+	Clients() []ledger.Client // The clients that read from the Consul API.
 }
 
-// Options are the dependencies of the HTTP port; all are required but Consul, Door and Silence.
+// Options holds the handlers' dependencies. All fields are required except Consul, JoinServer and SinceLastTCPAck.
 type Options struct {
 	Registry  Registry
 	Overrides Overrides
 
 	Registrations Registrations
 	Registered    *lifecycle.Follower
-	Allow         []netip.Prefix                                  // where endpoints may be that another machine registers
-	Home          netip.Addr                                      // where this server gossips
-	Try           func(ctx context.Context, m fleet.Member) error // makes one health check
-	Silence       func(r *http.Request) time.Duration             // of the machine that it comes from; nil: sender.Silence
+	// Networks in which a caller may register addresses other than its own.
+	Allow []netip.Prefix
+	Home  netip.Addr                                      // The IP address on which this server gossips.
+	Try   func(ctx context.Context, m fleet.Member) error // CheckHealth runs one health check.
+	// SinceLastTCPAck returns how long the caller's machine has been unresponsive. It defaults to sender.SinceLastAck.
+	Silence func(r *http.Request) time.Duration
 
 	Discovery Discovery
-	Clients   func() []ledger.Client // the connected xDS clients
-	Consul    Catalog                // nil: off
+	Clients   func() []ledger.Client // Clients lists the connected xDS clients.
+	Consul    Catalog                // Nil if the Consul API is disabled.
 	Standings func(service string) ledger.ServiceAcks
-	Loads     *loadstats.Table                                                                                      // what clients report of their requests
-	Route     func(r fleet.Route) ledger.AckStatus                                                                  // of the clients that follow routes
-	Acked     func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string) // waits for the clients of all EDS servers
-	Preview   func(registry.Service) (version string, clients int)                                                  // of its assignment, and who would receive it
-	Refuses   func(ctx context.Context, addr netip.AddrPort) bool                                                   // whether a connection to it is refused
-	Address   string                                                                                                // of this API
-	Peers     Peers
-	Look      func(now time.Time) status.Input // what a status is made of
-	Lost      func() status.Losses
-	Near      zoneaware.Scope // which endpoints clients prefer
-	Aperture  int             // how many endpoints of a larger service they have; 0 for all
-	Probe     func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
-	Events    func(lastID string) (*events.Reader, error) // GET /events
-	History   func(history.Query) []client.StateChange    // newest first
-	Figures   *timeseries.Figures                         // the last hour of each service
-	Edges     *certreports.Table                          // what is wrong with the certificates of Envoys
-	Keys      Keyring
-	Door      *joinserver.Door    // where machines join; nil: nowhere
-	Metrics   http.Handler        // GET /metrics
-	Refused   func(reason string) // called when a request is refused because a limit is reached
-	Logger    *slog.Logger
+	// The clients' load reports.
+	Loads *loadstats.Table
+	// RouteAcks returns which clients have acknowledged a route.
+	Route func(r fleet.Route) ledger.AckStatus
+	// WaitForAcks waits until the clients of all EDS servers have acknowledged a change.
+	Acked func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string)
+	// PreviewAssignment returns the version that a service's assignment would have, and how many clients would receive
+	// it.
+	Preview func(registry.Service) (version string, clients int)
+	// RefusesConnections dials addr and reports whether the connection was refused.
+	Refuses func(ctx context.Context, addr netip.AddrPort) bool
+	// The address of this API.
+	Address  string
+	Peers    Peers
+	Look     func(now time.Time) status.Input // StatusInput collects the input for package status.
+	Lost     func() status.Losses
+	Near     zoneaware.Scope // The default scope of zone-aware routing.
+	Aperture int             // How many of a large service's endpoints each client receives. Zero means all.
+	Probe    func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
+	Events   func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
+	History  func(history.Query) []client.StateChange    // History returns state changes, newest first.
+	Figures  *timeseries.Figures                         // Each service's statistics for the last hour.
+	Edges    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
+	Keys     Keyring
+	Door     *joinserver.Door    // JoinServer admits new machines. It is nil if this server has no CA.
+	Metrics  http.Handler        // The handler of GET /metrics.
+	Refused  func(reason string) // OnLimitReached is called with one of LimitReasons when a request hits a limit.
+	Logger   *slog.Logger
 }
 
-// New returns the handler of the whole HTTP port. It may be called from any
-// goroutine and starts none.
+// New returns the handler for the whole HTTP port. The handler is safe for concurrent use, and New starts no
+// goroutines.
 func New(opts Options) http.Handler { return harden(newRouter(opts)) }
 
 type api struct {
 	Options
-	comparing *semaphore.Weighted // see diff
-	again     *slog.Logger        // for what a program causes each second
+	comparing *semaphore.Weighted // Allows one diffDeclared request at a time.
+	again     *slog.Logger        // For messages that an application can trigger every second.
 }
 
-// serviceVar matches everything below its prefix, so that an empty name or one with
-// a slash gets an error that says what is wrong with it.
+// serviceVar matches the whole rest of the path, so that an empty service name, or one with a slash, gets a helpful
+// error rather than a 404.
 const serviceVar = "{service:.*}"
 
-// hostPath names a host of a service by its uuid or ip:port. Its routes are registered
-// before those of the service, whose pattern matches them too.
+// hostPath is the path of one endpoint, identified by UUID or ip:port. It must be registered before the service routes,
+// because serviceVar matches it too.
 const hostPath = "/edsservice/{service:[^/]*}/hosts/{host:.*}"
 
-// splitPath is that of the split of a service, registered before those of the service, too.
+// splitPath is the path of a service's traffic split. Like hostPath, it must be registered before the service routes.
 const splitPath = "/edsservice/{service:[^/]*}/split"
 
 func newRouter(opts Options) *mux.Router {
@@ -151,7 +163,7 @@ func newRouter(opts Options) *mux.Router {
 	get := func(path string, h handler) { r.Handle(path, a.edge(h)).Methods(http.MethodGet, http.MethodHead) }
 	on := func(method, path string, h handler) { r.Handle(path, a.edge(h)).Methods(method) }
 
-	// First what is asked most often: paths are compared in this order.
+	// The router tries routes in order, so the most frequent requests come first.
 	on(http.MethodPut, "/register/{service:[^/]*}/{address}", a.register)
 	on(http.MethodPut, "/register/{service:[^/]*}", a.register)
 	on(http.MethodDelete, "/register/{service:[^/]*}/{address}", a.deregister)
@@ -185,7 +197,8 @@ func newRouter(opts Options) *mux.Router {
 	get("/declared", a.listDeclared)
 	get("/declared/{owner:.*}", a.getDeclared)
 	on(http.MethodPut, "/declared/{owner:.*}", a.declare)
-	on(http.MethodPost, middleware.ComparePath+"{owner:.*}", a.diff) // viewers may ask for it
+	// Viewers may use this POST, because it changes nothing.
+	on(http.MethodPost, middleware.ComparePath+"{owner:.*}", a.diff)
 	get("/audit", a.listAudit)
 	get("/history", a.listHistory)
 	get("/timeline", a.getTimeline)
@@ -211,7 +224,8 @@ func newRouter(opts Options) *mux.Router {
 	get("/v1/registration/"+serviceVar, a.registration)
 
 	if opts.Consul != nil {
-		for _, path := range regapi.ConsulPaths { // written in another way, a query would be held without its bounds
+		// Match the same prefixes as the middleware, or a blocking query could bypass its limits.
+		for _, path := range regapi.ConsulPaths {
 			r.PathPrefix(path).Handler(opts.Consul)
 		}
 	}
@@ -229,7 +243,7 @@ func newRouter(opts Options) *mux.Router {
 	return r
 }
 
-// harden sets headers on every answer; handlers may override them.
+// withDefaultHeaders disables caching and content sniffing on every response. Handlers may override the headers.
 func harden(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

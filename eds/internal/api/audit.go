@@ -13,12 +13,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// The limits of a page of the audit. Entries with long lists are large, so bytes are limited too.
+// Limits on one page of the audit log. An entry can contain a long endpoint list, so the size in bytes is limited too.
 const (
-	defaultAudit = 100 // entries
+	defaultAudit = 100
 	maxAudit     = 1000
-	auditChunk   = 10      // entries read at a time
-	auditBytes   = 4 << 20 // a page ends after the entry that exceeds this
+	auditChunk   = 10      // Entries read from the store at a time.
+	auditBytes   = 4 << 20 // A page ends after the entry that exceeds this size.
 )
 
 func viewEntry(e override.Entry) client.Entry {
@@ -58,7 +58,7 @@ func (a *api) listAudit(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, answered)
 }
 
-// readAudit returns a page, and the id after which the next page begins; "" on the last page.
+// readAudit returns one page of the audit log, and the cursor for the next page. The cursor is "" on the last page.
 func (a *api) readAudit(since time.Time, limit int, before string) (page []jsontext.Value, next string, err error) {
 	page, size := []jsontext.Value{}, 0
 	for {
@@ -82,7 +82,7 @@ func (a *api) readAudit(since time.Time, limit int, before string) (page []jsont
 	}
 }
 
-// readSince reads a time or an age.
+// readSince parses the since parameter, which is either an RFC 3339 time or an age such as 24h.
 func readSince(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil

@@ -47,7 +47,8 @@ func viewClient(c ledger.Envoy) client.Follower {
 	return v
 }
 
-// listClients lists each Envoy with all of its streams as one, and readers of Consul's API.
+// listClients handles GET /clients. It merges the streams of each Envoy into one entry, and includes clients of the
+// Consul API.
 func (a *api) listClients(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "node", "service")
 	if err != nil {

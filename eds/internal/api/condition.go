@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 )
 
-// automatic is the ETag of a host or a service without overrides.
+// noOverrideETag is the ETag of an endpoint or a service that has no overrides.
 const automatic = "auto"
 
-// condition is what a write requires of the current state: If-Match and If-None-Match (RFC 9110, sections
-// 13.1.1 and 13.1.2). Each is nil where the request does not have it, and then any state will do.
+// precondition holds a request's If-Match and If-None-Match headers (RFC 9110, sections 13.1.1 and 13.1.2). A nil field
+// means that the header is absent and imposes no condition.
 type condition struct{ match, noneMatch *tags }
 
 func readCondition(r *http.Request) (c condition, err error) {
@@ -27,17 +27,17 @@ func readCondition(r *http.Request) (c condition, err error) {
 	return c, err
 }
 
-// tags are those in a header.
+// etagList is the parsed value of an If-Match or If-None-Match header.
 type tags struct {
-	any  bool // *
+	any  bool // The header is "*".
 	list []string
 }
 
-// encoded is what proxies that compress an answer add to its tag: Apache -gzip, others /gzip or --gzip.
+// encodingSuffix matches what compressing proxies append to an ETag. Apache adds -gzip, and others add /gzip or --gzip.
 var encoded = regexp.MustCompile(`[-/;]+(gzip|br|zstd|deflate)$`)
 
-// readTags returns nil without the header. A tag names a state of overrides, which is the same however an
-// answer is encoded: the marks of proxies that compress, W/ and a suffix, are left out.
+// readETags parses a header, and returns nil if it is absent. Our ETags identify a state of the overrides regardless of
+// content encoding, so the W/ prefix and the suffix that compressing proxies add are removed.
 func readTags(r *http.Request, header string) (*tags, error) {
 	lines := r.Header.Values(header)
 	if len(lines) == 0 {
@@ -64,7 +64,8 @@ func readTags(r *http.Request, header string) (*tags, error) {
 	return t, nil
 }
 
-// has compares with the current tag; known reports whether the resource exists, which is what "*" is about.
+// matches reports whether the list contains the current ETag. "*" matches only if the resource exists, as given by
+// known.
 func (t *tags) has(tag string, known bool) bool {
 	return t.any && known || slices.Contains(t.list, tag)
 }
@@ -73,13 +74,14 @@ func (c condition) allows(tag string, known bool) bool {
 	return (c.match == nil || c.match.has(tag, known)) && (c.noneMatch == nil || !c.noneMatch.has(tag, known))
 }
 
-// ofService compares with the tag of all overrides of a service; known reports whether
-// the service exists.
+// forService returns a check against the ETag that covers all of a service's overrides. known says whether the service
+// exists.
 func (c condition) ofService(known bool) func(service, overrideTag string) bool {
 	return func(service, _ string) bool { return c.allows(cmp.Or(service, automatic), known) }
 }
 
-// ofOverride compares with one override; known reports whether the host exists without one.
+// forOverride returns a check against the ETag of a single override. known says whether the resource exists even
+// without an override.
 func (c condition) ofOverride(known bool) func(service, overrideTag string) bool {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {
@@ -89,7 +91,8 @@ func (c condition) ofOverride(known bool) func(service, overrideTag string) bool
 	}
 }
 
-// unwanted returns the problem of a write that has only If-None-Match, and is refused since that matches; else nil.
+// ifNoneMatchProblem returns the response for a write that failed because of If-None-Match alone. It returns nil for
+// any other error.
 func unwanted(r *http.Request, err error) *problem.Problem {
 	if !errors.Is(err, override.ErrStale) || r.Header.Get("If-None-Match") == "" || r.Header.Get("If-Match") != "" {
 		return nil
@@ -97,7 +100,7 @@ func unwanted(r *http.Request, err error) *problem.Problem {
 	return problemf(http.StatusPreconditionFailed, "nothing was changed: it is in a state that If-None-Match excludes; with * it must not exist")
 }
 
-// setTag sets the ETag; tag is "" without an override.
+// setETag sets the ETag header. An empty tag means that there is no override.
 func setTag(w http.ResponseWriter, tag string) {
 	w.Header().Set("ETag", `"`+cmp.Or(tag, automatic)+`"`)
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// listDeclared answers with all overrides in force of all operators in the form of a declared state.
+// listDeclared handles GET /declared. It returns the active overrides of all operators in the format of a declared
+// state.
 func (a *api) listDeclared(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -51,11 +52,12 @@ func ownerName(r *http.Request) (string, error) {
 	return owner, nil
 }
 
-// declaredPreview is the answer to a dry run of a declared state. client.Preview differs: it has the fields of all dry runs.
+// declaredPreview is the response to a dry run of a declared state. Clients decode it as a client.Preview, which has
+// the fields of every kind of dry run.
 type declaredPreview struct {
 	DryRun  bool        `json:"dry_run"`
 	Plan    client.Plan `json:"plan"`
-	Changes []*preview  `json:"changes"` // of each service that changes, sorted by name
+	Changes []*preview  `json:"changes"` // One entry per changed service, sorted by name.
 }
 
 func viewSteps(steps []declared.Step) []client.PlanStep {
@@ -72,14 +74,16 @@ func viewSteps(steps []declared.Step) []client.PlanStep {
 	return views
 }
 
-// declaration is a request that declares the state of its actor.
+// declaration is a parsed request to apply or compare a declared state. A declared state is a document that lists all
+// the overrides that one owner wants, typically a file in version control. The server reconciles the owner's overrides
+// with it.
 type declaration struct {
 	declared.Input
 	terms terms
 	over  int
 }
 
-// declare makes the overrides of the one who asks those in the body, in one transaction.
+// putDeclared replaces the caller's overrides with those in the request body, in one transaction.
 func (a *api) declare(w http.ResponseWriter, r *http.Request) error {
 	d, err := a.readDeclaration(w, r)
 	if err != nil {
@@ -88,7 +92,7 @@ func (a *api) declare(w http.ResponseWriter, r *http.Request) error {
 	return a.applyLatest(w, r, d)
 }
 
-// diff answers what declare would do for the owner, to viewers, too. It never changes anything.
+// diffDeclared returns what putDeclared would change for the owner. It changes nothing, so viewers may call it.
 func (a *api) diff(w http.ResponseWriter, r *http.Request) (err error) {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -100,7 +104,8 @@ func (a *api) diff(w http.ResponseWriter, r *http.Request) (err error) {
 	if err := a.readWanted(w, r, &d); err != nil {
 		return err
 	}
-	// No override can be written meanwhile: an operator has to wait for one viewer, and not for all.
+	// A comparison blocks writes to the override store. Running one at a time means that an operator waits for at most
+	// one viewer.
 	if err := a.comparing.Acquire(r.Context(), 1); err != nil {
 		return fmt.Errorf("wait for other comparisons: %w", err)
 	}
@@ -108,7 +113,8 @@ func (a *api) diff(w http.ResponseWriter, r *http.Request) (err error) {
 	return a.applyLatest(w, r, d)
 }
 
-// applyLatest is apply for what others may change meanwhile, until the transaction begins.
+// applyWithRetry calls applyDeclared up to three times, because other requests may change the overrides between
+// planning and the transaction.
 func (a *api) applyLatest(w http.ResponseWriter, r *http.Request, d declaration) (err error) {
 	for range 3 {
 		if err = a.apply(w, r, d); !errors.Is(err, errOvertaken) {
@@ -118,7 +124,8 @@ func (a *api) applyLatest(w http.ResponseWriter, r *http.Request, d declaration)
 	return err
 }
 
-// errOvertaken is for a plan that no longer leads to the declared state.
+// errConcurrentChange means that the overrides changed after planning, so the plan no longer leads to the declared
+// state.
 var errOvertaken = fmt.Errorf("overrides are changed by other requests at the same time: %w", override.ErrStale)
 
 func (a *api) readDeclaration(w http.ResponseWriter, r *http.Request) (d declaration, err error) {
@@ -167,7 +174,8 @@ func readMode(query url.Values) (declared.Mode, error) {
 	return mode, nil
 }
 
-// apply plans and makes the changes. It returns errOvertaken where that has to begin again.
+// applyDeclared plans the changes, commits them and writes the response. It returns errConcurrentChange if the caller
+// should retry.
 func (a *api) apply(w http.ResponseWriter, r *http.Request, d declaration) error {
 	d.InForce, _ = a.Overrides.InForce()
 	tag := declared.Tag(declared.Of(d.Owner, d.InForce))
@@ -188,7 +196,7 @@ func (a *api) apply(w http.ResponseWriter, r *http.Request, d declaration) error
 		Expired:   d.over,
 		Warnings:  slices.Concat(left(plan.Left), unknown(before, d.Wanted)),
 	}
-	setTag(w, tag) // of a dry run
+	setTag(w, tag) // This ETag remains if the request is a dry run.
 	made, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(inForce []override.Override) error { return a.judgeDeclared(r, d, v, inForce) })
 	if errors.Is(err, override.ErrStale) {
 		return errOvertaken
@@ -206,7 +214,8 @@ func (a *api) apply(w http.ResponseWriter, r *http.Request, d declaration) error
 	return answer(w, http.StatusOK, waited[client.Applied]{client.Applied{Plan: v}, acked})
 }
 
-// judgeDeclared is judge for a declared state, which has to be what would be in force.
+// checkDeclared is the equivalent of checkWrite for a declared state. It also verifies that the overrides that are
+// about to become active match the declaration.
 func (a *api) judgeDeclared(r *http.Request, d declaration, v client.Plan, inForce []override.Override) error {
 	d.InForce = inForce
 	if again := declared.New(d.Input); len(again.Steps) > 0 {
@@ -226,8 +235,8 @@ func (a *api) judgeDeclared(r *http.Request, d declaration, v client.Plan, inFor
 	return &dryRun{&declaredPreview{DryRun: true, Plan: v, Changes: changes}}
 }
 
-// storedBy has what clients are to acknowledge: for each service, route and selection by itself. What was in
-// force before is part of it, as a request that was not acknowledged in time is sent again.
+// declaredWrites returns the writes that clients must acknowledge, one for each service, route and selector. It
+// includes unchanged overrides, so that a request that is repeated after a timeout still waits for the original change.
 func storedBy(d declaration, plan declared.Plan, made []override.Override, before *registry.Snapshot) (all []stored) {
 	changed := make(map[override.Key]override.Override, len(made))
 	for i, s := range plan.Steps {
@@ -249,7 +258,8 @@ func storedBy(d declaration, plan declared.Plan, made []override.Override, befor
 	return all
 }
 
-// left names what an import does not take.
+// skippedImportWarnings returns warnings about the overrides that an import leaves alone because they differ from the
+// file.
 func left(steps []declared.Step) (warnings []string) {
 	for _, s := range steps {
 		warnings = append(warnings, fmt.Sprintf("the %s is not as in the file, and stays as it is", s.Key().Name()))
@@ -257,7 +267,7 @@ func left(steps []declared.Step) (warnings []string) {
 	return firstOf(warnings)
 }
 
-// firstOf returns few of a list, and how many more there are.
+// truncateList returns the first maxListedMessages items of list, followed by a count of the rest.
 func firstOf(list []string) []string {
 	if more := len(list) - few; more > 0 {
 		list = append(list[:few], fmt.Sprintf("and %d more", more))
@@ -265,10 +275,10 @@ func firstOf(list []string) []string {
 	return list
 }
 
-// few is how many conflicts or warnings are named.
+// maxListedMessages is the number of conflicts or warnings that a response lists individually.
 const few = 10
 
-// conflicting names what others have.
+// conflictError returns a 409 problem that lists the declared overrides that other operators have changed or revoked.
 func conflicting(conflicts []declared.Step) error {
 	var list []string
 	for _, s := range conflicts {

@@ -11,20 +11,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// missing is a name in a declared state that nothing has: overrides wait for it, or it is misspelt.
+// unknownName is a name in a declared state that matches nothing in the fleet. Either it is misspelled, or the override
+// will take effect when the service or endpoint appears.
 type missing struct {
 	said, name string
-	known      func() []string // among which the right one may be
+	known      func() []string // candidates returns the known names from which to suggest a correction.
 }
 
-// unknown returns warnings about the names in a declared state that this server does not know. Those of services and
-// zones come first: there may be many addresses.
+// unknownNameWarnings returns warnings about names in a declared state that this server does not know. Services and
+// selectors come first, because there may be many addresses.
 func unknown(snap *registry.Snapshot, wanted []override.Override) (warnings []string) {
-	if !snap.Settled { // it cannot tell yet
+	if !snap.Settled { // The server has not discovered the whole fleet yet.
 		return nil
 	}
 	all := slices.Concat(missingServices(snap, wanted), missingSelected(snap, wanted), missingAddresses(snap, wanted))
-	for _, m := range all[:min(few, len(all))] { // a comparison with all known names takes long
+	// Finding a suggestion is slow, so do it only for the listed names.
+	for _, m := range all[:min(few, len(all))] {
 		if near := spelling.Nearest(m.name, m.known()); near != "" {
 			m.said += fmt.Sprintf("; did you mean %q?", near)
 		}
@@ -36,7 +38,7 @@ func unknown(snap *registry.Snapshot, wanted []override.Override) (warnings []st
 	return warnings
 }
 
-// missingServices finds services without members, but for those that the state gives a list of endpoints.
+// unknownServices finds services that have no members, unless the declared state gives them an endpoint list.
 func missingServices(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
 	known := make(map[string]bool, len(snap.Services))
 	for _, s := range snap.Services {
@@ -54,7 +56,7 @@ func missingServices(snap *registry.Snapshot, wanted []override.Override) (all [
 			named[t.Service] = true
 		}
 	}
-	delete(named, "") // of routes and selections
+	delete(named, "") // Routes and selectors have an empty service name.
 	names := func() []string { return slices.Sorted(maps.Keys(known)) }
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		if !known[name] {
@@ -64,14 +66,15 @@ func missingServices(snap *registry.Snapshot, wanted []override.Override) (all [
 	return all
 }
 
-// missingSelected finds conditions that no endpoint meets.
+// unmatchedSelectors finds selectors that match no endpoint.
 func missingSelected(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
 	selections := 0
 	for _, o := range wanted {
 		if o.Kind() != override.OfSelection {
 			continue
 		}
-		if selections++; selections > override.MaxSelections { // they are refused
+		// The store rejects a state with this many selectors anyway.
+		if selections++; selections > override.MaxSelections {
 			break
 		}
 		selection := o.Selection()
@@ -91,7 +94,8 @@ func missingSelected(snap *registry.Snapshot, wanted []override.Override) (all [
 	return all
 }
 
-// missingAddresses finds endpoints that known services do not have, nor get from the state.
+// unknownAddresses finds addresses that are neither endpoints of their service nor in one of the declared endpoint
+// lists. Unknown services are skipped.
 func missingAddresses(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
 	listed := make(map[override.Key]bool)
 	for _, o := range wanted {
@@ -113,7 +117,8 @@ func missingAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 	return all
 }
 
-// valuesIn returns what the endpoints of services have, sorted.
+// distinctValues applies a function to every endpoint of the services, and returns the distinct non-empty results,
+// sorted.
 func valuesIn(services []registry.Service, of func(*registry.Endpoint) string) []string {
 	values := make(map[string]bool)
 	for _, s := range services {

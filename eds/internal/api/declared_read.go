@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The names in a declared state, beside those of the requests that make one override.
+// Field names in a declared state, in addition to those used by the requests for single overrides.
 const (
 	inServices = "services"
 	inHosts    = "hosts"
@@ -30,6 +30,7 @@ const (
 )
 
 var (
+	// The fields that each kind of object in a declared state may have.
 	ofState    = []string{inServices, inRoutes, inHosts}
 	ofService  = slices.Concat(override.SettingNames, []string{inSplit, string(override.Pin), string(override.Merge), inHosts, inReason, inUntil})
 	ofHost     = []string{"state", "load_balancing_weight", "tags", inReason, inUntil}
@@ -39,19 +40,20 @@ var (
 	ofSelected = []string{inSelector, "state", inReason, inUntil}
 )
 
-// stateReader reads a declared state with the decoders of the requests that make one override. It
-// collects all mistakes.
+// stateReader parses a declared state, which is a JSON document that lists all the overrides that one owner wants. It
+// reuses the decoders of the requests for single overrides, and collects every mistake rather than stopping at the
+// first.
 type stateReader struct {
 	now      time.Time
-	most     int // overrides that can be in force
+	most     int // The store's limit on active overrides.
 	wanted   []override.Override
-	over     int // overrides whose end has passed
+	over     int // The number of overrides skipped because they have already expired.
 	seen     map[override.Key]bool
 	mistakes []client.Mistake
 }
 
-// readState reads a declared state and checks it. The result is sorted. One with more than most overrides is
-// refused with ErrFull.
+// readState parses and validates a declared state. It returns the overrides sorted by key, and the number that have
+// already expired. A state with more than maxOverrides overrides fails with override.ErrFull.
 func readState(body []byte, now time.Time, most int) (wanted []override.Override, over int, err error) {
 	r := stateReader{now: override.Moment(now), most: most, seen: make(map[override.Key]bool)}
 	if r.object("", body, ofState) != nil {
@@ -72,7 +74,7 @@ func readState(body []byte, now time.Time, most int) (wanted []override.Override
 	return r.wanted, r.over, nil
 }
 
-// parts reads the parts of a state in their order, as far as there are not enough mistakes.
+// readSections reads the top-level sections in document order, until shouldStop is true.
 func (r *stateReader) parts(body []byte) {
 	for part, v := range r.each("", body) {
 		at := pointer("", part)
@@ -119,7 +121,8 @@ func (r *stateReader) service(at jsontext.Pointer, name string, v jsontext.Value
 	}
 }
 
-// host reads the override of an endpoint. A file outlives processes, so that it names addresses.
+// readHost reads an endpoint's override. It accepts only addresses, because a file outlives the processes that UUIDs
+// identify.
 func (r *stateReader) host(at jsontext.Pointer, o override.Override, v jsontext.Value) {
 	addr, err := netip.ParseAddrPort(o.Endpoint)
 	if err != nil {
@@ -130,7 +133,7 @@ func (r *stateReader) host(at jsontext.Pointer, o override.Override, v jsontext.
 	r.patched(at, o, r.object(at, v, ofHost))
 }
 
-// patched reads fields as a PATCH of o does.
+// readAsPatch applies fields to o in the same way as a PATCH request, and adds the result.
 func (r *stateReader) patched(at jsontext.Pointer, o override.Override, fields map[string]jsontext.Value) {
 	if fields == nil {
 		return
@@ -150,7 +153,7 @@ func (r *stateReader) patched(at jsontext.Pointer, o override.Override, fields m
 	r.add(at, made)
 }
 
-// terms takes the end from fields, and returns the reason, too.
+// readReasonAndExpiry returns the values of the reason and until fields, and deletes until from fields.
 func (r *stateReader) terms(at jsontext.Pointer, fields map[string]jsontext.Value) (reason string, until time.Time) {
 	if v := fields[inReason]; v != nil {
 		if err := field(v, inReason, "a string", &reason); err != nil {
@@ -175,7 +178,8 @@ func (r *stateReader) terms(at jsontext.Pointer, fields map[string]jsontext.Valu
 	return reason, override.Moment(until)
 }
 
-// rest takes the reason and the end from the fields of v, and encodes the others for the decoder of a request.
+// extractBody stores the reason and expiry from v in o, and re-encodes the other fields as a request body for one of
+// the single-override decoders.
 func (r *stateReader) rest(at jsontext.Pointer, o *override.Override, v jsontext.Value, names []string) (fields map[string]jsontext.Value, body []byte, ok bool) {
 	before := len(r.mistakes)
 	fields = r.object(at, v, names)
@@ -202,7 +206,7 @@ func (r *stateReader) list(at jsontext.Pointer, o override.Override, mode overri
 	r.add(at, o)
 }
 
-// unfold writes the hosts of a list that are given as ip:port as the request has them.
+// expandHostShorthand rewrites each "ip:port" string in an endpoint list as the object that decodeHosts expects.
 func unfold(body []byte) ([]byte, error) {
 	var list struct {
 		Hosts []jsontext.Value `json:"hosts"`
@@ -211,7 +215,7 @@ func unfold(body []byte) ([]byte, error) {
 		return nil, explain(err)
 	}
 	if list.Hosts == nil {
-		return body, nil // decodeHosts says what is missing
+		return body, nil // decodeHosts reports the missing field.
 	}
 	for i, v := range list.Hosts {
 		if v.Kind() != '"' {
@@ -239,7 +243,7 @@ func (r *stateReader) split(at jsontext.Pointer, o override.Override, v jsontext
 	r.add(at, o)
 }
 
-// route reads a service, or an object.
+// readRoute reads a route, whose value is either a service name or an object.
 func (r *stateReader) route(at jsontext.Pointer, name string, v jsontext.Value) {
 	route, err := fleet.ParseRoute(name)
 	if err != nil {
@@ -261,7 +265,8 @@ func (r *stateReader) route(at jsontext.Pointer, name string, v jsontext.Value) 
 	r.add(at, o)
 }
 
-// selections reads the overrides for hosts of all services.
+// readSelections reads the top-level hosts list, whose overrides apply to the endpoints of all services that match a
+// selector.
 func (r *stateReader) selections(at jsontext.Pointer, v jsontext.Value) {
 	if v == nil || isNull(v) {
 		return
@@ -296,7 +301,7 @@ func (r *stateReader) selections(at jsontext.Pointer, v jsontext.Value) {
 	}
 }
 
-// add checks o and adds it, unless its end has passed.
+// add validates o and adds it to the result, unless it has already expired.
 func (r *stateReader) add(at jsontext.Pointer, o override.Override) {
 	if !o.Until.IsZero() && !o.Until.After(r.now) {
 		r.over++

@@ -11,14 +11,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// stateView is a declared state, as stateReader reads it.
+// stateView is the JSON form of a declared state: a document that lists a set of overrides. It is the format that
+// stateReader parses.
 type stateView struct {
 	Services map[string]*declaredService `json:"services,omitempty"`
-	Routes   map[string]any              `json:"routes,omitempty"` // a service's name, or a declaredRoute
-	Hosts    []declaredHost              `json:"hosts,omitempty"`  // of all services
+	// Each value is a service name or a declaredRoute.
+	Routes map[string]any `json:"routes,omitempty"`
+	Hosts  []declaredHost `json:"hosts,omitempty"` // Overrides by selector, across all services.
 }
 
-// declaredTerms are why an override was made, and when it ends.
+// declaredMeta holds an override's reason and expiry time.
 type declaredTerms struct {
 	Reason string    `json:"reason,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
@@ -31,7 +33,7 @@ type declaredService struct {
 	Split *declaredSplit          `json:"split,omitempty"`
 	Pin   *declaredList           `json:"pin,omitempty"`
 	Merge *declaredList           `json:"merge,omitempty"`
-	Hosts map[string]declaredHost `json:"hosts,omitempty"` // by ip:port
+	Hosts map[string]declaredHost `json:"hosts,omitempty"` // Keyed by ip:port.
 }
 
 type declaredHost struct {
@@ -48,11 +50,11 @@ type declaredSplit struct {
 }
 
 type declaredList struct {
-	Hosts []any `json:"hosts"` // ip:port, or a listedHost
+	Hosts []any `json:"hosts"` // Each element is an ip:port or a listedHost.
 	declaredTerms
 }
 
-// listedHost is a hostEntry without what goes without saying.
+// listedHost is like hostEntry, but omits default values.
 type listedHost struct {
 	IPAddress netip.Addr     `json:"ip_address"`
 	Port      uint16         `json:"port"`
@@ -91,7 +93,8 @@ type declaredRoute struct {
 	declaredTerms
 }
 
-// viewState returns overrides in the form of a declared state, without those for processes: a file outlives them.
+// viewState converts overrides to a declared state. It omits overrides for process IDs, because a file outlives the
+// processes.
 func viewState(list []override.Override) stateView {
 	s := stateView{Services: make(map[string]*declaredService), Routes: make(map[string]any)}
 	for _, o := range list {
@@ -133,7 +136,8 @@ func (s *declaredService) add(o override.Override, v client.Override, host decla
 	}
 }
 
-// viewTargets writes a single service by its name alone where no more is to be said.
+// viewTargets returns a route's JSON value. It is only the service name if the route has one target with weight 1 and
+// no reason or expiry.
 func viewTargets(services map[string]uint32, terms declaredTerms) any {
 	if len(services) == 1 && terms == (declaredTerms{}) {
 		for name, weight := range services {

@@ -18,7 +18,7 @@ import (
 
 func pointer(at jsontext.Pointer, name string) jsontext.Pointer { return at.AppendToken(name) }
 
-// maxMistakes limits how many are looked for: a body may have a hundred thousand.
+// maxMistakes limits the number of mistakes collected, because one body can contain a hundred thousand.
 const maxMistakes = 1000
 
 func (r *stateReader) wrong(at jsontext.Pointer, err error) {
@@ -27,22 +27,23 @@ func (r *stateReader) wrong(at jsontext.Pointer, err error) {
 	}
 }
 
-// enough reports whether the state is refused, whatever follows.
+// shouldStop reports whether the reader has hit a limit, in which case the state is rejected whatever follows.
 func (r *stateReader) enough() bool { return len(r.mistakes) == maxMistakes || len(r.wanted) > r.most }
 
 func noNames(at jsontext.Pointer) error {
 	return fmt.Errorf("want names %s, and for each a colon and its fields", below(at))
 }
 
-// below says where something is missing. The name shows a line whose indentation makes another value of it than was meant.
+// describeLocation returns a phrase that says where something is missing. Giving the parent's name helps the user find
+// a wrongly indented line in a YAML file.
 func below(at jsontext.Pointer) string {
 	if name := at.LastToken(); strings.Trim(name, "0123456789") != "" {
 		return fmt.Sprintf("below %.100q", name)
 	}
-	return "here" // in a list
+	return "here" // The parent is a list element, which has no name.
 }
 
-// each returns the fields of a JSON object with names of any kind in their order, until there are enough.
+// members iterates in document order over a JSON object with arbitrary keys. It stops early once shouldStop is true.
 func (r *stateReader) each(at jsontext.Pointer, v jsontext.Value) iter.Seq2[string, jsontext.Value] {
 	return func(yield func(string, jsontext.Value) bool) {
 		if v == nil || isNull(v) {
@@ -55,7 +56,7 @@ func (r *stateReader) each(at jsontext.Pointer, v jsontext.Value) iter.Seq2[stri
 		}
 		_, _ = d.ReadToken()
 		for d.PeekKind() == '"' && !r.enough() {
-			name, _ := d.ReadToken() // all of v was decoded before
+			name, _ := d.ReadToken() // This cannot fail, because v has been decoded before.
 			field := name.String()
 			value, _ := d.ReadValue()
 			if !yield(field, value.Clone()) {
@@ -65,8 +66,8 @@ func (r *stateReader) each(at jsontext.Pointer, v jsontext.Value) iter.Seq2[stri
 	}
 }
 
-// object decodes a JSON object with these names; nil stands for all. Null and an absent one are empty;
-// what is no object is a mistake, and nil.
+// readObject decodes a JSON object whose keys must be in names, or may be anything if names is nil. A null or absent
+// value yields an empty map. Any other non-object is recorded as a mistake and yields nil.
 func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []string) map[string]jsontext.Value {
 	if v == nil || isNull(v) {
 		return map[string]jsontext.Value{}
@@ -106,7 +107,8 @@ func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []stri
 	return fields
 }
 
-// meant returns the name in names that is the most similar, or that stands for the same in a command.
+// suggestField returns the entry of names that the user probably meant: the equivalent of a CLI flag or request
+// parameter, or else the closest spelling.
 func meant(name string, names []string) string {
 	same := map[string]string{"expires_in": inUntil, "for": inUntil, "weight": "load_balancing_weight"}[name]
 	if slices.Contains(names, same) {
@@ -115,12 +117,14 @@ func meant(name string, names []string) string {
 	return spelling.Nearest(name, names)
 }
 
-// mistaken reports whether a field of the value is wrong already, without which nothing may be set.
+// hasMistakeIn reports whether a mistake has been recorded within the value at this pointer. Callers use it to suppress
+// follow-on errors such as "nothing is set".
 func (r *stateReader) mistaken(at jsontext.Pointer) bool {
 	return slices.ContainsFunc(r.mistakes, func(m client.Mistake) bool { return at.Contains(jsontext.Pointer(m.Pointer)) })
 }
 
-// fieldOf returns the value that err is about: the message begins with its path, such as near, tags.version or hosts[2].port.
+// pointerForError returns a JSON pointer to the value that err is about. It relies on validation errors starting with a
+// field path, such as near, tags.version or hosts[2].port.
 func fieldOf(at jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
 	path, _, _ := strings.Cut(err.Error(), " ")
 	first, rest, inside := strings.Cut(strings.TrimSuffix(path, ":"), ".")
@@ -130,7 +134,7 @@ func fieldOf(at jsontext.Pointer, fields map[string]jsontext.Value, err error) j
 	}
 	if at = pointer(at, name); inList {
 		at = pointer(at, index)
-		name, rest, _ = strings.Cut(rest, ".") // a field, and perhaps one in that
+		name, rest, _ = strings.Cut(rest, ".") // A field of the list element, possibly followed by a nested field.
 		if inside {
 			at = pointer(at, name)
 		}

@@ -2,7 +2,8 @@ package api
 
 import "net/http"
 
-// registration passes on the service's name, unescaped and checked.
+// serveV1Registration handles Envoy's v1 service discovery path. It unescapes and validates the service name, and
+// delegates to Discovery.
 func (a *api) registration(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
-// reportCertificates takes what an Envoy's machine says of the certificates for callers. Fields of a later release are passed over.
+// reportCertificates receives a machine's report on the certificates that its Envoy presents to callers. Unknown fields
+// are ignored, because they may come from a newer release.
 func (a *api) reportCertificates(w http.ResponseWriter, r *http.Request) error {
 	from, err := sender.Address(r)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	heartbeat   = 15 * time.Second // between comments, which reveal a lost connection
-	eventsWrite = 10 * time.Second // for the client to receive what is sent
+	heartbeat   = 15 * time.Second // Heartbeats on idle streams reveal broken connections.
+	eventsWrite = 10 * time.Second // Time allowed for the client to receive one write.
 )
 
-// streamEvents sends server-sent events until the client disconnects, is too slow, or
-// the server stops. The server's time limits for requests do not apply.
+// streamEvents handles GET /events. It sends server-sent events until the client disconnects or falls behind, or the
+// server stops. The server's request timeouts do not apply.
 func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("stream events: %w", err)
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
+	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the events.
 	out := stream.New(w, r, eventsWrite)
 	if !write(out, []byte(": rollcall\nretry: 1000\n\n")) {
 		return nil
@@ -49,7 +49,7 @@ func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
 			b = []byte(":\n\n")
 		case <-reader.More():
 			taken, err := reader.Take()
-			if err != nil { // the client reconnects and gets a reset
+			if err != nil { // The client will reconnect and receive a reset event.
 				return nil
 			}
 			b = encodeEvents(taken)
@@ -65,8 +65,8 @@ func write(w io.Writer, b []byte) bool {
 	return err == nil
 }
 
-// encodeEvents writes events as in the HTML standard, section 9.2.5. Data is compact
-// JSON, so it has no line breaks.
+// encodeEvents formats events as specified in section 9.2.5 of the HTML standard. The data is compact JSON, so it
+// contains no line breaks.
 func encodeEvents(taken []events.Event) []byte {
 	var b bytes.Buffer
 	for _, e := range taken {

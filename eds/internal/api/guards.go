@@ -17,6 +17,8 @@ func viewGuard(g *registry.Guard) *client.Guard {
 	return &client.Guard{Since: g.Since, Until: g.Until, Held: g.Held, Contradicted: g.Contradicted}
 }
 
+// listGuards handles GET /guards. A guard keeps a service's unresponsive endpoints in service when so many fail at once
+// that a network fault is the likelier explanation.
 func (a *api) listGuards(w http.ResponseWriter, _ *http.Request) error {
 	snap := a.Registry.Snapshot()
 	v := client.Guards{Isolated: snap.Isolated, Guards: make(map[string]client.Guard)}
@@ -28,8 +30,8 @@ func (a *api) listGuards(w http.ResponseWriter, _ *http.Request) error {
 	return answer(w, http.StatusOK, v)
 }
 
-// confirmGuard ends the guard of a service: the operator confirms that its silent
-// hosts are dead.
+// releaseGuard ends a service's guard. With this request, an operator confirms that the unresponsive endpoints really
+// are dead.
 func (a *api) confirmGuard(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {

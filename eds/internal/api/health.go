@@ -7,7 +7,7 @@ import (
 
 func healthz(w http.ResponseWriter, _ *http.Request) error { return plain(w, "ok\n") }
 
-// readyz answers 503 until gossip has settled.
+// readyz returns 503 until gossip has settled.
 func (a *api) readyz(w http.ResponseWriter, _ *http.Request) error {
 	if !a.Registry.Snapshot().Ready() {
 		return problemf(http.StatusServiceUnavailable, "gossip has not settled, so the list of endpoints may be incomplete")
@@ -17,6 +17,6 @@ func (a *api) readyz(w http.ResponseWriter, _ *http.Request) error {
 
 func plain(w http.ResponseWriter, text string) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = io.WriteString(w, text) // fails only when the client disconnected
+	_, _ = io.WriteString(w, text) // This fails only if the client has disconnected.
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 )
 
-// The bounds of an answer with history.
+// Limits on the number of entries that GET /history returns.
 const (
-	defaultHistory = 100 // entries
+	defaultHistory = 100
 	maxHistory     = 10_000
 )
 

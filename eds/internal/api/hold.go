@@ -15,30 +15,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// holdRegistration keeps a request open for as long as its program runs, and sends a line whenever something changes for its
-// endpoint. The kernel closes the connection with the process: the endpoint is looked at then.
+// holdRegistration serves PUT /register?hold=true. It keeps the request open, renews the registration on the
+// application's behalf, and sends a line of JSON whenever the endpoint's state changes. When the process exits, the
+// kernel closes the connection, which triggers an immediate check of the endpoint.
 func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.Terms, watch *lifecycle.Watch, said lifecycle.Standing) error {
 	held := holding{take: func() (func(), bool) { return a.Registered.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
 	if !held.resume() {
 		a.Refused(refusedHeld)
-		return answer(w, http.StatusOK, a.viewRegistration(r, said, terms)) // which says when to come again
+		// Fall back to a normal response, which says when to renew.
+		return answer(w, http.StatusOK, a.viewRegistration(r, said, terms))
 	}
 	defer held.pause()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the lines
+	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the lines.
 	out := stream.New(w, r, eventsWrite)
 	send := func(b []byte) bool { return write(out, append(b, '\n')) }
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
 	view := func() []byte {
-		terms.Again = soonAgain * time.Second                       // after the end of this answer
-		line, _ := json.Marshal(a.viewRegistration(r, said, terms)) // has no value that cannot be encoded
+		// Tell the application to register again soon after this stream ends.
+		terms.Again = soonAgain * time.Second
+		line, _ := json.Marshal(a.viewRegistration(r, said, terms)) // Encoding this type cannot fail.
 		return line
 	}
 	var last []byte
 	for {
-		line := view() // in which another EDS server may be new, that the program needs once this one is gone
+		// Rebuild the line every time, because it lists the EDS servers that the application can fail over to.
+		line := view()
 		if bytes.Equal(line, last) {
 			line = nil
 		} else {
@@ -55,7 +59,8 @@ func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe
 		case said = <-watch.Value:
 		case <-beat.C:
 		}
-		if a.silence(r) > heartbeat+eventsWrite { // its machine may be gone, or only the way to it: the request stays, and renews nothing
+		// Either the machine or the network path is down. Keep the request open, but stop renewing.
+		if a.silence(r) > heartbeat+eventsWrite {
 			held.pause()
 			continue
 		}
@@ -63,7 +68,7 @@ func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe
 			return nil
 		}
 		next, stands := a.Registrations.Renew(key)
-		if !stands { // it has ended: the last line says why
+		if !stands { // The registration has ended. Send a last line that says why.
 			_ = send(view())
 			return nil
 		}
@@ -78,13 +83,14 @@ func (a *api) silence(r *http.Request) time.Duration {
 	return sender.Silence(r)
 }
 
-// holding is the place of a request that keeps a registration.
+// holdSlot is a request's slot among the limited number of held registrations. The request gives it up while its sender
+// is unresponsive.
 type holding struct {
 	take    func() (release func(), ok bool)
-	release func() // nil: it has none
+	release func() // Nil while the slot is not held.
 }
 
-// resume takes a place unless it has one, and reports whether there is one.
+// resume acquires the slot if necessary, and reports whether it is now held.
 func (h *holding) resume() (ok bool) {
 	if ok = h.release != nil; !ok {
 		h.release, ok = h.take()
@@ -92,6 +98,7 @@ func (h *holding) resume() (ok bool) {
 	return ok
 }
 
+// pause releases the slot if it is held.
 func (h *holding) pause() {
 	if h.release != nil {
 		h.release()

@@ -18,16 +18,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// named is a host as the path of a request names it.
+// hostRef is an endpoint (a "host" in the API) as a request refers to it, either by process UUID or by ip:port.
 type named struct {
 	key   override.Key
-	known bool              // a member or a manual list has it
-	shown registry.Endpoint // zero unless it is among the hosts of its service
-	other []override.Key    // other names of the same host
+	known bool              // Whether a member or a manual list provides the endpoint.
+	shown registry.Endpoint // Zero unless the service currently lists the endpoint.
+	other []override.Key    // Keys for the same endpoint by its other identifiers.
 }
 
-// hostName resolves the host in the path. A process must exist or have an override; an
-// address may be one that joins later.
+// hostFromPath resolves the endpoint in the request path. A UUID must belong to a known process or have an override. An
+// address need not be known, because the endpoint may register later.
 func (a *api) hostName(r *http.Request) (named, error) {
 	service, err := serviceName(r)
 	if err != nil {
@@ -40,10 +40,11 @@ func (a *api) hostName(r *http.Request) (named, error) {
 	return a.resolve(service, text)
 }
 
-// alsoParameter names further hosts, separated by commas, that a dry run changes alike.
+// alsoParameter is the query parameter that lists more endpoints, separated by commas, to which a dry run applies the
+// same change.
 const alsoParameter = "also"
 
-// also resolves them.
+// additionalHosts resolves the endpoints in the also parameter.
 func (a *api) also(r *http.Request, t terms, service string) (all []named, err error) {
 	query := r.URL.Query()
 	if !query.Has(alsoParameter) {
@@ -119,7 +120,7 @@ func (a *api) getHost(w http.ResponseWriter, r *http.Request) error {
 	return a.answerHost(w, r, nil)
 }
 
-// answerHost answers with the current state of the host in the path.
+// writeHost responds with the current state of the endpoint in the request path.
 func (a *api) answerHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
 	n, err := a.hostName(r)
 	if err != nil {
@@ -168,7 +169,7 @@ func (a *api) patchHost(w http.ResponseWriter, r *http.Request) error {
 	return a.answerHost(w, r, a.waitAcked(w, r, t, stored{keys: keys, made: made, before: before, out: p.removes()}))
 }
 
-// put stores o in place of the override that there was, and returns once the registry follows it.
+// putOverride stores o, replacing any override with the same key, and waits until the registry has applied it.
 func (a *api) put(r *http.Request, o override.Override, t terms, match func(service, overrideTag string) bool) ([]override.Override, error) {
 	made, revision, err := a.write(r, t, override.Edit{
 		Key: o.Key, Actor: t.actor, Reason: t.reason, IfMatch: match,
@@ -182,8 +183,8 @@ func (a *api) put(r *http.Request, o override.Override, t terms, match func(serv
 	return made, nil
 }
 
-// patch changes an override, or revokes it when the patch removes its last field. The
-// revision is 0 when nothing changed. There are further keys in a dry run alone.
+// patchOverrides applies p to the override for each key, and revokes an override if the patch removes its last field.
+// The returned revision is 0 if nothing changed. Only dry runs pass more than one key.
 func (a *api) patch(r *http.Request, p patch, t terms, match func(service, overrideTag string) bool, keys ...override.Key) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
 	for i, k := range keys {
@@ -208,8 +209,8 @@ func (a *api) patch(r *http.Request, p patch, t terms, match func(service, overr
 	return all, revision, nil
 }
 
-// releaseHost revokes the overrides for a host under all its names. If-Match applies to
-// the name in the path only.
+// releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the identifier in
+// the path.
 func (a *api) releaseHost(w http.ResponseWriter, r *http.Request) error {
 	n, err := a.hostName(r)
 	if err != nil {

@@ -13,33 +13,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
-// Keyring manages the keys that encrypt gossip, on all members. Each call asks every
-// member and can take seconds. An error that explains why nothing changed is a
-// KeyRefused, a KeyUnknown or a KeyAmbiguous.
+// Keyring manages the gossip encryption keys on all members. Each call queries every member, so it can take seconds.
+// When a request is rejected and nothing has changed, the error is a KeyRejectedError, KeyNotFoundError or
+// KeyAmbiguousError.
 type Keyring interface {
 	List(ctx context.Context) (client.Keys, error)
 
-	// Use and Remove return the whole fingerprint of the key, too. without has the ids of
-	// members that may be locked out.
+	// Use makes a key the primary key, and Remove deletes a key. Both accept a fingerprint prefix and return the full
+	// fingerprint. without lists the IDs of members that the caller accepts locking out.
 	Use(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error)
 	Remove(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error)
 }
 
-// KeyRefused explains why the keys were not changed.
+// KeyRejectedError explains why the keys were not changed.
 type KeyRefused string
 
 func (e KeyRefused) Error() string { return string(e) }
 
-// KeyUnknown reports that no key has the fingerprint.
+// KeyNotFoundError reports that no key has the fingerprint.
 type KeyUnknown string
 
 func (e KeyUnknown) Error() string { return string(e) }
 
-// KeyAmbiguous reports that several keys begin with the fingerprint.
+// KeyAmbiguousError reports that the fingerprint prefix matches several keys.
 type KeyAmbiguous string
 
 func (e KeyAmbiguous) Error() string { return string(e) }
 
+// keyHandler returns a handler that runs a keyring operation and maps its errors to HTTP status codes.
 func (a *api) keys(do func(context.Context) (client.Keys, error)) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		keys, err := do(r.Context())
@@ -62,7 +63,7 @@ func (a *api) listKeys(w http.ResponseWriter, r *http.Request) error {
 	return a.keys(a.Keys.List)(w, r)
 }
 
-// addKey answers clients of earlier versions, in which keys were sent over the network.
+// addKey returns an explanation to older clients, which sent keys over the network.
 func (a *api) addKey(http.ResponseWriter, *http.Request) error {
 	return problemf(http.StatusGone, "keys are no longer sent over the network: add the key to the --gossip-key-file of each member, which rereads it, then PUT /keys/{fingerprint}")
 }
@@ -75,8 +76,8 @@ func (a *api) removeKey(w http.ResponseWriter, r *http.Request) error {
 	return a.changeKeys(w, r, override.KeyRemoved, a.Keys.Remove)
 }
 
-// changeKeys writes the change to the audit and answers with its result. The parameter
-// "without" has the ids of members that may be locked out, separated by commas.
+// changeKeys runs a key change, records it in the audit log and responds with the resulting keys. The "without"
+// parameter is a comma-separated list of the IDs of members that may be locked out.
 func (a *api) changeKeys(w http.ResponseWriter, r *http.Request, action override.Action, change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error)) error {
 	by, err := sender.Name(r)
 	if err != nil {

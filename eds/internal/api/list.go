@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// maxRefused bounds how many services are listed of which every member is refused: any
-	// member may name one.
+	// maxRejectedServices limits how many services are listed whose members were all rejected, because any member can
+	// make up a service name.
 	maxRefused = 1000
 
-	maxPage = 10_000 // hosts
+	maxPage = 10_000 // The largest allowed value of the limit parameter.
 )
 
-// listServices answers with all services, or with a page of them: whole services in the order of
-// their names, up to the one with which the page has limit hosts.
+// listServices handles GET /edsservice. It returns all services, or one page of them in name order. A page contains
+// only whole services, and ends with the service that brings it to limit endpoints.
 func (a *api) listServices(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "limit", "after")
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *api) listServices(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, views)
 }
 
-// allServices returns the services of snap, and those of which every member is refused, by name.
+// allServices returns the services in snap, plus those whose members were all rejected, sorted by name.
 func allServices(snap *registry.Snapshot, refusals map[string]registry.Refusal) []registry.Service {
 	var none []registry.Service
 	for name := range refusals {
@@ -70,8 +70,8 @@ func allServices(snap *registry.Snapshot, refusals map[string]registry.Refusal) 
 	return list
 }
 
-// pageOf returns how many services a page has; limit 0 is for all. A service without hosts counts
-// as one with a host.
+// pageLength returns how many services of list belong on the first page. A limit of 0 means all. An empty service
+// counts as one endpoint.
 func pageOf(list []registry.Service, limit int) int {
 	hosts := 0
 	for i, s := range list {

@@ -16,7 +16,7 @@ func viewLoad(l loadstats.Load) client.Load {
 	return client.Load{Requests: rounded(l.Requests), Failed: rounded(l.Failed), InFlight: l.Active}
 }
 
-// rounded is for people: reports are a second apart.
+// roundToHundredths rounds a rate for display. Load reports arrive once a second, so more digits would be noise.
 func rounded(n float64) float64 { return math.Round(n*100) / 100 }
 
 func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
@@ -30,7 +30,7 @@ func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 	return v
 }
 
-// maxLoads is how many clients are listed with their requests.
+// maxClientLoads is the number of clients whose load is listed individually.
 const maxLoads = 10
 
 func viewParts(parts []loadstats.Part) (v []client.ClientLoad) {

@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// door answers a request where machines may join.
+// requireJoinServer wraps h so that it returns a 404 with advice if this server cannot admit machines.
 func (a *api) door(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if a.Door == nil {
@@ -75,7 +75,7 @@ func (a *api) invite(w http.ResponseWriter, r *http.Request) error {
 		if i.From, err = netip.ParseAddr(asked.From); err != nil {
 			return problemf(http.StatusBadRequest, "ip_address: %q is no IP address", asked.From)
 		}
-		i.From = i.From.Unmap().WithZone("") // as that of a request
+		i.From = i.From.Unmap().WithZone("") // Normalize the address in the same way as a request's source address.
 	}
 	if err := i.Check(lasts); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)

@@ -8,7 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// viewMember leaves out what comes from the metadata of a member where that could not be read.
+// viewMember converts a member to its JSON form. The endpoint fields stay empty if the member's metadata could not be
+// decoded.
 func (a *api) viewMember(m *fleet.Member) client.Member {
 	v := client.Member{
 		ID:         m.ID,

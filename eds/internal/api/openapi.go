@@ -10,6 +10,6 @@ var openAPI []byte
 
 func openAPIDocument(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/yaml")
-	_, _ = w.Write(openAPI) // the client has gone
+	_, _ = w.Write(openAPI) // This fails only if the client has disconnected.
 	return nil
 }

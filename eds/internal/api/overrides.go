@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// viewOverride returns o as the API has it.
+// viewOverride converts an override (an operator's instruction, such as a drain or a weight) to its JSON form.
 func viewOverride(o override.Override) client.Override {
 	v := client.Override{
 		ID:       o.Key.ID(),
@@ -37,7 +37,7 @@ func viewOverride(o override.Override) client.Override {
 	if v.Selector != nil {
 		v.Host = ""
 	}
-	if o.Control != nil { // in the audit
+	if o.Control != nil { // Ramp control records appear only in the audit log.
 		v.Host = override.Split
 	}
 	for _, h := range o.Endpoints {
@@ -49,7 +49,7 @@ func viewOverride(o override.Override) client.Override {
 	for name, value := range o.Tags {
 		v.Tags[name] = value
 		if name == "canary" {
-			v.Tags[name], _ = strconv.ParseBool(value) // checked by override.Check
+			v.Tags[name], _ = strconv.ParseBool(value) // Override.Check has validated the value.
 		}
 	}
 	return v
@@ -91,7 +91,7 @@ func (a *api) revokeOverride(w http.ResponseWriter, r *http.Request) error {
 	return a.revoke(w, r, terms, terms.match.ofOverride(false), o.Key)
 }
 
-// revokeOverrides revokes all overrides of a service.
+// revokeOverrides revokes all of a service's overrides.
 func (a *api) revokeOverrides(w http.ResponseWriter, r *http.Request) error {
 	terms, err := readTerms(r, nowUTC(), "service", "reason")
 	if err != nil {
@@ -123,8 +123,8 @@ func (a *api) findOverride(r *http.Request) (override.Override, error) {
 	return o, nil
 }
 
-// revoke ends the overrides about some keys of one service, or one other key, and answers. match is about the
-// first of them.
+// revokeKeys revokes the overrides with the given keys and writes the response. The keys either belong to one service,
+// or are a single route or selector key. match is the precondition for the first key.
 func (a *api) revoke(w http.ResponseWriter, r *http.Request, t terms, match func(service, overrideTag string) bool, keys ...override.Key) error {
 	if err := (override.Override{Key: keys[0], Revoked: true, Actor: t.actor, Reason: t.reason}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
@@ -155,10 +155,10 @@ func (a *api) revoke(w http.ResponseWriter, r *http.Request, t terms, match func
 	return answer(w, http.StatusOK, v)
 }
 
-// revokedView is the answer to a request that revoked overrides and waited. Package client has no type for it: its methods
-// return client.Done and client.Waited.
+// revokedView is the response to a revocation that waited for ACKs. Package client has no matching type, and decodes it
+// into client.Done and client.Waited.
 type revokedView struct {
-	Service  string             `json:"service"` // "" for a route, and with Selector
+	Service  string             `json:"service"` // Empty for a route or a selector.
 	Route    string             `json:"route,omitempty"`
 	Selector override.Selection `json:"selector,omitempty"`
 	Served   int                `json:"served"`
@@ -166,8 +166,8 @@ type revokedView struct {
 	Waited   *client.Waited     `json:",inline"`
 }
 
-// revocations are the edits that end what is in force about some keys. They fail where
-// nothing is.
+// revocationEdits returns the edits that revoke the overrides with the given keys. The edits fail with
+// override.ErrNotFound if none of the keys has an active override.
 func revocations(t terms, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
 	edits, found := make([]override.Edit, len(keys)), false
 	for i, k := range keys {

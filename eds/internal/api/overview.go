@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// shownPoints are those of each service. One that is asked for by its name has all.
+// overviewPoints is the number of time series points returned per service. A request for a single service gets the
+// whole series.
 const shownPoints = 60
 
 func (a *api) getOverview(w http.ResponseWriter, r *http.Request) error {

@@ -18,11 +18,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// patch is a merge patch (RFC 7396) for the override of a host or the settings of a service: an absent field stays
-// unchanged, null removes it.
+// mergePatch is a JSON merge patch (RFC 7396) for an endpoint's override or a service's settings. An absent field is
+// left unchanged, and null removes the field.
 type patch map[string]jsontext.Value
 
-// readPatch reads the merge patch in the body of a request.
+// readPatch decodes the request body as a merge patch.
 func readPatch(w http.ResponseWriter, r *http.Request) (patch, error) {
 	body, err := readBody(w, r, "application/merge-patch+json", "application/json")
 	if err != nil {
@@ -46,9 +46,12 @@ func decodePatch(body []byte) (patch, error) {
 	return p, nil
 }
 
-// apply returns was as changed by p at now, which needs a monotonic clock reading, and by actor. The
-// reason of another actor explained what that one did, and nothing else. The result is
-// Revoked when no setting remains. The error names the field, or is override.ErrUnchanged.
+// apply returns the override that results when actor applies p to was at the time now, which must include a monotonic
+// clock reading. If the patch changes another actor's override without giving a reason, the old reason is cleared,
+// because it explained only the old change.
+//
+// The result is marked Revoked if no setting remains. The error either starts with the name of the invalid field, or is
+// override.ErrUnchanged.
 func (p patch) apply(was override.Override, actor string, now time.Time) (override.Override, error) {
 	o := was
 	o.Actor = actor
@@ -72,12 +75,13 @@ func (p patch) apply(was override.Override, actor string, now time.Time) (overri
 	return o, o.Check()
 }
 
-// alike reports whether both have the same effect on a host or a service.
+// hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.
 func alike(a, b override.Override) bool {
 	return a.State == b.State && a.Weight == b.Weight && maps.Equal(a.Tags, b.Tags) && a.ServiceSettings == b.ServiceSettings
 }
 
-// revoke returns the end of o. The reason of o explained o and does not explain its end.
+// tombstone returns the record that revokes o. It has a reason only if the patch gives one, because the old reason
+// explained the override and not its removal.
 func (p patch) revoke(o override.Override) (override.Override, error) {
 	end := override.Override{Key: o.Key, Actor: o.Actor, Revoked: true}
 	if p["reason"] != nil {
@@ -86,19 +90,19 @@ func (p patch) revoke(o override.Override) (override.Override, error) {
 	return end, end.Check()
 }
 
-// changesServing reports whether p sets or removes how the host or the service is served.
+// changesServing reports whether p sets or removes a field that affects traffic.
 func (p patch) changesServing() bool {
 	return p["state"] != nil || p["load_balancing_weight"] != nil || p["tags"] != nil ||
 		slices.ContainsFunc(override.SettingNames, func(name string) bool { return p[name] != nil })
 }
 
-// ends reports whether p sets or removes the end of the override.
+// hasExpiry reports whether p sets or removes the override's expiry.
 func (p patch) ends() bool { return p["expires_in"] != nil }
 
-// removes reports whether p takes the host out of service.
+// removesFromService reports whether p drains or excludes the endpoint.
 func (p patch) removes() bool {
 	var state override.State
-	_ = field(p["state"], "state", "a string", (*string)(&state)) // apply reports what is wrong
+	_ = field(p["state"], "state", "a string", (*string)(&state)) // apply reports an invalid value.
 	return state == override.Drain || state == override.Exclude
 }
 
@@ -151,7 +155,7 @@ func (p patch) set(o *override.Override, name string, now time.Time) (err error)
 	return nil
 }
 
-// patchSetting sets one setting of a service, or revokes it with null.
+// patchSetting sets one of a service's settings, or removes it if v is null.
 func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) error {
 	if string(bytes.TrimSpace(v)) == `""` {
 		return fmt.Errorf("%s is empty: want null to revoke it", name)
@@ -168,7 +172,8 @@ func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) er
 	return err
 }
 
-// patchTags applies changes to tags: canary is a boolean, all others are strings.
+// patchTags returns a copy of the tags with the changes in v applied. The canary tag is a boolean, and all others are
+// strings.
 func patchTags(was map[string]string, v jsontext.Value) (map[string]string, error) {
 	var changes map[string]jsontext.Value
 	if err := field(v, "tags", "an object", &changes); err != nil || isNull(v) {
@@ -202,7 +207,7 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 	return tags, nil
 }
 
-// field decodes v; null becomes the zero value.
+// decodeField decodes v, treating null as the zero value. The name and the description want are used in the error.
 func field[T any](v jsontext.Value, name, want string, into *T) error {
 	*into = *new(T)
 	if isNull(v) {

@@ -20,16 +20,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// maxBody bounds a request body, in bytes.
+// maxBody is the maximum size of a request body, in bytes.
 const maxBody = 1 << 20
 
-// hostList is the request body of POST and PUT.
+// hostList is the body of POST and PUT /edsservice/{service}.
 type hostList struct {
 	Hosts *hostEntries `json:"hosts"`
 }
 
-// hostEntries keeps at most one entry more than a list may have, which is enough to refuse
-// it: an entry takes 3 bytes in a body and many times that in memory.
+// hostEntries is a list that stops decoding at one entry over the limit, which is enough to reject it. An entry can be
+// 3 bytes in the body but is many times larger in memory.
 type hostEntries []hostEntry
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
@@ -58,7 +58,7 @@ func (l *hostEntries) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return err
 }
 
-// hostEntry is a host in a request. Pointers tell missing fields from zero.
+// hostEntry is an endpoint in a request body. Pointers distinguish missing fields from zero values.
 type hostEntry struct {
 	IPAddress *string  `json:"ip_address"`
 	Port      *int64   `json:"port"`
@@ -66,13 +66,13 @@ type hostEntry struct {
 	Probe     bool     `json:"probe"`
 }
 
-// hostTags are client.Tags in a request, which tells a weight that is missing from 0.
+// hostTags is like client.Tags, but distinguishes a missing weight from 0.
 type hostTags struct {
 	AZ      string            `json:"az"`
 	Region  string            `json:"region"`
 	Canary  bool              `json:"canary"`
-	Weight  *int64            `json:"load_balancing_weight"` // absent: 1
-	Further map[string]string `json:",inline"`               // all other tags
+	Weight  *int64            `json:"load_balancing_weight"` // Defaults to 1.
+	Further map[string]string `json:",inline"`               // All other tags.
 }
 
 func tagsOf(e fleet.Endpoint) client.Tags {
@@ -94,7 +94,8 @@ func readBody(w http.ResponseWriter, r *http.Request, types ...string) ([]byte, 
 	return textOf(body)
 }
 
-// textOf returns the text of a body: some programs send a file as it is.
+// decodeText converts a body to plain UTF-8. Some clients upload a file unchanged, so it may have a byte order mark or
+// another encoding.
 func textOf(body []byte) ([]byte, error) {
 	text, err := textfile.Decode(body)
 	if err != nil {
@@ -103,7 +104,7 @@ func textOf(body []byte) ([]byte, error) {
 	return text, nil
 }
 
-// decodeHosts reads a host list and checks it with override.Check.
+// decodeHosts decodes an endpoint list and validates it with Override.Check.
 func decodeHosts(body []byte) ([]override.Endpoint, error) {
 	var list hostList
 	if err := json.Unmarshal(body, &list, json.RejectUnknownMembers(true)); err != nil {
@@ -126,7 +127,8 @@ func decodeHosts(body []byte) ([]override.Endpoint, error) {
 	return hosts, nil
 }
 
-// endpoint checks what the types of fleet cannot express; override.Check does the rest.
+// endpoint converts h to a fleet.Endpoint. It checks for missing and out-of-range values, which that type cannot
+// represent, and leaves the rest to Override.Check.
 func (h hostEntry) endpoint() (fleet.Endpoint, error) {
 	e := fleet.Endpoint{
 		Locality: fleet.Locality{Region: h.Tags.Region, Zone: h.Tags.AZ},
@@ -160,7 +162,7 @@ func (h hostEntry) endpoint() (fleet.Endpoint, error) {
 	return e, nil
 }
 
-// explain turns a decoder's error into a sentence that names the field.
+// describeJSONError converts a JSON decoding error to a message that identifies the field.
 func explain(err error) error {
 	if sem, ok := errors.AsType[*json.SemanticError](err); ok {
 		field := fieldName(sem.JSONPointer)
@@ -178,7 +180,7 @@ func explain(err error) error {
 	return fmt.Errorf("the body is not one JSON object: %w", err)
 }
 
-// unknownField is about a field at path, whose name is none of names.
+// unknownField returns the error for an unknown field at path, with a suggestion from names if one is close.
 func unknownField(path, name string, names []string) error {
 	if near := meant(name, names); near != "" {
 		return fmt.Errorf("%.100s is not a field that can be set: did you mean %s?", path, near)
@@ -186,7 +188,7 @@ func unknownField(path, name string, names []string) error {
 	return fmt.Errorf("%.100s is not a field that can be set", path)
 }
 
-// fieldsOf returns the names that the fields of a struct have in JSON.
+// jsonFieldNames returns the JSON names of a struct's fields.
 func fieldsOf(t reflect.Type) (names []string) {
 	if t == nil || t.Kind() != reflect.Struct {
 		return nil
@@ -199,7 +201,7 @@ func fieldsOf(t reflect.Type) (names []string) {
 	return names
 }
 
-// fieldName writes a JSON pointer as hosts[1].port.
+// fieldPath formats a JSON pointer in the style hosts[1].port.
 func fieldName(p jsontext.Pointer) string {
 	var b strings.Builder
 	for token := range p.Tokens() {

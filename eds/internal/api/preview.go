@@ -13,32 +13,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// dryRun is the error with which a dry run ends before anything is stored.
+// dryRunResult carries the response to a dry run. It is returned as an error to abort the transaction before anything
+// is stored, and handleErrors sends it with status 200.
 type dryRun struct {
 	answer any
 }
 
 func (*dryRun) Error() string { return "the write is a dry run" }
 
-// preview is the answer to a dry run about a service. client.Preview differs: it has the fields of all dry runs, and not
-// dry_run.
+// servicePreview is the response to a dry run that affects one service. Clients decode it as a client.Preview, which
+// has the fields of every kind of dry run except dry_run itself.
 type preview struct {
 	DryRun  bool                    `json:"dry_run"`
 	Service string                  `json:"service"`
 	Served  client.BeforeAfter[int] `json:"served"`
 	Of      int                     `json:"of"`
-	Clients int                     `json:"clients"`          // that would receive a push
-	Version string                  `json:"version,omitzero"` // of the assignment; absent while no client asks for it
+	Clients int                     `json:"clients"` // The number of clients that would receive an update.
+	// The assignment's version. Absent if no client subscribes.
+	Version string `json:"version,omitzero"`
 	override.SettingsChange
-	Split *client.Shared       `json:"split,omitempty"` // after a change of it
-	Hosts []client.HostPreview `json:"hosts"`           // those that change, sorted by address
+	Split *client.Shared       `json:"split,omitempty"` // The resulting split, if it changes.
+	Hosts []client.HostPreview `json:"hosts"`           // The endpoints that change, sorted by address.
 
 	Replaces *client.Override `json:"replaces,omitempty"`
 }
 
-// write makes edits in one transaction, under the terms of the request: a dry run ends with a
-// *dryRun, and one that would leave too few endpoints with a problem. The edits are about one
-// service, one route, or hosts of all services.
+// commitEdits applies edits to the overrides in one transaction, honoring the request's options. A dry run returns a
+// *dryRunResult, and a write that would leave too few endpoints returns a problem. The edits must all concern one
+// service, one route or one selector.
 func (a *api) write(r *http.Request, t terms, edits ...override.Edit) ([]override.Override, uint64, error) {
 	if !t.dryRun && t.keep == 0 && edits[0].Key.Kind() != override.OfSplit {
 		return a.Overrides.EditAll(edits, nil)
@@ -57,14 +59,15 @@ func (a *api) write(r *http.Request, t terms, edits ...override.Edit) ([]overrid
 	})
 }
 
-// decide returns the present Snapshot, and the one with these overrides.
+// previewSnapshots returns the current Snapshot, and the Snapshot that would result from the given overrides.
 func (a *api) decide(r *http.Request, inForce []override.Override) (before, after *registry.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), visibleWithin)
 	defer cancel()
 	return a.Registry.Preview(ctx, inForce)
 }
 
-// judge compares the Snapshots before and after a write, which replaces what another operator has set, or nil.
+// checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
+// That includes every dry run. replaced is another operator's override that the write replaces, or nil.
 func (a *api) judge(t terms, about override.Key, before, after *registry.Snapshot, replaced *client.Override) error {
 	if about.Kind() == override.OfRoute {
 		if !t.dryRun {
@@ -84,7 +87,7 @@ func (a *api) judge(t terms, about override.Key, before, after *registry.Snapsho
 		return unreachable(will.Split)
 	}
 	if t.dryRun {
-		will.Name = about.Service // also where nothing is left of it
+		will.Name = about.Service // The name is empty if the write removes the service.
 		p := a.previewOf(was, will)
 		p.Replaces = replaced
 		return &dryRun{p}
@@ -92,13 +95,13 @@ func (a *api) judge(t terms, about override.Key, before, after *registry.Snapsho
 	return nil
 }
 
-// decided is the overrides in force, sorted, and what follows from them.
+// overrideState is a sorted set of active overrides and the Snapshot that results from them.
 type decided struct {
 	inForce []override.Override
 	snap    *registry.Snapshot
 }
 
-// replacedBy returns the first override of another operator that edits by actor end or change; nil without one.
+// findReplacedOverride returns the first override by another operator that actor's edits change or revoke, or nil.
 func replacedBy(actor string, edits []override.Edit, before, after decided) *client.Override {
 	for _, e := range edits {
 		was, will := before.about(e.Key), after.about(e.Key)
@@ -109,8 +112,8 @@ func replacedBy(actor string, edits []override.Edit, before, after decided) *cli
 	return nil
 }
 
-// about returns the override that counts for what a key is about: for an endpoint one by any of its names, or for all that are
-// like it. It may be nil.
+// effectiveOverride returns the override that applies to the target of k, or nil. For an endpoint, that may be an
+// override by address, by process ID or by selector.
 func (d decided) about(k override.Key) *override.Override {
 	if k.Kind() == override.OfEndpoint {
 		s, _ := d.snap.Find(k.Service)
@@ -126,7 +129,8 @@ func (d decided) about(k override.Key) *override.Override {
 	return nil
 }
 
-// changes previews each service that changes, sorted by name. It fails where one would have too few endpoints.
+// previewChanges checks every service that changes, and fails if one would have too few endpoints or an unachievable
+// split. For a dry run it returns their previews, sorted by name.
 func (a *api) changes(t terms, before, after *registry.Snapshot) ([]*preview, error) {
 	list := []*preview{}
 	var refused error
@@ -153,7 +157,7 @@ func (a *api) changes(t terms, before, after *registry.Snapshot) ([]*preview, er
 	return list, refused
 }
 
-// differs reports whether clients of a service see a change.
+// serviceChanged reports whether clients would see a difference between the two states of a service.
 func differs(was, will *registry.Service) bool {
 	return len(changedHosts(was, will)) > 0 || settingsOf(was) != settingsOf(will) || splitOf(was) != splitOf(will)
 }
@@ -183,8 +187,8 @@ func (a *api) previewOf(was, will registry.Service) *preview {
 	return p
 }
 
-// changedHosts compares what is served with what will be; both are by address. An endpoint
-// whose share changes only since another one does is not listed.
+// changedHosts compares the served endpoints of two states of a service, by address. It omits endpoints whose share of
+// traffic changes only as a side effect of other endpoints changing.
 func changedHosts(was, will *registry.Service) []client.HostPreview {
 	changed, before, after := []client.HostPreview{}, weighed(was), weighed(will)
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
@@ -208,11 +212,13 @@ func changedHosts(was, will *registry.Service) []client.HostPreview {
 	return changed
 }
 
-// weights are those of a service's endpoints in service.
+// servedWeights holds the weights of a service's served endpoints.
 type weights struct {
 	served []*registry.Endpoint
 	sum    float64
-	unit   float64 // the weight of one whose own is 1: 10 while some have but tenths of theirs
+	// The effective weight that corresponds to a configured weight of 1. It is 10 when warm-up scales weights to
+	// tenths.
+	unit float64
 }
 
 func weighed(s *registry.Service) weights {

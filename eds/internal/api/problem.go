@@ -18,15 +18,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
-// handler answers a request, or returns an error before it has written anything.
+// handler is an HTTP handler that either writes a response, or returns an error without having written anything.
 type handler func(w http.ResponseWriter, r *http.Request) error
 
-// problemf returns an error that edge answers as a problem document with this status.
+// problemf returns an error that handleErrors sends as a problem document with the given status.
 func problemf(status int, format string, args ...any) *problem.Problem {
 	return problem.Errorf(status, format, args...)
 }
 
-// edge turns the errors of handlers into HTTP answers; no other code does.
+// handleErrors adapts h to http.Handler. It is the only place where handlers' errors become HTTP responses.
 func (a *api) edge(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)
@@ -34,7 +34,7 @@ func (a *api) edge(h handler) http.Handler {
 			return
 		}
 		if dry, ok := errors.AsType[*dryRun](err); ok {
-			_ = answer(w, http.StatusOK, dry.answer) // has no value that cannot be encoded
+			_ = answer(w, http.StatusOK, dry.answer) // Encoding a preview cannot fail.
 			return
 		}
 		a.countRefusal(err)
@@ -47,14 +47,14 @@ func (a *api) edge(h handler) http.Handler {
 	})
 }
 
-// Reasons for refusing a request: values of a metric's label.
+// The limits that a request can hit. The strings are metric label values.
 const (
 	refusedOverride = "overrides"
 	refusedReader   = "event_readers"
 	refusedHeld     = "held_registrations"
 )
 
-// Refusals are all of them.
+// LimitReasons lists every value that is passed to Options.OnLimitReached.
 var Refusals = []string{refusedOverride, refusedReader, refusedHeld}
 
 func (a *api) countRefusal(err error) {
@@ -92,7 +92,8 @@ func asProblem(err error) *problem.Problem {
 	return problemf(http.StatusInternalServerError, "the server failed: see its log")
 }
 
-// failed answers a request that failed inside the server, perhaps after the change was made.
+// internalErrorProblem returns the response for an internal error. For a write, it warns that the change may have been
+// made.
 func failed(r *http.Request) *problem.Problem {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return asProblem(nil)
@@ -107,7 +108,7 @@ func notFound(_ http.ResponseWriter, r *http.Request) error {
 	return problemf(http.StatusNotFound, "no such path %s: the page at /api lists what exists", r.URL.Path)
 }
 
-// methodNotAllowed names the methods that router has for the path.
+// methodNotAllowed returns a handler that responds with 405 and lists the methods that router accepts for the path.
 func methodNotAllowed(router *mux.Router) handler {
 	methods := []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 	return func(w http.ResponseWriter, r *http.Request) error {
@@ -125,7 +126,7 @@ func methodNotAllowed(router *mux.Router) handler {
 	}
 }
 
-// answer writes v as JSON; status 0 means 200.
+// writeJSON sends v as a JSON response. A status of 0 means 200.
 func answer(w http.ResponseWriter, status int, v any) error {
 	b, err := json.Marshal(v, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 	if err != nil {
@@ -133,6 +134,6 @@ func answer(w http.ResponseWriter, status int, v any) error {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(cmp.Or(status, http.StatusOK))
-	_, _ = w.Write(append(b, '\n')) // fails only when the client disconnected
+	_, _ = w.Write(append(b, '\n')) // This fails only if the client has disconnected.
 	return nil
 }

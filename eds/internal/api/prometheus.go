@@ -14,17 +14,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// targetGroup is a group of Prometheus' HTTP service discovery: https://prometheus.io/docs/prometheus/latest/http_sd/.
-// Prometheus refuses the whole list for one further field, or one label that is no string.
+// targetGroup is an entry in Prometheus's HTTP service discovery format. Prometheus rejects the whole list if an entry
+// has an extra field or a label that is not a string. See https://prometheus.io/docs/prometheus/latest/http_sd/.
 type targetGroup struct {
 	Targets []string `json:"targets"`
 	Labels  labels   `json:"labels"`
 }
 
-// labels are names with their values. A map of them for each of 10,000 endpoints took half of the time.
+// labels is a list of name-value pairs that is encoded as a JSON object. With 10,000 endpoints, using maps doubles the
+// time that the request takes.
 type labels [][2]string
 
-// MarshalJSONTo implements json.MarshalerTo: an object.
+// MarshalJSONTo implements json.MarshalerTo.
 func (l labels) MarshalJSONTo(enc *jsontext.Encoder) error {
 	err := enc.WriteToken(jsontext.BeginObject)
 	for _, pair := range l {
@@ -33,16 +34,16 @@ func (l labels) MarshalJSONTo(enc *jsontext.Encoder) error {
 	return errors.Join(err, enc.WriteToken(jsontext.EndObject))
 }
 
-// add adds a label, unless there is one of that name.
+// add appends a label unless the name is already present.
 func (l *labels) add(name, value string) {
 	if !slices.ContainsFunc(*l, func(pair [2]string) bool { return pair[0] == name }) {
 		*l = append(*l, [2]string{name, value})
 	}
 }
 
-// prometheusTargets lists every endpoint, each in a group of its own, for its labels. Those that
-// have died stay in the list for as long as they are known, so that an alert can name them.
-// Prometheus keeps its last list when the answer is not 200.
+// prometheusTargets lists every endpoint in a separate group, so that each can have its own labels. Dead endpoints stay
+// in the list while they are known, so that alerts can refer to them. Prometheus keeps its previous list if the status
+// is not 200.
 func (a *api) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -51,9 +52,10 @@ func (a *api) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
 	if !snap.Ready() {
 		return problemf(http.StatusServiceUnavailable, "gossip has not settled, so the list of endpoints may be incomplete")
 	}
-	groups := []targetGroup{} // not null
+	groups := []targetGroup{} // An empty list must be encoded as [], not null.
 	for _, s := range snap.Services {
-		one := func(a, b *registry.Endpoint) bool { return a.Addr == b.Addr } // the first has the address
+		// If processes share an address, the first one owns it.
+		one := func(a, b *registry.Endpoint) bool { return a.Addr == b.Addr }
 		for _, h := range slices.Concat(slices.CompactFunc(slices.Clone(s.Endpoints), one), s.Departed) {
 			groups = append(groups, targetGroup{[]string{h.Addr.String()}, labelsOf(s.Name, h)})
 		}
@@ -61,8 +63,8 @@ func (a *api) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, groups)
 }
 
-// labelsOf names what a relabelling rule may ask for. Prometheus drops labels that begin with
-// __meta_ once it has applied the rules.
+// labelsOf returns an endpoint's labels for use in relabeling rules. Prometheus drops labels that start with __meta_
+// after applying the rules.
 func labelsOf(service string, h *registry.Endpoint) labels {
 	const meta = "__meta_rollcall_"
 	list := labels{{meta + "canary", strconv.FormatBool(h.Canary)}}
@@ -73,13 +75,14 @@ func labelsOf(service string, h *registry.Endpoint) labels {
 		{meta + "region", h.Locality.Region}, {meta + "served", strconv.FormatBool(h.Served)}, {meta + "service", service},
 		{meta + "source", string(h.Source)}, {meta + "state", h.State},
 	}...)
-	for _, key := range slices.Sorted(maps.Keys(h.Tags)) { // of two alike, the first stays
+	// If two tags map to the same label name, the first wins.
+	for _, key := range slices.Sorted(maps.Keys(h.Tags)) {
 		list.add(meta+"tag_"+labelName(key), h.Tags[key])
 	}
 	return append(list, labels{{meta + "weight", strconv.FormatUint(uint64(h.Weight), 10)}, {meta + "zone", h.Locality.Zone}}...)
 }
 
-// labelName replaces what no label name may have by underscores.
+// labelName replaces characters that are invalid in a label name with underscores.
 func labelName(key string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

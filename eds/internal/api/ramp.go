@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
-// viewRamp returns how far this server has taken a ramp; nil for none.
+// viewRamp returns the progress of a service's ramp on this server, or nil if there is none. A ramp shifts traffic to a
+// new group of endpoints in timed steps.
 func (a *api) viewRamp(service string) *client.Ramp {
 	r, ok := a.Overrides.Ramp(service)
 	if !ok {
@@ -38,7 +39,7 @@ func (a *api) viewRamp(service string) *client.Ramp {
 	return v
 }
 
-// steerRamp pauses a ramp at all EDS servers, has it take the next step at once, or takes it back.
+// steerRamp pauses a ramp, advances it to its next step, or rolls it back. The change applies on all EDS servers.
 func (a *api) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
@@ -82,7 +83,7 @@ func (a *api) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, a.viewRamp(name))
 }
 
-// steer returns the course that a ramp is to have.
+// nextCourse returns the ramp's new course for the action "pause", "go" or "back".
 func steer(r override.Ramp, to string) (c split.Course, back bool, err error) {
 	at := r.Position.Step
 	switch {

@@ -25,7 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// Registrations are the endpoints that programs register by a request.
+// Registrations is the store of endpoints that applications register over HTTP.
 type Registrations interface {
 	Put(c regstore.Request) (uuid.UUID, regstore.Terms, error)
 	Saved(ctx context.Context, addr netip.AddrPort)
@@ -36,14 +36,14 @@ type Registrations interface {
 }
 
 const (
-	soonAgain   = 1               // second, after a port that refuses
-	triedWithin = 2 * time.Second // for the first health check
+	soonAgain   = 1               // When to register again after a failed health check or a closed hold.
+	triedWithin = 2 * time.Second // Timeout of the health check that precedes a new registration.
 )
 
-// registration is the body of a request. Pointers tell missing fields from zero.
+// registerRequest is the body of PUT /register. Pointers distinguish missing fields from zero values.
 type registration struct {
 	Port     *int64            `json:"port"`
-	Health   string            `json:"health"` // a path, tcp, or none
+	Health   string            `json:"health"` // An HTTP path, "tcp" or "none".
 	Interval string            `json:"interval"`
 	Timeout  string            `json:"timeout"`
 	Weight   *int64            `json:"weight"`
@@ -56,7 +56,7 @@ type registration struct {
 	Instance string            `json:"instance"`
 }
 
-// register registers an endpoint, renews its registration, or changes it: the request is the same.
+// register handles PUT /register. The same request creates, renews or updates a registration.
 func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "hold")
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 		defer cancel()
 		err := a.Try(ctx, c.Member)
 		a.Registered.Tried(service, addr, err)
-		if err != nil { // what does not serve yet would cost requests until a second check has failed
+		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
 			a.again.Info("a program is not registered until its health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
 			return answer(w, http.StatusOK, client.Registration{
 				Cause: fmt.Sprintf("it is registered once its health check passes: %v", err), Again: soonAgain, Expires: soonAgain, Servers: a.servers(r),
@@ -116,8 +116,8 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, a.viewRegistration(r, said, terms))
 }
 
-// unready goes on with a sentence that says that a service or its endpoint is unknown, if a program has asked in vain to be that.
-// An empty endpoint stands for any.
+// unreadyHint returns a suffix for a "not found" message if the endpoint tried to register but failed its health check,
+// and "" otherwise. An empty endpoint matches any endpoint of the service.
 func (a *api) unready(service, endpoint string) string {
 	for _, p := range a.Registered.Unready() {
 		if p.Service == service && (endpoint == "" || endpoint == p.Addr.String()) {
@@ -127,7 +127,7 @@ func (a *api) unready(service, endpoint string) string {
 	return ""
 }
 
-// registeredBy returns who has registered an endpoint by a request; nil if nobody has.
+// registeredBy returns the details of an endpoint's HTTP registration, or nil if it has none.
 func (a *api) registeredBy(endpoint probe.Key) *client.Registered {
 	r, ok := a.Registrations.Renewal(endpoint)
 	if !ok {
@@ -149,8 +149,8 @@ func (a *api) viewRegistration(r *http.Request, said lifecycle.Standing, terms r
 	return v
 }
 
-// servers are the addresses of the APIs of all EDS servers, this one first: by the name that the program has for it, which its
-// certificate has, too.
+// serverAddresses returns the API addresses of all EDS servers, starting with this one. For this server it uses the
+// host name from the request, because that name is known to match the certificate.
 func (a *api) servers(r *http.Request) []string {
 	return append([]string{cmp.Or(r.Host, a.Address)}, a.Peers.APIs()...)
 }
@@ -167,7 +167,8 @@ func refusedRegistration(err error) error {
 	}
 }
 
-// deregister ends a registration. With wait it answers once no client has a request for the endpoint: its program may end then.
+// deregister handles DELETE /register. With the wait parameter, it responds only when no client has a request in flight
+// to the endpoint, so that the application can then exit safely.
 func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "wait", "timeout")
 	if err != nil {
@@ -203,7 +204,8 @@ func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, client.Deregistration{Acked: gone.Gone, Behind: gone.Behind})
 }
 
-// readRegistration reads the body, whatever its type is said to be: curl -d sends it as a form. It may be empty.
+// readRegistration decodes the request body, which may be empty. It ignores the content type, because curl -d labels
+// JSON as a form.
 func readRegistration(r *http.Request) (v registration, err error) {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRegistration))
 	if err == nil {
@@ -218,10 +220,12 @@ func readRegistration(r *http.Request) (v registration, err error) {
 	return v, nil
 }
 
-// maxRegistration bounds the body of a request to register, in bytes: what it says has to fit into a member's metadata.
+// maxRegistrationBody is the maximum size of a registration request, in bytes. Its contents must fit in a member's
+// metadata.
 const maxRegistration = 8 << 10
 
-// registrant returns the service and the endpoint that the request is about, and refuses one that its sender may not speak for.
+// endpointFromRequest returns the service and address that a registration request is about. It rejects addresses that
+// the sender is not allowed to register.
 func (a *api) registrant(r *http.Request, port *int64) (string, netip.AddrPort, error) {
 	service, err := serviceName(r)
 	if err != nil {
@@ -246,10 +250,11 @@ func (a *api) registrant(r *http.Request, port *int64) (string, netip.AddrPort, 
 	return service, addr, err
 }
 
-// member returns what the endpoint announces.
+// member converts the request to the metadata that a gossip member would announce.
 func (b registration) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
-		Version: fleet.FormatVersion, Service: service, Protocol: strings.TrimPrefix(b.Protocol, "http1"), // as the flags call the usual one
+		// The flags call the default protocol "http1", but the metadata uses "".
+		Version: fleet.FormatVersion, Service: service, Protocol: strings.TrimPrefix(b.Protocol, "http1"),
 		Endpoint: fleet.Endpoint{
 			Addr: addr, Weight: fleet.DefaultWeight, Locality: fleet.Locality{Region: b.Region, Zone: b.Zone}, Canary: b.Canary, Tags: b.Tags, Health: fleet.Healthy,
 		},

@@ -22,7 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// viewRoutes returns rules as the API has them, with how far the clients of all EDS servers are.
+// viewRoutes converts routing rules to their JSON form, including the ACK counts from all EDS servers.
 func (a *api) viewRoutes(ctx context.Context, rules ...route.Rule) []client.Route {
 	names, views := make([]string, len(rules)), make([]client.Route, len(rules))
 	for i, r := range rules {
@@ -66,7 +66,7 @@ func (a *api) listRoutes(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
 }
 
-// tableOf returns the routes of a Snapshot, which has none before the first decision.
+// routeTable returns a Snapshot's routes. The table is empty until the registry has made its first decision.
 func tableOf(snap *registry.Snapshot) *route.Table {
 	if snap.Routes == nil {
 		return &route.Table{}
@@ -74,7 +74,7 @@ func tableOf(snap *registry.Snapshot) *route.Table {
 	return snap.Routes
 }
 
-// routeKey reads the route in the path and the query.
+// routeKey returns the override key for the host in the request path and the prefix in the query.
 func routeKey(r *http.Request) (override.Key, error) {
 	host, err := url.PathUnescape(mux.Vars(r)["host"])
 	if err != nil {
@@ -143,7 +143,7 @@ func (a *api) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// claimOf says by which claim a service has a route, and how it can lose it.
+// describeClaim explains why a service owns a route, and how to give the route to another service.
 func claimOf(r *route.Rule) string {
 	by := "since its members claim it with --route"
 	if r.Source == route.Name {
@@ -152,12 +152,12 @@ func claimOf(r *route.Rule) string {
 	return fmt.Sprintf("service %q has it, %s; to give it to another, set a route: rollcall route set %s SERVICE", r.To[0].Service, by, r.Route)
 }
 
-// routed reports whether some service has a route.
+// routeExists reports whether any service currently owns the route.
 func (a *api) routed(k override.Key) bool {
 	return ruleOf(tableOf(a.Registry.Snapshot()), k.Route) != nil
 }
 
-// reachable refuses services that do not exist, unless the request is ahead of them.
+// requireServices returns an error if a target service does not exist, unless the request has ahead=true.
 func (a *api) reachable(r *http.Request, to []override.Target) error {
 	ahead, err := readAhead(r)
 	if err != nil || ahead {
@@ -171,7 +171,7 @@ func (a *api) reachable(r *http.Request, to []override.Target) error {
 	return nil
 }
 
-// readAhead reads whether a write may name services that do not exist yet.
+// readAhead parses the ahead parameter, which allows a write to refer to services that do not exist yet.
 func readAhead(r *http.Request) (bool, error) {
 	text := r.URL.Query().Get("ahead")
 	if text == "" {
@@ -184,7 +184,7 @@ func readAhead(r *http.Request) (bool, error) {
 	return ahead, nil
 }
 
-// decodeTargets reads {"service": "a"} or {"services": {"a": 95, "b": 5}}.
+// decodeTargets decodes {"service": "a"} or {"services": {"a": 95, "b": 5}}.
 func decodeTargets(body []byte) ([]override.Target, error) {
 	var to struct {
 		Service  *string          `json:"service"`
@@ -212,11 +212,12 @@ func decodeTargets(body []byte) ([]override.Target, error) {
 	return targets, nil
 }
 
-// routePreview is the answer to a dry run about a route. client.Preview differs: it has the fields of all dry runs.
+// routePreview is the response to a dry run that affects a route. Clients decode it as a client.Preview, which has the
+// fields of every kind of dry run.
 type routePreview struct {
 	DryRun   bool                                  `json:"dry_run"`
 	Route    string                                `json:"route"`
-	Services client.BeforeAfter[map[string]uint32] `json:"services"` // empty where no service has the route
+	Services client.BeforeAfter[map[string]uint32] `json:"services"` // Empty if no service owns the route.
 	Replaces *client.Override                      `json:"replaces,omitempty"`
 }
 
@@ -230,9 +231,9 @@ func previewRoute(name string, before, after *route.Table, replaced *client.Over
 	return &routePreview{DryRun: true, Route: name, Services: client.BeforeAfter[map[string]uint32]{Before: shares(before), After: shares(after)}, Replaces: replaced}
 }
 
-// ruleOf returns the rule for a route in its canonical form, or nil.
+// findRule returns the rule for a route, or nil. The name must be in canonical form.
 func ruleOf(t *route.Table, name string) *route.Rule {
-	r, _ := fleet.ParseRoute(name) // as it is canonical
+	r, _ := fleet.ParseRoute(name) // A canonical name always parses.
 	if i, known := slices.BinarySearchFunc(t.Rules, r, func(rule route.Rule, r fleet.Route) int { return rule.Compare(r) }); known {
 		return &t.Rules[i]
 	}

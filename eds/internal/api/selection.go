@@ -12,10 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// tagParameter may be given several times.
+// tagParameter is the only query parameter that may be repeated.
 const tagParameter = "tag"
 
-// patchSelected changes the override for the hosts that the query selects, in all services.
+// patchSelected handles PATCH /hosts. It changes the override for a selector, which applies to the matching endpoints
+// of all services.
 func (a *api) patchSelected(w http.ResponseWriter, r *http.Request) error {
 	t, err := readTerms(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
 	if err != nil {
@@ -62,7 +63,7 @@ func readSelection(query url.Values) (override.Selection, error) {
 	return s, s.Check()
 }
 
-// selectedIn returns the hosts of a service that a selection has, one for each address.
+// selectedEndpoints returns a service's endpoints that match the selector, one per address.
 func selectedIn(s registry.Service, selection override.Selection) (hosts []*registry.Endpoint) {
 	for _, h := range s.Endpoints {
 		if selection.Has(&h.Endpoint) && (len(hosts) == 0 || hosts[len(hosts)-1].Addr != h.Addr) {
@@ -72,7 +73,7 @@ func selectedIn(s registry.Service, selection override.Selection) (hosts []*regi
 	return hosts
 }
 
-// countSelected returns how many selected addresses are served, and how many there are.
+// countSelected returns how many of the addresses that match the selector are served, and how many match in total.
 func countSelected(snap *registry.Snapshot, selection override.Selection) (served, of int) {
 	for _, s := range snap.Services {
 		for _, h := range selectedIn(s, selection) {
@@ -84,16 +85,17 @@ func countSelected(snap *registry.Snapshot, selection override.Selection) (serve
 	return served, of
 }
 
-// selectionPreview is the answer to a dry run about hosts of all services. client.Preview differs: it has the fields of all dry runs.
+// selectionPreview is the response to a dry run for a selector. Clients decode it as a client.Preview, which has the
+// fields of every kind of dry run.
 type selectionPreview struct {
 	DryRun   bool               `json:"dry_run"`
 	Selector override.Selection `json:"selector"`
-	Of       int                `json:"of"`      // how many are selected
-	Changes  []*preview         `json:"changes"` // of each service that changes, sorted by name
+	Of       int                `json:"of"`      // The number of matching endpoints.
+	Changes  []*preview         `json:"changes"` // One entry per changed service, sorted by name.
 	Replaces *client.Override   `json:"replaces,omitempty"`
 }
 
-// judgeSelected is judge for an override for hosts of all services.
+// checkSelectionWrite is the equivalent of checkWrite for an override by selector.
 func (a *api) judgeSelected(t terms, selection override.Selection, before, after *registry.Snapshot, replaced *client.Override) error {
 	changes, err := a.changes(t, before, after)
 	if err != nil || !t.dryRun {

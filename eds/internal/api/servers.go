@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// askServer answers with what the API of another EDS server says. Who asks was checked as for a
-// request to this one; package peers says which parts are shown.
+// proxyToPeer forwards a request for /servers/{server}/... to another EDS server's API. The caller has been authorized
+// here as for a local request. Package peers decides which paths may be forwarded.
 func (a *api) askServer(w http.ResponseWriter, r *http.Request) error {
 	id, err := uuid.Parse(mux.Vars(r)["server"])
 	if err != nil {
@@ -52,6 +52,6 @@ func (a *api) askServer(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set(name, value)
 	}
 	w.WriteHeader(v.Status)
-	_, _ = w.Write(v.Body) // fails only when the client disconnected
+	_, _ = w.Write(v.Body) // This fails only if the client has disconnected.
 	return nil
 }

@@ -16,12 +16,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// visibleWithin limits how long the answer to a durable write waits for the registry to
-// include it.
+// visibilityTimeout limits how long a response waits for the registry to apply a write that is already durable.
 const visibleWithin = 2 * time.Second
 
-// waited is an answer to a write, with what came of waiting until clients have acknowledged it; nil if the request does not ask
-// for that. Package client reads the two by themselves.
+// waitedResponse is the response to a write, combined with the result of waiting for clients to acknowledge it. Waited
+// is nil if the request did not ask to wait. Package client decodes the two parts separately.
 type waited[T any] struct {
 	Answer T              `json:",inline"`
 	Waited *client.Waited `json:",inline"`
@@ -93,7 +92,8 @@ func (a *api) viewHost(s registry.Service, h *registry.Endpoint, acks acks) clie
 	return v
 }
 
-// markUnsettled sets a header that warns that the list may be incomplete.
+// markUnsettled adds a header that warns that the response may be incomplete, if the server is still discovering the
+// fleet.
 func markUnsettled(w http.ResponseWriter, snap *registry.Snapshot) {
 	if !snap.Settled {
 		w.Header().Set(fleet.UnsettledHeader, "true")
@@ -115,6 +115,8 @@ func (a *api) getService(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, a.viewService(s, a.Registry.Snapshot().Refusals(), a.acksOf(r.Context(), name)[name]))
 }
 
+// createList handles POST /edsservice/{service}. It stores a manual list of endpoints that are served in addition to
+// the registered ones.
 func (a *api) createOverride(w http.ResponseWriter, r *http.Request) error {
 	o, t, err := readOverride(w, r, override.Merge)
 	if err != nil {
@@ -126,6 +128,8 @@ func (a *api) createOverride(w http.ResponseWriter, r *http.Request) error {
 	return a.keepList(w, r, http.StatusCreated, o, t)
 }
 
+// replaceList handles PUT /edsservice/{service}. It pins the service to a manual list of endpoints, which are served
+// instead of the registered ones.
 func (a *api) replaceOverride(w http.ResponseWriter, r *http.Request) error {
 	o, t, err := readOverride(w, r, override.Pin)
 	if err != nil {
@@ -137,7 +141,8 @@ func (a *api) replaceOverride(w http.ResponseWriter, r *http.Request) error {
 	return a.keepList(w, r, http.StatusOK, o, t)
 }
 
-// keepList stores o. With status 201 it must not replace another list.
+// storeList stores the manual list o and writes the response. If status is 201, it fails rather than replace an
+// existing list.
 func (a *api) keepList(w http.ResponseWriter, r *http.Request, status int, o override.Override, t terms) error {
 	before, _ := a.Registry.Snapshot().Find(o.Service)
 	kept, revision, err := a.write(r, t, override.Edit{
@@ -172,22 +177,23 @@ func (a *api) deleteOverride(w http.ResponseWriter, r *http.Request) error {
 	return a.revoke(w, r, terms, a.matchService(terms, name), override.Key{Service: name})
 }
 
-// matchService is the If-Match of a write that is about all overrides of a service.
+// matchService returns the precondition check for a write whose ETag covers all of a service's overrides.
 func (a *api) matchService(t terms, service string) func(service, overrideTag string) bool {
 	_, known := a.Registry.Snapshot().Find(service)
 	return t.match.ofService(known)
 }
 
-// answerWrite answers a write that is durable: whatever fails from here on, the answer is a success.
+// writeListResponse responds to a write of a manual list. The write is already durable, so the response reports success
+// whatever fails from here on.
 func (a *api) answerWrite(w http.ResponseWriter, r *http.Request, status int, o override.Override, revision uint64, acked *client.Waited) error {
 	a.tagService(w, r, o.Service)
 	snap := a.Registry.Snapshot()
 	s, ok := snap.Find(o.Service)
 	if !ok || snap.Revision < revision {
-		// The registry does not have the change yet: answer with the state that it will have.
+		// The registry has not applied the change yet, so respond with the state that it will have.
 		overrides, _ := a.Overrides.InForce()
 		_, after, err := a.decide(r, overrides)
-		if err != nil { // it does not answer: decide without what it remembers
+		if err != nil { // The registry is not responding, so compute the result without its accumulated state.
 			after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: o.Since, Members: snap.Members, Overrides: overrides})
 		}
 		s, _ = after.Find(o.Service)
@@ -197,8 +203,8 @@ func (a *api) answerWrite(w http.ResponseWriter, r *http.Request, status int, o 
 	return answer(w, status, waited[client.Service]{v, acked})
 }
 
-// tagService sets the ETag of a service once the registry includes its overrides. With the
-// tag of an override that the answer does not show, a client could overwrite it unseen.
+// setServiceETag sets a service's ETag once the registry has applied its overrides. If the ETag covered an override
+// that the response did not show, a client could overwrite that override without having seen it.
 func (a *api) tagService(w http.ResponseWriter, r *http.Request, service string) {
 	tag := a.Overrides.ServiceTag(service)
 	if _, revision := a.Overrides.InForce(); a.awaitVisible(r, revision) {
@@ -206,7 +212,8 @@ func (a *api) tagService(w http.ResponseWriter, r *http.Request, service string)
 	}
 }
 
-// awaitVisible waits until the registry includes a write, so that a GET that follows shows it.
+// awaitVisible waits until the registry has applied a write, so that a subsequent GET shows it. It returns false on
+// timeout.
 func (a *api) awaitVisible(r *http.Request, revision uint64) bool {
 	ctx, cancel := context.WithTimeout(r.Context(), visibleWithin)
 	defer cancel()
@@ -217,12 +224,14 @@ func (a *api) awaitVisible(r *http.Request, revision uint64) bool {
 	return true
 }
 
-// refused is a service without members that may have an endpoint.
+// emptyService returns a placeholder for a service that is not in the Snapshot, for example because all its members
+// were rejected.
 func refused(name string) registry.Service {
 	return registry.Service{Name: name, Mode: override.Auto}
 }
 
-// find returns a service that has members or overrides. One that is only asked for is unknown.
+// requireService returns the service with the given name, or a problem if it has neither members nor overrides. A
+// client's subscription alone does not make a service exist.
 func (a *api) find(name string) (registry.Service, error) {
 	snap := a.Registry.Snapshot()
 	if s, ok := snap.Find(name); ok {
@@ -247,7 +256,7 @@ func (a *api) find(name string) (registry.Service, error) {
 	}
 }
 
-// readOverride returns the override that the request asks for, checked, and its terms.
+// readListOverride returns the validated manual list from a request, and the request's write options.
 func readOverride(w http.ResponseWriter, r *http.Request, mode override.Mode) (override.Override, terms, error) {
 	name, err := serviceName(r)
 	if err != nil {
@@ -276,7 +285,7 @@ func readOverride(w http.ResponseWriter, r *http.Request, mode override.Mode) (o
 	return o, t, nil
 }
 
-// serviceName returns the service in the path, checked.
+// serviceName returns the validated service name from the request path.
 func serviceName(r *http.Request) (string, error) {
 	name, err := url.PathUnescape(mux.Vars(r)["service"])
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// maxSet is how many things that operators have set are shown of a service.
+// maxOverrideSummaries is the number of overrides that the overview shows per service.
 const maxSet = 3
 
-// setOf says what operators have set, by service.
+// summarizeOverrides returns short descriptions of the overrides (operators' instructions) that affect each service.
 func setOf(snap *registry.Snapshot, overrides []override.Override) map[string][]string {
 	set, selects := make(map[string][]string), false
 	for _, o := range overrides {
@@ -45,7 +45,7 @@ func setOf(snap *registry.Snapshot, overrides []override.Override) map[string][]
 	return set
 }
 
-// inWords says what an override sets, but not of which service.
+// describeOverride returns a short description of an override, without the service name.
 func inWords(snap *registry.Snapshot, o override.Override) string {
 	switch o.Kind() {
 	case override.OfRoute, override.OfClaim:
@@ -58,7 +58,7 @@ func inWords(snap *registry.Snapshot, o override.Override) string {
 		}
 		return fmt.Sprintf("%s %d endpoints", o.Mode, len(o.Endpoints))
 	case override.OfSplit:
-		if o.Split != nil { // it has ended
+		if o.Split != nil { // Split is nil once the override has been revoked.
 			return "split " + o.Split.Tag
 		}
 		return o.Key.Name()
@@ -76,7 +76,8 @@ func inWords(snap *registry.Snapshot, o override.Override) string {
 	return what + " " + placeOf(snap, o.Endpoint)
 }
 
-// placeOf returns where the endpoint is that an override names by its address or by the uuid of its process.
+// endpointAddress returns the ip:port of an endpoint that an override identifies by address or by process UUID. An
+// unknown UUID is returned unchanged.
 func placeOf(snap *registry.Snapshot, endpoint string) string {
 	if _, err := netip.ParseAddrPort(endpoint); err == nil {
 		return endpoint
@@ -89,7 +90,7 @@ func placeOf(snap *registry.Snapshot, endpoint string) string {
 	return endpoint
 }
 
-// shortened shortens a list, and counts what it leaves out.
+// truncateSummaries limits a list to maxOverrideSummaries items, using the last one to count the omitted items.
 func shortened(set []string) []string {
 	if len(set) <= maxSet {
 		return set

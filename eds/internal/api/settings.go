@@ -9,8 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// patchService changes what an operator set for a service as a whole: its protocol, and how its
-// requests are balanced.
+// patchService changes an operator's settings for a whole service, such as its protocol and load balancing policy.
 func (a *api) patchService(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
@@ -38,17 +37,18 @@ func (a *api) patchService(w http.ResponseWriter, r *http.Request) error {
 	return a.answerService(w, r, name, acked)
 }
 
-// answerService answers a change about a service as a whole with its present state.
+// writeService responds to a service-wide change with the service's current state.
 func (a *api) answerService(w http.ResponseWriter, r *http.Request, name string, acked *client.Waited) error {
 	snap := a.Registry.Snapshot()
 	s, known := snap.Find(name)
 	if !known {
-		s = refused(name) // that was its last override
+		s = refused(name) // The service existed only because of the override that was just removed.
 	}
 	return answer(w, http.StatusOK, waited[client.Service]{a.viewService(s, snap.Refusals(), a.acksOf(r.Context(), name)[name]), acked})
 }
 
-// settingsOf returns what clients see of the settings of a service: its protocol may be that of its members.
+// settingsOf returns a service's settings as clients see them. The protocol may come from the members rather than from
+// an operator.
 func settingsOf(s *registry.Service) override.ServiceSettings {
 	settings := s.ServiceSettings
 	if settings.Protocol = override.HTTP1; s.Protocol == fleet.ProtocolH2 {

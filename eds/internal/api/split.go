@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// decodeSplit reads the body of a request, and checks it.
+// decodeSplit decodes and validates a traffic split from a request body.
 func decodeSplit(body []byte) (*split.Split, error) {
 	var j client.Split
 	if err := json.Unmarshal(body, &j, json.RejectUnknownMembers(true)); err != nil {
@@ -24,7 +24,7 @@ func decodeSplit(body []byte) (*split.Split, error) {
 	return s, s.Check()
 }
 
-// viewSplit returns what comes of a split; nil for none.
+// viewSplit returns the configured and actual share of each group in a split, or nil if s is nil.
 func viewSplit(s *registry.Split) *client.Shared {
 	if s == nil {
 		return nil
@@ -40,7 +40,7 @@ func splitKey(service string) override.Key {
 	return override.Key{Service: service, Endpoint: override.Split}
 }
 
-// setSplit shares the requests of a service among groups of its endpoints.
+// setSplit stores a split, which divides a service's traffic among groups of its endpoints by percentage.
 func (a *api) setSplit(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
@@ -75,7 +75,7 @@ func (a *api) setSplit(w http.ResponseWriter, r *http.Request) error {
 	return a.answerService(w, r, name, acked)
 }
 
-// deleteSplit has endpoints share the requests by their own weights again.
+// deleteSplit removes a split, so that traffic follows the endpoints' own weights again.
 func (a *api) deleteSplit(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
@@ -89,7 +89,8 @@ func (a *api) deleteSplit(w http.ResponseWriter, r *http.Request) error {
 	return a.revoke(w, r, t, t.match.ofOverride(s.Split != nil), splitKey(name))
 }
 
-// unreachable says which share weights cannot give, and what they can.
+// unachievableSplitError returns the problem for a split that endpoint weights cannot express. It reports the group
+// that is furthest from its configured share.
 func unreachable(s *registry.Split) error {
 	most, by := 0, split.Share(0)
 	for i, g := range s.Override.Split.Groups {

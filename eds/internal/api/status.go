@@ -16,24 +16,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// Peers knows the other EDS servers.
+// Peers gives access to the other EDS servers.
 type Peers interface {
-	// Servers returns those that were asked how they are.
+	// Servers returns the last known state of each server that has been polled.
 	Servers() []status.Server
-	// Acks returns how far the clients of the others are with services and routes.
+	// Acks returns each server's ACK state for the given services and routes.
 	Acks(ctx context.Context, services, routes []string) []peers.Acks
 	Holders(ctx context.Context, service string, addr netip.AddrPort) ledger.Holders
-	// Reports returns what the others see, and those that do not answer.
+	// Reports returns the other servers' status reports, and lists the servers that did not respond.
 	Reports(ctx context.Context) (heard []status.Report, unheard []client.Server, err error)
 
-	APIs() []string    // where programs reach the others
-	Earlier() []string // where those gossip that know no registrations
+	APIs() []string    // APIs returns the addresses of the other servers' HTTP APIs.
+	Earlier() []string // The gossip addresses of the servers that predate HTTP registration.
 
-	// Get returns what another server's API answers to by.
+	// Get forwards a request to another server's API on behalf of the caller by.
 	Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.View, error)
 }
 
-// you is who asks, and what that one may do; without a name where no identity is required and none is given.
+// callerIdentity returns the caller's name and role. If authentication is off, the caller is an operator, and the name
+// is whatever the caller claims, possibly empty.
 func you(r *http.Request) client.You {
 	if id, known := auth.IdentityOf(r.Context()); known {
 		return client.You{Name: id.Name, Role: string(id.Role)}
@@ -50,7 +51,7 @@ func (a *api) getStatus(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, v)
 }
 
-// getVerdict answers with what all EDS servers see together.
+// getVerdict handles GET /verdict, which returns the merged status of all EDS servers.
 func (a *api) getVerdict(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err

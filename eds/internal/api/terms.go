@@ -17,20 +17,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// terms are what every write has beside its body.
+// writeOptions holds the options that every write to the overrides takes from its query and headers.
 type terms struct {
 	actor  string
 	reason string
-	until  time.Time     // zero: no end
-	last   time.Duration // duration, if the client gave one
-	dryRun bool          // answer what would change, and change nothing
-	keep   int           // refuse the write when fewer endpoints of the service would be served
-	wait   time.Duration // for the clients to acknowledge the write; 0: the answer does not wait
+	until  time.Time     // When the override expires. Zero means never.
+	last   time.Duration // The value of expires_in, if the request has one.
+	dryRun bool          // Report what would change, without changing it.
+	keep   int           // Reject the write if fewer endpoints of the service would be served.
+	wait   time.Duration // How long to wait for clients to acknowledge the write. Zero means no waiting.
 	match  condition
 }
 
-// readTerms reads the actor, the query and the condition. Unknown parameters are refused: with a misspelt
-// expires_in an override would have no end.
+// readWriteOptions parses a write's actor, query and preconditions. It rejects unknown parameters, because a misspelled
+// expires_in would otherwise create a permanent override.
 func readTerms(r *http.Request, now time.Time, allowed ...string) (terms, error) {
 	query, err := readQuery(r, append(allowed, "dry_run", "keep", "wait", "timeout")...)
 	if err != nil {
@@ -60,7 +60,8 @@ func readTerms(r *http.Request, now time.Time, allowed ...string) (terms, error)
 	return t, err
 }
 
-// readEnd reads when an override ends: after a duration or at a time.
+// readExpiry returns an override's expiry time from the until or expires_in parameter. For expires_in, it also returns
+// the duration.
 func readEnd(query url.Values, now time.Time) (time.Time, time.Duration, error) {
 	switch {
 	case query.Has("until") && query.Has("expires_in"):
@@ -85,7 +86,7 @@ func readEnd(query url.Values, now time.Time) (time.Time, time.Duration, error) 
 	}
 }
 
-// readQuery returns the query; each parameter must be in allowed and occur once.
+// readQuery parses the query. Each parameter must be in allowed and, except for tag, may appear only once.
 func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -105,7 +106,7 @@ func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 	return query, nil
 }
 
-// parseDuration reads the duration of an override.
+// parseDuration parses an override's lifetime. Its errors are meant to follow the name of the field.
 func parseDuration(text string) (time.Duration, error) {
 	d, err := userinput.Duration(text)
 	if err != nil || d < 0 {
@@ -117,13 +118,13 @@ func parseDuration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// optional returns a log attribute, or an empty one for the zero value.
+// optionalAttr returns a log attribute that is omitted if value is the zero value.
 func optional[T comparable](name string, value T) slog.Attr {
 	if value == *new(T) {
-		return slog.Attr{} // slog handlers skip an empty attribute
+		return slog.Attr{} // Handlers in slog skip empty attributes.
 	}
 	return slog.Any(name, value)
 }
 
-// nowUTC returns the current time with the precision that is stored.
+// nowUTC returns the current time, truncated to the precision with which overrides are stored.
 func nowUTC() time.Time { return override.Moment(time.Now()) }

@@ -12,8 +12,8 @@ import (
 const (
 	longestTimeline = 24 * time.Hour
 	maxMarks        = 300
-	marksAtOnce     = 10     // entries of the audit that are read together: lists can be long
-	maxListed       = 50_000 // endpoints in the lists that are read
+	marksAtOnce     = 10     // Audit entries are read in small batches, because they can contain long lists.
+	maxListed       = 50_000 // Reading stops once the entries have contained this many endpoints.
 )
 
 func (a *api) getTimeline(w http.ResponseWriter, r *http.Request) error {
@@ -36,7 +36,8 @@ func (a *api) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, client.Timeline{Since: since.UTC().Truncate(time.Second), Outages: a.Figures.Outages(query.Get("service"), since), Marks: marks})
 }
 
-// marks returns the changes by operators since a time, the latest first: of one service and of what is about several, or all.
+// timelineMarks returns the changes that operators have made since the given time, newest first. If service is not
+// empty, it returns only changes to that service and changes that are not specific to one service.
 func (a *api) marks(service string, since time.Time) ([]client.Mark, error) {
 	marks, snap, last, listed := []client.Mark{}, a.Registry.Snapshot(), "", 0
 	for {
@@ -59,13 +60,13 @@ func (a *api) marks(service string, since time.Time) ([]client.Mark, error) {
 	}
 }
 
-// changeInWords says what an entry of the audit is about.
+// describeAuditEntry returns a short description of an audit log entry.
 func changeInWords(snap *registry.Snapshot, e override.Entry) string {
 	switch e.Action {
 	case override.Created, override.Changed:
 		return inWords(snap, e.Override)
 	case override.Revoked, override.Expired, override.Overtaken:
-		if e.Before != nil { // what ended has no values any more
+		if e.Before != nil { // A tombstone has no values, so describe the previous override.
 			return inWords(snap, *e.Before) + " " + string(e.Action)
 		}
 		return e.Override.Key.Name() + " " + string(e.Action)

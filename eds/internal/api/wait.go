@@ -20,14 +20,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// The bounds of a write that waits until its change is acknowledged.
+// Timeouts for a write that waits for clients to acknowledge it.
 const (
 	defaultWait = 10 * time.Second
 	maxWait     = 10 * time.Minute
-	answerTime  = 30 * time.Second // to write the answer after that
+	answerTime  = 30 * time.Second // Time allowed for sending the response after the wait.
 )
 
-// readWait reads how long a request waits for acknowledgements; 0: it does not.
+// readWait returns how long a request wants to wait for acknowledgements, or 0 if it does not.
 func readWait(query url.Values) (time.Duration, error) {
 	switch {
 	case !query.Has("wait") && !query.Has("timeout"):
@@ -46,27 +46,29 @@ func readWait(query url.Values) (time.Duration, error) {
 	return d, nil
 }
 
-// stored is a write that clients are to acknowledge.
+// committedWrite describes a stored change to the overrides that clients have yet to acknowledge.
 type stored struct {
-	keys   []override.Key      // of one service, a route, or hosts of all services
-	made   []override.Override // for these keys; zero where nothing changed
+	keys []override.Key      // The keys of one service, one route or one selector.
+	made []override.Override // The override written for each key. Zero if it did not change.
+	// The service as it was before the write.
 	before registry.Service
-	out    bool // endpoints that the keys name are to leave, whatever is served by now
+	out    bool // Wait for the endpoints to leave service, even if the Snapshot still serves them.
 }
 
-// askedAtOnce limits the services and routes of one write whose clients are asked for at a time.
+// maxConcurrentWaits limits how many services and routes one write waits for in parallel.
 const askedAtOnce = 32
 
-// answerBy lets the answer to a request wait until end, when its context is done.
+// extendDeadline lifts the server's timeouts so that a handler can wait until end, and returns a context that is done
+// at that time.
 func answerBy(w http.ResponseWriter, r *http.Request, end time.Time) (context.Context, context.CancelFunc) {
-	control := http.NewResponseController(w) // a server without deadlines has none to move
+	control := http.NewResponseController(w) // The calls fail only if the server does not support deadlines.
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(end.Add(answerTime))
 	return context.WithDeadline(r.Context(), end)
 }
 
-// waitAcked waits until all clients have acknowledged a write, if the request asks for that. The
-// write stays whatever comes of it.
+// waitAcked waits until all clients have acknowledged the writes. It returns nil if the request did not ask to wait.
+// The writes stay in effect whatever the outcome.
 func (a *api) waitAcked(w http.ResponseWriter, r *http.Request, t terms, writes ...stored) *client.Waited {
 	if t.wait == 0 {
 		return nil
@@ -92,7 +94,8 @@ func (a *api) waitAcked(w http.ResponseWriter, r *http.Request, t terms, writes 
 	return a.ask(r, end, questions)
 }
 
-// stampsOf returns the stamps of a write by the ids of its overrides, and whether a later one has replaced one.
+// stampsOf returns the stamps (version timestamps) of a write's overrides by ID, or reports that a later write has
+// replaced one of them.
 func (a *api) stampsOf(s stored) (stamps map[string]replica.Stamp, replaced bool) {
 	stamps = make(map[string]replica.Stamp)
 	for i, k := range s.keys {
@@ -107,11 +110,11 @@ func (a *api) stampsOf(s stored) (stamps map[string]replica.Stamp, replaced bool
 	return stamps, false
 }
 
-// ask has the answers to all questions in one.
+// waitForAll waits for each question concurrently until end, and combines the results.
 func (a *api) ask(r *http.Request, end time.Time, questions []await.Question) *client.Waited {
 	v := &client.Waited{Acked: true}
 	var (
-		mu     sync.Mutex // guards v
+		mu     sync.Mutex // Guards v.
 		asking errgroup.Group
 	)
 	asking.SetLimit(askedAtOnce)
@@ -129,11 +132,12 @@ func (a *api) ask(r *http.Request, end time.Time, questions []await.Question) *c
 			return nil
 		})
 	}
-	_ = asking.Wait() // none fails
+	_ = asking.Wait() // The goroutines never return an error.
 	return v
 }
 
-// questions asks for the state that snap has of the endpoints that s is about, where the server has this aperture.
+// questions returns the states that clients must acknowledge: those that the affected endpoints have in snap. aperture
+// is the server's default for how many of a service's endpoints each client receives.
 func (s stored) questions(snap *registry.Snapshot, aperture int) []await.Question {
 	selection := s.keys[0].Selection()
 	if selection == nil {
@@ -156,7 +160,7 @@ func (s stored) questions(snap *registry.Snapshot, aperture int) []await.Questio
 	return questions
 }
 
-// question is about one service, or a route.
+// question returns the state that clients must acknowledge after a write to one service or route.
 func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 	if route := s.keys[0].Route; route != "" {
 		return await.Question{Route: route}
@@ -171,11 +175,12 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 			addrs = append(addrs, affected(s.before, after)...)
 		case override.OfSettings:
 			q.Cluster = true
-			if n := len(after.Endpoints); s.before.PartSize(n, aperture) == after.PartSize(n, aperture) { // endpoints stay as they are
+			// The clients keep the same endpoints.
+			if n := len(after.Endpoints); s.before.PartSize(n, aperture) == after.PartSize(n, aperture) {
 				continue
 			}
 			fallthrough
-		case override.OfSplit: // all have other weights, or other clients
+		case override.OfSplit: // Every endpoint gets a new weight, or goes to different clients.
 			for _, from := range []registry.Service{s.before, after} {
 				for h := range from.EachServed() {
 					addrs = append(addrs, h.Addr)
@@ -184,7 +189,7 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 		default:
 			addr, err := netip.ParseAddrPort(k.Endpoint)
 			if err != nil {
-				id, _ := uuid.Parse(k.Endpoint) // a key has one or the other
+				id, _ := uuid.Parse(k.Endpoint) // An endpoint key is either an address or a UUID.
 				if addr = addressOf(id, snap, s.before); len(s.keys) == 1 {
 					q.Process = id
 				}
@@ -205,8 +210,8 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 	return q
 }
 
-// affected returns the addresses that a change of a service's list is about. Beside a list that
-// is merged, members come and leave by themselves.
+// affectedAddresses returns the addresses that a change to a service's manual list affects. Unless the service is
+// pinned, registered endpoints come and go independently, so they are included only if their served state changed.
 func affected(before, after registry.Service) (addrs []netip.AddrPort) {
 	for _, from := range []registry.Service{before, after} {
 		for _, h := range from.Endpoints {
@@ -218,14 +223,15 @@ func affected(before, after registry.Service) (addrs []netip.AddrPort) {
 	return addrs
 }
 
-// serves reports whether a service has an address in service, for the process unless that is nil.
+// isServed reports whether the service serves addr. If process is not uuid.Nil, an endpoint that belongs to another
+// process does not count.
 func serves(s registry.Service, addr netip.AddrPort, process uuid.UUID) bool {
 	return slices.ContainsFunc(s.At(addr), func(h *registry.Endpoint) bool {
 		return h.Served && (process == uuid.Nil || h.ID == uuid.Nil || h.ID == process)
 	})
 }
 
-// addressOf returns where a process serves, or did before the write.
+// addressOf returns the address of a process, falling back to its address before the write.
 func addressOf(id uuid.UUID, snap *registry.Snapshot, before registry.Service) netip.AddrPort {
 	if m, ok := snap.Member(id); ok {
 		return m.Endpoint.Addr

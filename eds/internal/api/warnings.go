@@ -12,15 +12,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// The bounds of what a server looks up about the addresses of a new list. The audit names them
-// with the operator who listed them.
+// Limits on checking the addresses in a new manual list. The audit log records those addresses together with the
+// operator who listed them.
 const (
-	warnMost   = 16 // addresses
+	warnMost   = 16
 	warnWithin = 500 * time.Millisecond
 )
 
-// warnings says what may be wrong with a list that was stored: addresses that no member of the
-// service has, where the list takes the place of the members, and such that refuse connections.
+// listWarnings returns warnings about a manual list that has just been stored. It flags addresses that are dead or
+// refuse connections and, if the list pins the service, addresses that no member has registered.
 func (a *api) warnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var said []string
 	var foreign []netip.AddrPort
@@ -50,7 +50,7 @@ func (a *api) warnings(ctx context.Context, o override.Override, s registry.Serv
 	return said
 }
 
-// refusing reports for each address whether it refuses a connection now.
+// dialAll dials the addresses concurrently, and reports for each whether it refused the connection.
 func (a *api) refusing(ctx context.Context, addrs []netip.AddrPort) []bool {
 	ctx, cancel := context.WithTimeout(ctx, warnWithin)
 	defer cancel()

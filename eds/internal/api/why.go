@@ -16,6 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
+// getWhy handles GET /why/{service}/{host}. It explains why an endpoint is or is not in service, with the evidence from
+// gossip, health checks and clients.
 func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -71,13 +73,14 @@ func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, v)
 }
 
-// memberOf returns the member of the host that n names; nil for none. Of several at its address it
-// is the one that is shown, else the one that was seen last.
+// memberOf returns the member that n refers to, or nil. If several members have had the address, it prefers the one
+// that the service lists, and otherwise the most recent.
 func memberOf(snap *registry.Snapshot, n named) (last *fleet.Member) {
 	if m, ok := snap.Member(n.shown.ID); ok {
 		return m
 	}
-	addr, _ := netip.ParseAddrPort(n.key.Endpoint) // one of both
+	// The key is either an address or a UUID, so only one of these parses.
+	addr, _ := netip.ParseAddrPort(n.key.Endpoint)
 	id, _ := uuid.Parse(n.key.Endpoint)
 	for _, m := range snap.Members {
 		here := m.Service == n.key.Service && (addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
@@ -88,7 +91,7 @@ func memberOf(snap *registry.Snapshot, n named) (last *fleet.Member) {
 	return last
 }
 
-// departed is the state of a host that its service no longer shows.
+// departedState returns the state of a member that its service no longer lists.
 func departed(m *fleet.Member) string {
 	if m.Liveness == fleet.Left {
 		return registry.StateLeft
@@ -96,7 +99,7 @@ func departed(m *fleet.Member) string {
 	return registry.StateDead
 }
 
-// details say in a sentence what the verdicts mean.
+// verdictDescriptions explains each probe verdict to the user.
 var details = map[probe.Verdict]string{
 	probe.Unknown:      "no probe has reached it yet",
 	probe.Good:         "its last answer was good",
@@ -109,10 +112,11 @@ var details = map[probe.Verdict]string{
 	probe.Contradicted: "connections to it fail, but its process answers",
 }
 
-// probeWithin limits how long an answer waits for the prober.
+// probeQueryTimeout limits how long a response waits for the prober.
 const probeWithin = 100 * time.Millisecond
 
-// probed returns what this server's own probes say; nil where there is no evidence.
+// probeResult returns the result of this server's health checks of an endpoint, or nil if it does not check the
+// endpoint.
 func (a *api) probed(ctx context.Context, k probe.Key) *client.Probe {
 	ctx, cancel := context.WithTimeout(ctx, probeWithin)
 	defer cancel()
