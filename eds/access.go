@@ -48,7 +48,7 @@ func (m Mistake) Unwrap() error { return m.error }
 func (a Access) load(files *reload.Follower, verifier *joinserver.Gate) (ac accessControl, err error) {
 	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
 	ac.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
-		slices.Concat(api.Refusals, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
+		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error
 	var machine func(id string) (auth.Identity, bool)
 	if verifier != nil {

@@ -23,13 +23,13 @@ func TestConfirmedGuardHasEndedWhenTheAnswerArrives(t *testing.T) {
 			w.endpoints.set(func() { w.endpoints.silent[at.Addr()] = true })
 		}
 		time.Sleep(time.Minute)
-		if held, err := s.Confirm(t.Context(), service); !held || err != nil {
+		if held, err := s.ReleaseGuard(t.Context(), service); !held || err != nil {
 			t.Errorf("confirmed: %v, %v", held, err)
 		}
 		if n := served(s.Snapshot()); n != 4 {
 			t.Errorf("%d are served when the answer comes, want 4", n)
 		}
-		if held, err := s.Confirm(t.Context(), service); held || err != nil {
+		if held, err := s.ReleaseGuard(t.Context(), service); held || err != nil {
 			t.Errorf("confirmed again: %v, %v", held, err)
 		}
 	})

@@ -42,7 +42,7 @@ func (k keyring) Use(ctx context.Context, fingerprint string, without []string) 
 	}
 	for _, h := range current.Holders {
 		if !slices.Contains(h.Keys, found) {
-			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members have key %s, but %s does not: "+
+			return "", current, api.KeyRejectedError(fmt.Sprintf("%d of %d members have key %s, but %s does not: "+
 				"add the key to its --gossip-key-file, or continue without that member", findOrAddKey(&current, found).Members, current.Members, found, h.Member))
 		}
 	}
@@ -57,7 +57,7 @@ func (k keyring) Remove(ctx context.Context, fingerprint string, without []strin
 	}
 	for _, h := range current.Holders {
 		if len(h.Keys) > 0 && h.Keys[0] == found {
-			return "", current, api.KeyRefused(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
+			return "", current, api.KeyRejectedError(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.RemoveKey, found)
@@ -79,7 +79,7 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 		return "", keys, err
 	}
 	if len(keys.Silent) > 0 {
-		return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members did not report their keys, such as %s: "+
+		return "", keys, api.KeyRejectedError(fmt.Sprintf("%d of %d members did not report their keys, such as %s: "+
 			"to lock that member out, continue without it", len(keys.Silent), keys.Members, keys.Silent[0]))
 	}
 	var found []string
@@ -92,13 +92,13 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 	case 0:
 		if len(keys.Keys) == 0 && len(keys.Problems) > 0 {
 			p := keys.Problems[0]
-			return "", keys, api.KeyRefused(fmt.Sprintf("%d of %d members have no key, such as %s: %s", len(keys.Problems), keys.Members, p.Member, p.Problem))
+			return "", keys, api.KeyRejectedError(fmt.Sprintf("%d of %d members have no key, such as %s: %s", len(keys.Problems), keys.Members, p.Member, p.Problem))
 		}
-		return "", keys, api.KeyUnknown(fmt.Sprintf("no key has a fingerprint that begins with %q", prefix))
+		return "", keys, api.KeyNotFoundError(fmt.Sprintf("no key has a fingerprint that begins with %q", prefix))
 	case 1:
 		return found[0], keys, nil
 	default:
-		return "", keys, api.KeyAmbiguous(fmt.Sprintf("%d keys have a fingerprint that begins with %q: use a longer prefix", len(found), prefix))
+		return "", keys, api.KeyAmbiguousError(fmt.Sprintf("%d keys have a fingerprint that begins with %q: use a longer prefix", len(found), prefix))
 	}
 }
 
@@ -108,14 +108,14 @@ func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
 	for _, id := range without {
 		m := k.findMember(id)
 		if m == nil {
-			return api.KeyUnknown(fmt.Sprintf("no member has the id %q", id))
+			return api.KeyNotFoundError(fmt.Sprintf("no member has the id %q", id))
 		}
 		i := slices.IndexFunc(keys.Holders, func(h client.KeyHolder) bool { return h.Member == id })
 		switch {
 		case i < 0:
 			keys.Silent = slices.DeleteFunc(keys.Silent, func(s string) bool { return s == id })
 		case m.Role == fleet.RoleEDS:
-			return api.KeyRefused(fmt.Sprintf("member %s is a running EDS server: Envoys may be connected to it, so stop it first", id))
+			return api.KeyRejectedError(fmt.Sprintf("member %s is a running EDS server: Envoys may be connected to it, so stop it first", id))
 		default:
 			keys.Holders = slices.Delete(keys.Holders, i, i+1)
 		}

@@ -77,9 +77,9 @@ func TestKeyRotationLocksNoMemberOut(t *testing.T) {
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error is %v, want %q", c.name, err, c.want)
 		}
-		_, unknown := errors.AsType[api.KeyUnknown](err)
-		_, ambiguous := errors.AsType[api.KeyAmbiguous](err)
-		if _, refused := errors.AsType[api.KeyRefused](err); unknown != strings.HasPrefix(c.want, "no key") ||
+		_, unknown := errors.AsType[api.KeyNotFoundError](err)
+		_, ambiguous := errors.AsType[api.KeyAmbiguousError](err)
+		if _, refused := errors.AsType[api.KeyRejectedError](err); unknown != strings.HasPrefix(c.want, "no key") ||
 			ambiguous != strings.HasPrefix(c.want, "2 keys") || refused != strings.Contains(c.want, " of 2 members") && err != nil {
 			t.Errorf("%s: error is a %T", c.name, err)
 		}

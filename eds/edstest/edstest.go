@@ -79,17 +79,17 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
 	handler := api.New(api.Options{
-		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, Standings: discovery.ServiceAcks, Route: discovery.RouteAckStatus,
-		Refuses: func(context.Context, netip.AddrPort) bool { return false }, Preview: discovery.Preview,
-		Acked: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
+		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, ServiceAcks: discovery.ServiceAcks, RouteAcks: discovery.RouteAckStatus,
+		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false }, PreviewAssignment: discovery.Preview,
+		WaitForAcks: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
 			if behind := s.behind.Load(); behind != nil {
 				return false, 0, *behind
 			}
 			return true, int(s.clients.Load()), nil
 		},
-		Lost:  func() status.Losses { return status.Losses{} },
-		Edges: new(certreports.Table), Registered: lifecycle.New(lifecycle.Options{Store: registrations}),
-		Look: func(now time.Time) status.Input {
+		Losses:      func() status.Losses { return status.Losses{} },
+		CertReports: new(certreports.Table), Lifecycle: lifecycle.New(lifecycle.Options{Store: registrations}),
+		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.InForce()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.Failing}
 		},
@@ -198,8 +198,8 @@ func (f *fakeLoop) history(q history.Query) []client.StateChange {
 	return f.stateHistory.List(q)
 }
 
-// Confirm reports that a guard was released if the service is "web".
-func (f *fakeLoop) Confirm(_ context.Context, service string) (bool, error) {
+// ReleaseGuard reports that a guard was released if the service is "web".
+func (f *fakeLoop) ReleaseGuard(_ context.Context, service string) (bool, error) {
 	return service == "web", nil
 }
 
@@ -210,9 +210,9 @@ func (fakeKeyring) List(context.Context) (client.Keys, error) { return client.Ke
 
 func (fakeKeyring) Use(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	if strings.HasPrefix("0123456789abcdef", fingerprint) {
-		return "", client.Keys{}, api.KeyRefused("not all have it")
+		return "", client.Keys{}, api.KeyRejectedError("not all have it")
 	}
-	return "", client.Keys{}, api.KeyUnknown("no key has it")
+	return "", client.Keys{}, api.KeyNotFoundError("no key has it")
 }
 
 func (r fakeKeyring) Remove(ctx context.Context, fingerprint string, _ []string) (string, client.Keys, error) {

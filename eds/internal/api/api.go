@@ -53,7 +53,7 @@ type Registry interface {
 	Preview(ctx context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error)
 	// ReleaseGuard stops the guard from keeping a service's unresponsive endpoints in service. It reports whether the
 	// guard was active.
-	Confirm(ctx context.Context, service string) (bool, error)
+	ReleaseGuard(ctx context.Context, service string) (bool, error)
 }
 
 // Overrides is the store of operators' overrides. A write returns once it is durable, with the first revision that
@@ -80,7 +80,7 @@ type Discovery interface {
 }
 
 // ConsulAPI serves the Consul-compatible paths.
-type Catalog interface {
+type ConsulAPI interface {
 	http.Handler
 	Clients() []ledger.Client // The clients that read from the Consul API.
 }
@@ -91,56 +91,56 @@ type Options struct {
 	Overrides Overrides
 
 	Registrations Registrations
-	Registered    *lifecycle.Follower
+	Lifecycle     *lifecycle.Follower
 	// Networks in which a caller may register addresses other than its own.
-	Allow []netip.Prefix
-	Home  netip.Addr                                      // The IP address on which this server gossips.
-	Try   func(ctx context.Context, m fleet.Member) error // CheckHealth runs one health check.
+	AllowedNetworks []netip.Prefix
+	GossipIP        netip.Addr                                      // The IP address on which this server gossips.
+	CheckHealth     func(ctx context.Context, m fleet.Member) error // CheckHealth runs one health check.
 	// SinceLastTCPAck returns how long the caller's machine has been unresponsive. It defaults to sender.SinceLastAck.
-	Silence func(r *http.Request) time.Duration
+	SinceLastTCPAck func(r *http.Request) time.Duration
 
-	Discovery Discovery
-	Clients   func() []ledger.Client // Clients lists the connected xDS clients.
-	Consul    Catalog                // Nil if the Consul API is disabled.
-	Standings func(service string) ledger.ServiceAcks
+	Discovery   Discovery
+	Clients     func() []ledger.Client // Clients lists the connected xDS clients.
+	Consul      ConsulAPI              // Nil if the Consul API is disabled.
+	ServiceAcks func(service string) ledger.ServiceAcks
 	// The clients' load reports.
 	Loads *loadstats.Table
 	// RouteAcks returns which clients have acknowledged a route.
-	Route func(r fleet.Route) ledger.AckStatus
+	RouteAcks func(r fleet.Route) ledger.AckStatus
 	// WaitForAcks waits until the clients of all EDS servers have acknowledged a change.
-	Acked func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string)
+	WaitForAcks func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string)
 	// PreviewAssignment returns the version that a service's assignment would have, and how many clients would receive
 	// it.
-	Preview func(registry.Service) (version string, clients int)
+	PreviewAssignment func(registry.Service) (version string, clients int)
 	// RefusesConnections dials addr and reports whether the connection was refused.
-	Refuses func(ctx context.Context, addr netip.AddrPort) bool
+	RefusesConnections func(ctx context.Context, addr netip.AddrPort) bool
 	// The address of this API.
-	Address  string
-	Peers    Peers
-	Look     func(now time.Time) status.Input // StatusInput collects the input for package status.
-	Lost     func() status.Losses
-	Near     zoneaware.Scope // The default scope of zone-aware routing.
-	Aperture int             // How many of a large service's endpoints each client receives. Zero means all.
-	Probe    func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
-	Events   func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
-	History  func(history.Query) []client.StateChange    // History returns state changes, newest first.
-	Figures  *timeseries.Figures                         // Each service's statistics for the last hour.
-	Edges    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
-	Keys     Keyring
-	Door     *joinserver.Door    // JoinServer admits new machines. It is nil if this server has no CA.
-	Metrics  http.Handler        // The handler of GET /metrics.
-	Refused  func(reason string) // OnLimitReached is called with one of LimitReasons when a request hits a limit.
-	Logger   *slog.Logger
+	Address        string
+	Peers          Peers
+	StatusInput    func(now time.Time) status.Input // StatusInput collects the input for package status.
+	Losses         func() status.Losses
+	Near           zoneaware.Scope // The default scope of zone-aware routing.
+	Aperture       int             // How many of a large service's endpoints each client receives. Zero means all.
+	Probe          func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
+	Events         func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
+	History        func(history.Query) []client.StateChange    // History returns state changes, newest first.
+	TimeSeries     *timeseries.Figures                         // Each service's statistics for the last hour.
+	CertReports    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
+	Keys           Keyring
+	JoinServer     *joinserver.Door    // JoinServer admits new machines. It is nil if this server has no CA.
+	Metrics        http.Handler        // The handler of GET /metrics.
+	OnLimitReached func(reason string) // OnLimitReached is called with one of LimitReasons when a request hits a limit.
+	Logger         *slog.Logger
 }
 
 // New returns the handler for the whole HTTP port. The handler is safe for concurrent use, and New starts no
 // goroutines.
-func New(opts Options) http.Handler { return harden(newRouter(opts)) }
+func New(opts Options) http.Handler { return withDefaultHeaders(newRouter(opts)) }
 
-type api struct {
+type apiHandler struct {
 	Options
-	comparing *semaphore.Weighted // Allows one diffDeclared request at a time.
-	again     *slog.Logger        // For messages that an application can trigger every second.
+	diffSlot     *semaphore.Weighted // Allows one diffDeclared request at a time.
+	throttledLog *slog.Logger        // For messages that an application can trigger every second.
 }
 
 // serviceVar matches the whole rest of the path, so that an empty service name, or one with a slash, gets a helpful
@@ -155,13 +155,15 @@ const hostPath = "/edsservice/{service:[^/]*}/hosts/{host:.*}"
 const splitPath = "/edsservice/{service:[^/]*}/split"
 
 func newRouter(opts Options) *mux.Router {
-	a := &api{Options: opts, comparing: semaphore.NewWeighted(1), again: logthrottle.Logger(opts.Logger)}
+	a := &apiHandler{Options: opts, diffSlot: semaphore.NewWeighted(1), throttledLog: logthrottle.Logger(opts.Logger)}
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true)
-	r.NotFoundHandler = a.edge(notFound)
-	r.MethodNotAllowedHandler = a.edge(methodNotAllowed(r))
+	r.NotFoundHandler = a.handleErrors(notFound)
+	r.MethodNotAllowedHandler = a.handleErrors(methodNotAllowed(r))
 
-	get := func(path string, h handler) { r.Handle(path, a.edge(h)).Methods(http.MethodGet, http.MethodHead) }
-	on := func(method, path string, h handler) { r.Handle(path, a.edge(h)).Methods(method) }
+	get := func(path string, h handler) {
+		r.Handle(path, a.handleErrors(h)).Methods(http.MethodGet, http.MethodHead)
+	}
+	on := func(method, path string, h handler) { r.Handle(path, a.handleErrors(h)).Methods(method) }
 
 	// The router tries routes in order, so the most frequent requests come first.
 	on(http.MethodPut, "/register/{service:[^/]*}/{address}", a.register)
@@ -172,8 +174,8 @@ func newRouter(opts Options) *mux.Router {
 	get("/overview", a.getOverview)
 	get("/verdict", a.getVerdict)
 	get("/why/{service:[^/]*}/{host:.*}", a.getWhy)
-	get("/servers/{server}/{path:.*}", a.askServer)
-	on(http.MethodDelete, "/servers/{server}/{path:.*}", a.askServer)
+	get("/servers/{server}/{path:.*}", a.proxyToPeer)
+	on(http.MethodDelete, "/servers/{server}/{path:.*}", a.proxyToPeer)
 	get("/edsservice", a.listServices)
 	get(hostPath, a.getHost)
 	on(http.MethodPatch, hostPath, a.patchHost)
@@ -182,10 +184,10 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPatch, splitPath, a.steerRamp)
 	on(http.MethodDelete, splitPath, a.deleteSplit)
 	get("/edsservice/"+serviceVar, a.getService)
-	on(http.MethodPost, "/edsservice/"+serviceVar, a.createOverride)
-	on(http.MethodPut, "/edsservice/"+serviceVar, a.replaceOverride)
+	on(http.MethodPost, "/edsservice/"+serviceVar, a.createList)
+	on(http.MethodPut, "/edsservice/"+serviceVar, a.replaceList)
 	on(http.MethodPatch, "/edsservice/"+serviceVar, a.patchService)
-	on(http.MethodDelete, "/edsservice/"+serviceVar, a.deleteOverride)
+	on(http.MethodDelete, "/edsservice/"+serviceVar, a.deleteList)
 	on(http.MethodPatch, "/hosts", a.patchSelected)
 	get("/routes", a.listRoutes)
 	on(http.MethodPut, "/routes/{host:.*}", a.setRoute)
@@ -196,15 +198,15 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodDelete, "/overrides/{id}", a.revokeOverride)
 	get("/declared", a.listDeclared)
 	get("/declared/{owner:.*}", a.getDeclared)
-	on(http.MethodPut, "/declared/{owner:.*}", a.declare)
+	on(http.MethodPut, "/declared/{owner:.*}", a.putDeclared)
 	// Viewers may use this POST, because it changes nothing.
-	on(http.MethodPost, middleware.ComparePath+"{owner:.*}", a.diff)
+	on(http.MethodPost, middleware.ComparePath+"{owner:.*}", a.diffDeclared)
 	get("/audit", a.listAudit)
 	get("/history", a.listHistory)
 	get("/timeline", a.getTimeline)
 	on(http.MethodGet, "/events", a.streamEvents)
 	get("/guards", a.listGuards)
-	on(http.MethodDelete, "/guards/"+serviceVar, a.confirmGuard)
+	on(http.MethodDelete, "/guards/"+serviceVar, a.releaseGuard)
 	get("/members", a.listMembers)
 	get("/clients", a.listClients)
 	on(http.MethodPut, middleware.CertificatesPath, a.reportCertificates)
@@ -213,15 +215,15 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPut, "/keys/{fingerprint:[0-9a-f]+}", a.useKey)
 	on(http.MethodDelete, "/keys/{fingerprint:[0-9a-f]+}", a.removeKey)
 
-	on(http.MethodPost, joinclient.JoinPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Join(w, r) }))
-	on(http.MethodPost, joinclient.RenewPath, a.door(func(w http.ResponseWriter, r *http.Request) error { return a.Door.Renew(w, r) }))
-	on(http.MethodPost, "/invitations", a.door(a.invite))
-	get("/machines", a.door(a.listMachines))
-	on(http.MethodDelete, "/machines/{machine}", a.door(a.revokeMachine))
+	on(http.MethodPost, joinclient.JoinPath, a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Join(w, r) }))
+	on(http.MethodPost, joinclient.RenewPath, a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Renew(w, r) }))
+	on(http.MethodPost, "/invitations", a.requireJoinServer(a.invite))
+	get("/machines", a.requireJoinServer(a.listMachines))
+	on(http.MethodDelete, "/machines/{machine}", a.requireJoinServer(a.revokeMachine))
 
 	r.HandleFunc("/v3/discovery:endpoints", opts.Discovery.ServeRESTv3).Methods(http.MethodPost)
 	r.HandleFunc("/v2/discovery:endpoints", opts.Discovery.ServeRESTv2).Methods(http.MethodPost)
-	get("/v1/registration/"+serviceVar, a.registration)
+	get("/v1/registration/"+serviceVar, a.serveV1Registration)
 
 	if opts.Consul != nil {
 		// Match the same prefixes as the middleware, or a blocking query could bypass its limits.
@@ -244,7 +246,7 @@ func newRouter(opts Options) *mux.Router {
 }
 
 // withDefaultHeaders disables caching and content sniffing on every response. Handlers may override the headers.
-func harden(next http.Handler) http.Handler {
+func withDefaultHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("X-Content-Type-Options", "nosniff")

@@ -15,13 +15,13 @@ import (
 
 // Limits on one page of the audit log. An entry can contain a long endpoint list, so the size in bytes is limited too.
 const (
-	defaultAudit = 100
-	maxAudit     = 1000
-	auditChunk   = 10      // Entries read from the store at a time.
-	auditBytes   = 4 << 20 // A page ends after the entry that exceeds this size.
+	defaultAuditLimit = 100
+	maxAuditLimit     = 1000
+	auditBatchSize    = 10      // Entries read from the store at a time.
+	maxAuditPageBytes = 4 << 20 // A page ends after the entry that exceeds this size.
 )
 
-func viewEntry(e override.Entry) client.Entry {
+func viewAuditEntry(e override.Entry) client.Entry {
 	v := client.Entry{ID: e.ID, At: e.At, Action: string(e.Action), Key: e.Key, Override: viewOverride(e.Override)}
 	if e.Before != nil {
 		v.Before = new(viewOverride(*e.Before))
@@ -29,7 +29,7 @@ func viewEntry(e override.Entry) client.Entry {
 	return v
 }
 
-func (a *api) listAudit(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listAudit(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "since", "limit", "before")
 	if err != nil {
 		return err
@@ -38,10 +38,10 @@ func (a *api) listAudit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	limit, before := defaultAudit, query.Get("before")
+	limit, before := defaultAuditLimit, query.Get("before")
 	if query.Has("limit") {
-		if limit, err = strconv.Atoi(query.Get("limit")); err != nil || limit < 1 || limit > maxAudit {
-			return problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxAudit)
+		if limit, err = strconv.Atoi(query.Get("limit")); err != nil || limit < 1 || limit > maxAuditLimit {
+			return problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxAuditLimit)
 		}
 	}
 	if _, err := replica.ParseID(before); before != "" && err != nil {
@@ -51,32 +51,32 @@ func (a *api) listAudit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	answered := map[string]any{"audit": page}
+	response := map[string]any{"audit": page}
 	if next != "" {
-		answered["next"] = next
+		response["next"] = next
 	}
-	return answer(w, http.StatusOK, answered)
+	return writeJSON(w, http.StatusOK, response)
 }
 
 // readAudit returns one page of the audit log, and the cursor for the next page. The cursor is "" on the last page.
-func (a *api) readAudit(since time.Time, limit int, before string) (page []jsontext.Value, next string, err error) {
+func (a *apiHandler) readAudit(since time.Time, limit int, before string) (page []jsontext.Value, next string, err error) {
 	page, size := []jsontext.Value{}, 0
 	for {
-		entries, err := a.Overrides.Audit(since, auditChunk, before)
+		entries, err := a.Overrides.Audit(since, auditBatchSize, before)
 		if err != nil {
 			return nil, "", err
 		}
 		for _, e := range entries {
-			if len(page) == limit || size > auditBytes {
+			if len(page) == limit || size > maxAuditPageBytes {
 				return page, before, nil
 			}
-			b, err := json.Marshal(viewEntry(e), json.Deterministic(true))
+			b, err := json.Marshal(viewAuditEntry(e), json.Deterministic(true))
 			if err != nil {
 				return nil, "", err
 			}
 			page, size, before = append(page, b), size+len(b), e.ID
 		}
-		if len(entries) < auditChunk {
+		if len(entries) < auditBatchSize {
 			return page, "", nil
 		}
 	}

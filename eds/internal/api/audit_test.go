@@ -128,10 +128,10 @@ func (r *rig) auditPages(query string) (pages []auditPage) {
 
 func TestPageOfTheAuditIsFullAndNamesTheNextOnlyIfThereIsOne(t *testing.T) {
 	r := newRig(t)
-	for i := range 2 * auditChunk {
+	for i := range 2 * auditBatchSize {
 		r.ask(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))
 	}
-	for _, limit := range []int{1, auditChunk - 1, auditChunk, auditChunk + 1, 2*auditChunk - 1, 2 * auditChunk, 2*auditChunk + 1, maxAudit} {
+	for _, limit := range []int{1, auditBatchSize - 1, auditBatchSize, auditBatchSize + 1, 2*auditBatchSize - 1, 2 * auditBatchSize, 2*auditBatchSize + 1, maxAuditLimit} {
 		for _, since := range []string{"", "&since=1h"} {
 			pages := r.auditPages(fmt.Sprintf("?limit=%d%s", limit, since))
 			var sizes []int
@@ -142,7 +142,7 @@ func TestPageOfTheAuditIsFullAndNamesTheNextOnlyIfThereIsOne(t *testing.T) {
 					all[e.ID] = true
 				}
 			}
-			if len(all) != 2*auditChunk || slices.Min(sizes) < 1 || slices.ContainsFunc(sizes[:len(sizes)-1], func(n int) bool { return n != limit }) {
+			if len(all) != 2*auditBatchSize || slices.Min(sizes) < 1 || slices.ContainsFunc(sizes[:len(sizes)-1], func(n int) bool { return n != limit }) {
 				t.Errorf("pages of %d%s hold %v, %d in all", limit, since, sizes, len(all))
 			}
 		}

@@ -49,7 +49,7 @@ func viewClient(c ledger.Envoy) client.Follower {
 
 // listClients handles GET /clients. It merges the streams of each Envoy into one entry, and includes clients of the
 // Consul API.
-func (a *api) listClients(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "node", "service")
 	if err != nil {
 		return err
@@ -60,11 +60,11 @@ func (a *api) listClients(w http.ResponseWriter, r *http.Request) error {
 	}
 	views := make([]client.Follower, 0)
 	for _, e := range ledger.Envoys(clients) {
-		asks := func(s ledger.Progress) bool { return s.Name == query.Get("service") }
-		if query.Has("node") && sanitize.Name(e.Node) != query.Get("node") || query.Has("service") && !slices.ContainsFunc(e.Services, asks) {
+		isRequested := func(s ledger.Progress) bool { return s.Name == query.Get("service") }
+		if query.Has("node") && sanitize.Name(e.Node) != query.Get("node") || query.Has("service") && !slices.ContainsFunc(e.Services, isRequested) {
 			continue
 		}
 		views = append(views, viewClient(e))
 	}
-	return answer(w, http.StatusOK, map[string]any{"clients": views})
+	return writeJSON(w, http.StatusOK, map[string]any{"clients": views})
 }

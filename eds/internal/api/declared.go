@@ -22,15 +22,15 @@ import (
 
 // listDeclared handles GET /declared. It returns the active overrides of all operators in the format of a declared
 // state.
-func (a *api) listDeclared(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listDeclared(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
 	list, _ := a.Overrides.InForce()
-	return answer(w, http.StatusOK, viewState(list))
+	return writeJSON(w, http.StatusOK, viewState(list))
 }
 
-func (a *api) getDeclared(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getDeclared(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
@@ -40,8 +40,8 @@ func (a *api) getDeclared(w http.ResponseWriter, r *http.Request) error {
 	}
 	list, _ := a.Overrides.InForce()
 	state := declared.Of(owner, list)
-	setTag(w, declared.Tag(state))
-	return answer(w, http.StatusOK, viewState(state))
+	setETag(w, declared.Tag(state))
+	return writeJSON(w, http.StatusOK, viewState(state))
 }
 
 func ownerName(r *http.Request) (string, error) {
@@ -55,9 +55,9 @@ func ownerName(r *http.Request) (string, error) {
 // declaredPreview is the response to a dry run of a declared state. Clients decode it as a client.Preview, which has
 // the fields of every kind of dry run.
 type declaredPreview struct {
-	DryRun  bool        `json:"dry_run"`
-	Plan    client.Plan `json:"plan"`
-	Changes []*preview  `json:"changes"` // One entry per changed service, sorted by name.
+	DryRun  bool              `json:"dry_run"`
+	Plan    client.Plan       `json:"plan"`
+	Changes []*servicePreview `json:"changes"` // One entry per changed service, sorted by name.
 }
 
 func viewSteps(steps []declared.Step) []client.PlanStep {
@@ -79,45 +79,45 @@ func viewSteps(steps []declared.Step) []client.PlanStep {
 // with it.
 type declaration struct {
 	declared.Input
-	terms terms
-	over  int
+	opts    writeOptions
+	expired int
 }
 
 // putDeclared replaces the caller's overrides with those in the request body, in one transaction.
-func (a *api) declare(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) putDeclared(w http.ResponseWriter, r *http.Request) error {
 	d, err := a.readDeclaration(w, r)
 	if err != nil {
 		return err
 	}
-	return a.applyLatest(w, r, d)
+	return a.applyWithRetry(w, r, d)
 }
 
 // diffDeclared returns what putDeclared would change for the owner. It changes nothing, so viewers may call it.
-func (a *api) diff(w http.ResponseWriter, r *http.Request) (err error) {
+func (a *apiHandler) diffDeclared(w http.ResponseWriter, r *http.Request) (err error) {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	d := declaration{terms: terms{dryRun: true}}
+	d := declaration{opts: writeOptions{dryRun: true}}
 	if d.Owner, err = ownerName(r); err != nil {
 		return err
 	}
-	if err := a.readWanted(w, r, &d); err != nil {
+	if err := a.readDesiredState(w, r, &d); err != nil {
 		return err
 	}
 	// A comparison blocks writes to the override store. Running one at a time means that an operator waits for at most
 	// one viewer.
-	if err := a.comparing.Acquire(r.Context(), 1); err != nil {
+	if err := a.diffSlot.Acquire(r.Context(), 1); err != nil {
 		return fmt.Errorf("wait for other comparisons: %w", err)
 	}
-	defer a.comparing.Release(1)
-	return a.applyLatest(w, r, d)
+	defer a.diffSlot.Release(1)
+	return a.applyWithRetry(w, r, d)
 }
 
 // applyWithRetry calls applyDeclared up to three times, because other requests may change the overrides between
 // planning and the transaction.
-func (a *api) applyLatest(w http.ResponseWriter, r *http.Request, d declaration) (err error) {
+func (a *apiHandler) applyWithRetry(w http.ResponseWriter, r *http.Request, d declaration) (err error) {
 	for range 3 {
-		if err = a.apply(w, r, d); !errors.Is(err, errOvertaken) {
+		if err = a.applyDeclared(w, r, d); !errors.Is(err, errConcurrentChange) {
 			return err
 		}
 	}
@@ -126,32 +126,32 @@ func (a *api) applyLatest(w http.ResponseWriter, r *http.Request, d declaration)
 
 // errConcurrentChange means that the overrides changed after planning, so the plan no longer leads to the declared
 // state.
-var errOvertaken = fmt.Errorf("overrides are changed by other requests at the same time: %w", override.ErrStale)
+var errConcurrentChange = fmt.Errorf("overrides are changed by other requests at the same time: %w", override.ErrStale)
 
-func (a *api) readDeclaration(w http.ResponseWriter, r *http.Request) (d declaration, err error) {
+func (a *apiHandler) readDeclaration(w http.ResponseWriter, r *http.Request) (d declaration, err error) {
 	if d.Owner, err = ownerName(r); err != nil {
 		return d, err
 	}
-	if d.terms, err = readTerms(r, time.Time{}, "force", "import"); err != nil {
+	if d.opts, err = readWriteOptions(r, time.Time{}, "force", "import"); err != nil {
 		return d, err
 	}
-	if d.terms.actor != d.Owner {
-		return d, problemf(http.StatusForbidden, "you are %q, and only %q can change what it has declared", d.terms.actor, d.Owner)
+	if d.opts.actor != d.Owner {
+		return d, problemf(http.StatusForbidden, "you are %q, and only %q can change what it has declared", d.opts.actor, d.Owner)
 	}
 	if d.Mode, err = readMode(r.URL.Query()); err != nil {
 		return d, err
 	}
-	err = a.readWanted(w, r, &d)
+	err = a.readDesiredState(w, r, &d)
 	return d, err
 }
 
-func (a *api) readWanted(w http.ResponseWriter, r *http.Request, d *declaration) error {
+func (a *apiHandler) readDesiredState(w http.ResponseWriter, r *http.Request, d *declaration) error {
 	body, err := readBody(w, r, "application/json")
 	if err != nil {
 		return err
 	}
 	d.Newest = a.Overrides.Newest
-	d.Wanted, d.over, err = readState(body, time.Now(), a.Overrides.Most())
+	d.Wanted, d.expired, err = readState(body, time.Now(), a.Overrides.Most())
 	return err
 }
 
@@ -176,15 +176,15 @@ func readMode(query url.Values) (declared.Mode, error) {
 
 // applyDeclared plans the changes, commits them and writes the response. It returns errConcurrentChange if the caller
 // should retry.
-func (a *api) apply(w http.ResponseWriter, r *http.Request, d declaration) error {
+func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d declaration) error {
 	d.InForce, _ = a.Overrides.InForce()
 	tag := declared.Tag(declared.Of(d.Owner, d.InForce))
-	if !d.terms.match.allows(cmp.Or(tag, automatic), true) {
+	if !d.opts.match.allows(cmp.Or(tag, noOverrideETag), true) {
 		return fmt.Errorf("the declared state of %s: %w", d.Owner, override.ErrStale)
 	}
 	plan := declared.New(d.Input)
-	if len(plan.Conflicts) > 0 && !d.terms.dryRun {
-		return conflicting(plan.Conflicts)
+	if len(plan.Conflicts) > 0 && !d.opts.dryRun {
+		return conflictError(plan.Conflicts)
 	}
 	before := a.Registry.Snapshot()
 	v := client.Plan{
@@ -193,54 +193,54 @@ func (a *api) apply(w http.ResponseWriter, r *http.Request, d declaration) error
 		Conflicts: viewSteps(plan.Conflicts),
 		Same:      plan.Same,
 		Owned:     plan.Owned,
-		Expired:   d.over,
-		Warnings:  slices.Concat(left(plan.Left), unknown(before, d.Wanted)),
+		Expired:   d.expired,
+		Warnings:  slices.Concat(skippedImportWarnings(plan.Left), unknownNameWarnings(before, d.Wanted)),
 	}
-	setTag(w, tag) // This ETag remains if the request is a dry run.
-	made, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(inForce []override.Override) error { return a.judgeDeclared(r, d, v, inForce) })
+	setETag(w, tag) // This ETag remains if the request is a dry run.
+	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error { return a.checkDeclared(r, d, v, active) })
 	if errors.Is(err, override.ErrStale) {
-		return errOvertaken
+		return errConcurrentChange
 	}
 	if err != nil {
 		return err
 	}
 	if revision > 0 {
-		a.Logger.Info("declared state applied", "actor", d.Owner, "changes", len(made), "unchanged", plan.Same)
+		a.Logger.Info("declared state applied", "actor", d.Owner, "changes", len(written), "unchanged", plan.Same)
 		a.awaitVisible(r, revision)
 	}
-	acked := a.waitAcked(w, r, d.terms, storedBy(d, plan, made, before)...)
+	acked := a.waitAcked(w, r, d.opts, declaredWrites(d, plan, written, before)...)
 	list, _ := a.Overrides.InForce()
-	setTag(w, declared.Tag(declared.Of(d.Owner, list)))
-	return answer(w, http.StatusOK, waited[client.Applied]{client.Applied{Plan: v}, acked})
+	setETag(w, declared.Tag(declared.Of(d.Owner, list)))
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: v}, acked})
 }
 
 // checkDeclared is the equivalent of checkWrite for a declared state. It also verifies that the overrides that are
 // about to become active match the declaration.
-func (a *api) judgeDeclared(r *http.Request, d declaration, v client.Plan, inForce []override.Override) error {
-	d.InForce = inForce
+func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan, active []override.Override) error {
+	d.InForce = active
 	if again := declared.New(d.Input); len(again.Steps) > 0 {
-		return errOvertaken
+		return errConcurrentChange
 	}
-	if len(v.Steps) == 0 && !d.terms.dryRun {
+	if len(v.Steps) == 0 && !d.opts.dryRun {
 		return nil
 	}
-	before, after, err := a.decide(r, inForce)
+	before, after, err := a.previewSnapshots(r, active)
 	if err != nil {
 		return err
 	}
-	changes, err := a.changes(d.terms, before, after)
-	if err != nil || !d.terms.dryRun {
+	changes, err := a.previewChanges(d.opts, before, after)
+	if err != nil || !d.opts.dryRun {
 		return err
 	}
-	return &dryRun{&declaredPreview{DryRun: true, Plan: v, Changes: changes}}
+	return &dryRunResult{&declaredPreview{DryRun: true, Plan: v, Changes: changes}}
 }
 
 // declaredWrites returns the writes that clients must acknowledge, one for each service, route and selector. It
 // includes unchanged overrides, so that a request that is repeated after a timeout still waits for the original change.
-func storedBy(d declaration, plan declared.Plan, made []override.Override, before *registry.Snapshot) (all []stored) {
-	changed := make(map[override.Key]override.Override, len(made))
+func declaredWrites(d declaration, plan declared.Plan, written []override.Override, before *registry.Snapshot) (all []committedWrite) {
+	changed := make(map[override.Key]override.Override, len(written))
 	for i, s := range plan.Steps {
-		changed[s.Key()] = made[i]
+		changed[s.Key()] = written[i]
 	}
 	for _, o := range d.Wanted {
 		if _, ok := changed[o.Key]; !ok {
@@ -250,36 +250,36 @@ func storedBy(d declaration, plan declared.Plan, made []override.Override, befor
 	for _, k := range slices.SortedFunc(maps.Keys(changed), override.Key.Compare) {
 		if n := len(all); n == 0 || k.Service == "" || all[n-1].keys[0].Service != k.Service {
 			was, _ := before.Find(k.Service)
-			all = append(all, stored{before: was})
+			all = append(all, committedWrite{before: was})
 		}
 		last := &all[len(all)-1]
-		last.keys, last.made = append(last.keys, k), append(last.made, changed[k])
+		last.keys, last.written = append(last.keys, k), append(last.written, changed[k])
 	}
 	return all
 }
 
 // skippedImportWarnings returns warnings about the overrides that an import leaves alone because they differ from the
 // file.
-func left(steps []declared.Step) (warnings []string) {
+func skippedImportWarnings(steps []declared.Step) (warnings []string) {
 	for _, s := range steps {
 		warnings = append(warnings, fmt.Sprintf("the %s is not as in the file, and stays as it is", s.Key().Name()))
 	}
-	return firstOf(warnings)
+	return truncateList(warnings)
 }
 
 // truncateList returns the first maxListedMessages items of list, followed by a count of the rest.
-func firstOf(list []string) []string {
-	if more := len(list) - few; more > 0 {
-		list = append(list[:few], fmt.Sprintf("and %d more", more))
+func truncateList(list []string) []string {
+	if more := len(list) - maxListedMessages; more > 0 {
+		list = append(list[:maxListedMessages], fmt.Sprintf("and %d more", more))
 	}
 	return list
 }
 
 // maxListedMessages is the number of conflicts or warnings that a response lists individually.
-const few = 10
+const maxListedMessages = 10
 
 // conflictError returns a 409 problem that lists the declared overrides that other operators have changed or revoked.
-func conflicting(conflicts []declared.Step) error {
+func conflictError(conflicts []declared.Step) error {
 	var list []string
 	for _, s := range conflicts {
 		how := "changed"
@@ -288,5 +288,5 @@ func conflicting(conflicts []declared.Step) error {
 		}
 		list = append(list, fmt.Sprintf("the %s was %s by %s", s.Key().Name(), how, s.Before.Actor))
 	}
-	return problemf(http.StatusConflict, "other actors have set otherwise what is declared: %s; with force=true the declared state wins", strings.Join(firstOf(list), ", "))
+	return problemf(http.StatusConflict, "other actors have set otherwise what is declared: %s; with force=true the declared state wins", strings.Join(truncateList(list), ", "))
 }

@@ -13,33 +13,33 @@ import (
 
 // unknownName is a name in a declared state that matches nothing in the fleet. Either it is misspelled, or the override
 // will take effect when the service or endpoint appears.
-type missing struct {
-	said, name string
-	known      func() []string // candidates returns the known names from which to suggest a correction.
+type unknownName struct {
+	warning, name string
+	candidates    func() []string // candidates returns the known names from which to suggest a correction.
 }
 
 // unknownNameWarnings returns warnings about names in a declared state that this server does not know. Services and
 // selectors come first, because there may be many addresses.
-func unknown(snap *registry.Snapshot, wanted []override.Override) (warnings []string) {
+func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (warnings []string) {
 	if !snap.Settled { // The server has not discovered the whole fleet yet.
 		return nil
 	}
-	all := slices.Concat(missingServices(snap, wanted), missingSelected(snap, wanted), missingAddresses(snap, wanted))
+	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownAddresses(snap, wanted))
 	// Finding a suggestion is slow, so do it only for the listed names.
-	for _, m := range all[:min(few, len(all))] {
-		if near := spelling.Nearest(m.name, m.known()); near != "" {
-			m.said += fmt.Sprintf("; did you mean %q?", near)
+	for _, m := range all[:min(maxListedMessages, len(all))] {
+		if near := spelling.Nearest(m.name, m.candidates()); near != "" {
+			m.warning += fmt.Sprintf("; did you mean %q?", near)
 		}
-		warnings = append(warnings, m.said)
+		warnings = append(warnings, m.warning)
 	}
-	if more := len(all) - few; more > 0 {
+	if more := len(all) - maxListedMessages; more > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d more names are unknown", more))
 	}
 	return warnings
 }
 
 // unknownServices finds services that have no members, unless the declared state gives them an endpoint list.
-func missingServices(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
+func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	known := make(map[string]bool, len(snap.Services))
 	for _, s := range snap.Services {
 		if len(s.Endpoints) > 0 || s.Last != nil {
@@ -60,14 +60,14 @@ func missingServices(snap *registry.Snapshot, wanted []override.Override) (all [
 	names := func() []string { return slices.Sorted(maps.Keys(known)) }
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		if !known[name] {
-			all = append(all, missing{fmt.Sprintf("service %q has no members: what is declared for it waits for them", name), name, names})
+			all = append(all, unknownName{fmt.Sprintf("service %q has no members: what is declared for it waits for them", name), name, names})
 		}
 	}
 	return all
 }
 
 // unmatchedSelectors finds selectors that match no endpoint.
-func missingSelected(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
+func unmatchedSelectors(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	selections := 0
 	for _, o := range wanted {
 		if o.Kind() != override.OfSelection {
@@ -81,11 +81,11 @@ func missingSelected(snap *registry.Snapshot, wanted []override.Override) (all [
 		if _, of := countSelected(snap, selection); of > 0 {
 			continue
 		}
-		m := missing{fmt.Sprintf("no endpoint has %s: the override waits for one", selection), "", func() []string { return nil }}
+		m := unknownName{fmt.Sprintf("no endpoint has %s: the override waits for one", selection), "", func() []string { return nil }}
 		for _, name := range slices.Sorted(maps.Keys(selection)) {
-			known := valuesIn(snap.Services, func(e *registry.Endpoint) string { return override.ValueOf(name, &e.Endpoint) })
+			known := distinctValues(snap.Services, func(e *registry.Endpoint) string { return override.ValueOf(name, &e.Endpoint) })
 			if !slices.Contains(known, selection[name]) {
-				m.name, m.known = selection[name], func() []string { return known }
+				m.name, m.candidates = selection[name], func() []string { return known }
 				break
 			}
 		}
@@ -96,7 +96,7 @@ func missingSelected(snap *registry.Snapshot, wanted []override.Override) (all [
 
 // unknownAddresses finds addresses that are neither endpoints of their service nor in one of the declared endpoint
 // lists. Unknown services are skipped.
-func missingAddresses(snap *registry.Snapshot, wanted []override.Override) (all []missing) {
+func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	listed := make(map[override.Key]bool)
 	for _, o := range wanted {
 		for _, e := range o.Endpoints {
@@ -109,8 +109,8 @@ func missingAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 			continue
 		}
 		if s, known := snap.Find(o.Service); known && len(s.Endpoints) > 0 && len(s.At(addr)) == 0 {
-			all = append(all, missing{fmt.Sprintf("service %q has no endpoint %s: its override waits for it", o.Service, addr), addr.String(), func() []string {
-				return valuesIn([]registry.Service{s}, func(e *registry.Endpoint) string { return e.Addr.String() })
+			all = append(all, unknownName{fmt.Sprintf("service %q has no endpoint %s: its override waits for it", o.Service, addr), addr.String(), func() []string {
+				return distinctValues([]registry.Service{s}, func(e *registry.Endpoint) string { return e.Addr.String() })
 			}})
 		}
 	}
@@ -119,7 +119,7 @@ func missingAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 
 // distinctValues applies a function to every endpoint of the services, and returns the distinct non-empty results,
 // sorted.
-func valuesIn(services []registry.Service, of func(*registry.Endpoint) string) []string {
+func distinctValues(services []registry.Service, of func(*registry.Endpoint) string) []string {
 	values := make(map[string]bool)
 	for _, s := range services {
 		for _, e := range s.Endpoints {

@@ -28,8 +28,8 @@ func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
 		// A state that was applied has no steps any more, and its names are as unknown as before.
 		for _, when := range []string{"at first", "again"} {
 			got := planOf(t, r.as("ci", 200, "PUT", "/declared/ci?dry_run=true", body)).Warnings
-			if len(want) > 1 && len(got) == few+1 {
-				got = []string{got[0], got[few]}
+			if len(want) > 1 && len(got) == maxListedMessages+1 {
+				got = []string{got[0], got[maxListedMessages]}
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("%s %s warns of\n%s", when, body, strings.Join(got, "\n"))

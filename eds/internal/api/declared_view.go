@@ -21,14 +21,14 @@ type stateView struct {
 }
 
 // declaredMeta holds an override's reason and expiry time.
-type declaredTerms struct {
+type declaredMeta struct {
 	Reason string    `json:"reason,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
 }
 
 type declaredService struct {
 	override.SettingsJSON
-	declaredTerms
+	declaredMeta
 
 	Split *declaredSplit          `json:"split,omitempty"`
 	Pin   *declaredList           `json:"pin,omitempty"`
@@ -41,17 +41,17 @@ type declaredHost struct {
 	State    client.State    `json:"state,omitempty"`
 	Weight   uint32          `json:"load_balancing_weight,omitzero"`
 	Tags     map[string]any  `json:"tags,omitempty"`
-	declaredTerms
+	declaredMeta
 }
 
 type declaredSplit struct {
 	client.Split
-	declaredTerms
+	declaredMeta
 }
 
 type declaredList struct {
 	Hosts []any `json:"hosts"` // Each element is an ip:port or a listedHost.
-	declaredTerms
+	declaredMeta
 }
 
 // listedHost is like hostEntry, but omits default values.
@@ -62,8 +62,8 @@ type listedHost struct {
 	Probe     bool           `json:"probe,omitzero"`
 }
 
-func viewList(list []override.Endpoint, terms declaredTerms) *declaredList {
-	v := &declaredList{Hosts: make([]any, len(list)), declaredTerms: terms}
+func viewList(list []override.Endpoint, terms declaredMeta) *declaredList {
+	v := &declaredList{Hosts: make([]any, len(list)), declaredMeta: terms}
 	for i, h := range list {
 		tags := make(map[string]any)
 		for name, value := range h.Tags {
@@ -90,7 +90,7 @@ func viewList(list []override.Endpoint, terms declaredTerms) *declaredList {
 
 type declaredRoute struct {
 	Services map[string]uint32 `json:"services"`
-	declaredTerms
+	declaredMeta
 }
 
 // viewState converts overrides to a declared state. It omits overrides for process IDs, because a file outlives the
@@ -99,8 +99,8 @@ func viewState(list []override.Override) stateView {
 	s := stateView{Services: make(map[string]*declaredService), Routes: make(map[string]any)}
 	for _, o := range list {
 		v := viewOverride(o)
-		terms := declaredTerms{o.Reason, v.Until}
-		host := declaredHost{Selector: v.Selector, State: v.State, Weight: v.Weight, Tags: v.Tags, declaredTerms: terms}
+		terms := declaredMeta{o.Reason, v.Until}
+		host := declaredHost{Selector: v.Selector, State: v.State, Weight: v.Weight, Tags: v.Tags, declaredMeta: terms}
 		_, notProcess := uuid.Parse(o.Endpoint)
 		switch {
 		case o.Kind() == override.OfRoute:
@@ -118,10 +118,10 @@ func viewState(list []override.Override) stateView {
 }
 
 func (s *declaredService) add(o override.Override, v client.Override, host declaredHost) {
-	terms := host.declaredTerms
+	terms := host.declaredMeta
 	switch {
 	case o.Kind() == override.OfSettings:
-		s.SettingsJSON, s.declaredTerms = o.JSON(), terms
+		s.SettingsJSON, s.declaredMeta = o.JSON(), terms
 	case o.Kind() == override.OfSplit:
 		s.Split = &declaredSplit{*o.Split.JSON(), terms}
 	case o.Mode == override.Pin:
@@ -138,8 +138,8 @@ func (s *declaredService) add(o override.Override, v client.Override, host decla
 
 // viewTargets returns a route's JSON value. It is only the service name if the route has one target with weight 1 and
 // no reason or expiry.
-func viewTargets(services map[string]uint32, terms declaredTerms) any {
-	if len(services) == 1 && terms == (declaredTerms{}) {
+func viewTargets(services map[string]uint32, terms declaredMeta) any {
+	if len(services) == 1 && terms == (declaredMeta{}) {
 		for name, weight := range services {
 			if weight == 1 {
 				return name

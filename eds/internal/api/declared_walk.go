@@ -16,27 +16,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-func pointer(at jsontext.Pointer, name string) jsontext.Pointer { return at.AppendToken(name) }
+func childPointer(at jsontext.Pointer, name string) jsontext.Pointer { return at.AppendToken(name) }
 
 // maxMistakes limits the number of mistakes collected, because one body can contain a hundred thousand.
 const maxMistakes = 1000
 
-func (r *stateReader) wrong(at jsontext.Pointer, err error) {
+func (r *stateReader) addMistake(at jsontext.Pointer, err error) {
 	if len(r.mistakes) < maxMistakes {
 		r.mistakes = append(r.mistakes, client.Mistake{Pointer: string(at), Detail: err.Error()})
 	}
 }
 
 // shouldStop reports whether the reader has hit a limit, in which case the state is rejected whatever follows.
-func (r *stateReader) enough() bool { return len(r.mistakes) == maxMistakes || len(r.wanted) > r.most }
+func (r *stateReader) shouldStop() bool {
+	return len(r.mistakes) == maxMistakes || len(r.overrides) > r.maxOverrides
+}
 
-func noNames(at jsontext.Pointer) error {
-	return fmt.Errorf("want names %s, and for each a colon and its fields", below(at))
+func notAMapError(at jsontext.Pointer) error {
+	return fmt.Errorf("want names %s, and for each a colon and its fields", describeLocation(at))
 }
 
 // describeLocation returns a phrase that says where something is missing. Giving the parent's name helps the user find
 // a wrongly indented line in a YAML file.
-func below(at jsontext.Pointer) string {
+func describeLocation(at jsontext.Pointer) string {
 	if name := at.LastToken(); strings.Trim(name, "0123456789") != "" {
 		return fmt.Sprintf("below %.100q", name)
 	}
@@ -44,18 +46,18 @@ func below(at jsontext.Pointer) string {
 }
 
 // members iterates in document order over a JSON object with arbitrary keys. It stops early once shouldStop is true.
-func (r *stateReader) each(at jsontext.Pointer, v jsontext.Value) iter.Seq2[string, jsontext.Value] {
+func (r *stateReader) members(at jsontext.Pointer, v jsontext.Value) iter.Seq2[string, jsontext.Value] {
 	return func(yield func(string, jsontext.Value) bool) {
 		if v == nil || isNull(v) {
 			return
 		}
 		d := jsontext.NewDecoder(bytes.NewReader(v))
 		if d.PeekKind() != '{' {
-			r.wrong(at, noNames(at))
+			r.addMistake(at, notAMapError(at))
 			return
 		}
 		_, _ = d.ReadToken()
-		for d.PeekKind() == '"' && !r.enough() {
+		for d.PeekKind() == '"' && !r.shouldStop() {
 			name, _ := d.ReadToken() // This cannot fail, because v has been decoded before.
 			field := name.String()
 			value, _ := d.ReadValue()
@@ -68,7 +70,7 @@ func (r *stateReader) each(at jsontext.Pointer, v jsontext.Value) iter.Seq2[stri
 
 // readObject decodes a JSON object whose keys must be in names, or may be anything if names is nil. A null or absent
 // value yields an empty map. Any other non-object is recorded as a mistake and yields nil.
-func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []string) map[string]jsontext.Value {
+func (r *stateReader) readObject(at jsontext.Pointer, v jsontext.Value, names []string) map[string]jsontext.Value {
 	if v == nil || isNull(v) {
 		return map[string]jsontext.Value{}
 	}
@@ -77,13 +79,13 @@ func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []stri
 		syn, _ := errors.AsType[*jsontext.SyntacticError](err)
 		switch {
 		case syn != nil && errors.Is(err, jsontext.ErrDuplicateName):
-			r.wrong(at+syn.JSONPointer, errors.New("it is given twice"))
+			r.addMistake(at+syn.JSONPointer, errors.New("it is given twice"))
 		case at == "":
-			r.wrong(at, explain(err))
+			r.addMistake(at, describeJSONError(err))
 		case names == nil:
-			r.wrong(at, noNames(at))
+			r.addMistake(at, notAMapError(at))
 		default:
-			r.wrong(at, fmt.Errorf("want fields %s: %s", below(at), strings.Join(names, ", ")))
+			r.addMistake(at, fmt.Errorf("want fields %s: %s", describeLocation(at), strings.Join(names, ", ")))
 		}
 		return nil
 	}
@@ -94,14 +96,14 @@ func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []stri
 		if slices.Contains(names, name) {
 			continue
 		}
-		if r.enough() {
+		if r.shouldStop() {
 			return nil
 		}
 		err := fmt.Errorf("%.100q is unknown: want one of %s", name, strings.Join(names, ", "))
-		if near := meant(name, names); near != "" {
+		if near := suggestField(name, names); near != "" {
 			err = fmt.Errorf("%.100q is unknown: did you mean %s?", name, near)
 		}
-		r.wrong(pointer(at, name), err)
+		r.addMistake(childPointer(at, name), err)
 		delete(fields, name)
 	}
 	return fields
@@ -109,8 +111,8 @@ func (r *stateReader) object(at jsontext.Pointer, v jsontext.Value, names []stri
 
 // suggestField returns the entry of names that the user probably meant: the equivalent of a CLI flag or request
 // parameter, or else the closest spelling.
-func meant(name string, names []string) string {
-	same := map[string]string{"expires_in": inUntil, "for": inUntil, "weight": "load_balancing_weight"}[name]
+func suggestField(name string, names []string) string {
+	same := map[string]string{"expires_in": fieldUntil, "for": fieldUntil, "weight": "load_balancing_weight"}[name]
 	if slices.Contains(names, same) {
 		return same
 	}
@@ -119,29 +121,29 @@ func meant(name string, names []string) string {
 
 // hasMistakeIn reports whether a mistake has been recorded within the value at this pointer. Callers use it to suppress
 // follow-on errors such as "nothing is set".
-func (r *stateReader) mistaken(at jsontext.Pointer) bool {
+func (r *stateReader) hasMistakeIn(at jsontext.Pointer) bool {
 	return slices.ContainsFunc(r.mistakes, func(m client.Mistake) bool { return at.Contains(jsontext.Pointer(m.Pointer)) })
 }
 
 // pointerForError returns a JSON pointer to the value that err is about. It relies on validation errors starting with a
 // field path, such as near, tags.version or hosts[2].port.
-func fieldOf(at jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
+func pointerForError(at jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
 	path, _, _ := strings.Cut(err.Error(), " ")
 	first, rest, inside := strings.Cut(strings.TrimSuffix(path, ":"), ".")
 	name, index, inList := strings.Cut(strings.TrimSuffix(first, "]"), "[")
 	if _, ok := fields[name]; !ok {
 		return at
 	}
-	if at = pointer(at, name); inList {
-		at = pointer(at, index)
+	if at = childPointer(at, name); inList {
+		at = childPointer(at, index)
 		name, rest, _ = strings.Cut(rest, ".") // A field of the list element, possibly followed by a nested field.
 		if inside {
-			at = pointer(at, name)
+			at = childPointer(at, name)
 		}
 		inside = rest != ""
 	}
 	if inside {
-		at = pointer(at, rest)
+		at = childPointer(at, rest)
 	}
 	return at
 }

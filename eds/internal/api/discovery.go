@@ -4,7 +4,7 @@ import "net/http"
 
 // serveV1Registration handles Envoy's v1 service discovery path. It unescapes and validates the service name, and
 // delegates to Discovery.
-func (a *api) registration(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) serveV1Registration(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	heartbeat   = 15 * time.Second // Heartbeats on idle streams reveal broken connections.
-	eventsWrite = 10 * time.Second // Time allowed for the client to receive one write.
+	heartbeatInterval  = 15 * time.Second // Heartbeats on idle streams reveal broken connections.
+	streamWriteTimeout = 10 * time.Second // Time allowed for the client to receive one write.
 )
 
 // streamEvents handles GET /events. It sends server-sent events until the client disconnects or falls behind, or the
 // server stops. The server's request timeouts do not apply.
-func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
@@ -32,11 +32,11 @@ func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the events.
-	out := stream.New(w, r, eventsWrite)
-	if !write(out, []byte(": rollcall\nretry: 1000\n\n")) {
+	out := stream.New(w, r, streamWriteTimeout)
+	if !tryWrite(out, []byte(": rollcall\nretry: 1000\n\n")) {
 		return nil
 	}
-	beat := time.NewTicker(heartbeat)
+	beat := time.NewTicker(heartbeatInterval)
 	defer beat.Stop()
 	for {
 		var b []byte
@@ -54,13 +54,13 @@ func (a *api) streamEvents(w http.ResponseWriter, r *http.Request) error {
 			}
 			b = encodeEvents(taken)
 		}
-		if !write(out, b) {
+		if !tryWrite(out, b) {
 			return nil
 		}
 	}
 }
 
-func write(w io.Writer, b []byte) bool {
+func tryWrite(w io.Writer, b []byte) bool {
 	_, err := w.Write(b)
 	return err == nil
 }

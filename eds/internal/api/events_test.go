@@ -162,7 +162,7 @@ func TestQuietStreamIsKeptAlive(t *testing.T) {
 	r := newRig(t)
 	synctest.Test(t, func(t *testing.T) {
 		r.opts.Events = events.New(events.Options{}).Subscribe
-		ctx, stop := context.WithTimeout(t.Context(), 2*heartbeat+time.Second)
+		ctx, stop := context.WithTimeout(t.Context(), 2*heartbeatInterval+time.Second)
 		defer stop()
 		w := stalled{httptest.NewRecorder()}
 		New(r.opts).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/events", http.NoBody))

@@ -14,9 +14,9 @@ import (
 // Clients of every version send and receive these structs.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", responseCodec,
-		declaredPreview{}, stateView{}, declaredTerms{}, declaredService{}, declaredHost{}, declaredSplit{},
-		declaredList{}, listedHost{}, declaredRoute{}, revokedView{}, hostList{}, hostEntry{}, hostTags{}, preview{},
-		registration{}, routePreview{}, selectionPreview{}, waited[client.Route]{},
+		declaredPreview{}, stateView{}, declaredMeta{}, declaredService{}, declaredHost{}, declaredSplit{},
+		declaredList{}, listedHost{}, declaredRoute{}, revokedView{}, hostList{}, hostEntry{}, hostTags{}, servicePreview{},
+		registerRequest{}, routePreview{}, selectionPreview{}, waitedResponse[client.Route]{},
 	)
 }
 
@@ -49,7 +49,7 @@ func TestPrometheusTargetsKeepTheirFormat(t *testing.T) {
 var responseCodec = golden.Codec{
 	Marshal: func(v any) ([]byte, error) {
 		response := httptest.NewRecorder()
-		err := answer(response, http.StatusOK, v)
+		err := writeJSON(response, http.StatusOK, v)
 		return response.Body.Bytes(), err
 	},
 	Unmarshal: func(data []byte, v any) error { return json.Unmarshal(data, v) },

@@ -79,9 +79,9 @@ func FuzzHostPath(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	a := &api{Options: newRig(f).opts}
+	a := &apiHandler{Options: newRig(f).opts}
 	f.Fuzz(func(t *testing.T, escaped string) {
-		n, err := a.hostName(mux.SetURLVars(httptest.NewRequest("GET", "/", nil), map[string]string{"service": "myservice", "host": escaped}))
+		n, err := a.hostFromPath(mux.SetURLVars(httptest.NewRequest("GET", "/", nil), map[string]string{"service": "myservice", "host": escaped}))
 		if err != nil {
 			if p := asProblem(err); p.Status < 400 || p.Status >= 500 {
 				t.Errorf("%q: %v", escaped, err)

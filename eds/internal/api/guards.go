@@ -19,7 +19,7 @@ func viewGuard(g *registry.Guard) *client.Guard {
 
 // listGuards handles GET /guards. A guard keeps a service's unresponsive endpoints in service when so many fail at once
 // that a network fault is the likelier explanation.
-func (a *api) listGuards(w http.ResponseWriter, _ *http.Request) error {
+func (a *apiHandler) listGuards(w http.ResponseWriter, _ *http.Request) error {
 	snap := a.Registry.Snapshot()
 	v := client.Guards{Isolated: snap.Isolated, Guards: make(map[string]client.Guard)}
 	for _, s := range snap.Services {
@@ -27,12 +27,12 @@ func (a *api) listGuards(w http.ResponseWriter, _ *http.Request) error {
 			v.Guards[s.Name] = *viewGuard(s.Guard)
 		}
 	}
-	return answer(w, http.StatusOK, v)
+	return writeJSON(w, http.StatusOK, v)
 }
 
 // releaseGuard ends a service's guard. With this request, an operator confirms that the unresponsive endpoints really
 // are dead.
-func (a *api) confirmGuard(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
@@ -41,11 +41,11 @@ func (a *api) confirmGuard(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	held, err := a.Registry.Confirm(r.Context(), name)
+	wasActive, err := a.Registry.ReleaseGuard(r.Context(), name)
 	if err != nil {
 		return err
 	}
-	if !held {
+	if !wasActive {
 		return problemf(http.StatusNotFound, "no guard is active for service %q", name)
 	}
 	a.Logger.Info("guard released by an operator", "service", name, "actor", by, "remote", r.RemoteAddr)

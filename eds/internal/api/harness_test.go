@@ -93,7 +93,7 @@ func (m *merged) Preview(ctx context.Context, inForce []override.Override) (befo
 	return m.Snapshot(), after, nil
 }
 
-func (m *merged) Confirm(_ context.Context, service string) (bool, error) {
+func (m *merged) ReleaseGuard(_ context.Context, service string) (bool, error) {
 	return service == m.guarded, nil
 }
 
@@ -152,8 +152,8 @@ func newRig(t testing.TB) *rig {
 		}
 	}()
 	r.opts = Options{
-		Registrations: registrations, Registered: programs, Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Home: netip.MustParseAddr("127.0.0.1"),
-		Try: func(_ context.Context, m fleet.Member) error {
+		Registrations: registrations, Lifecycle: programs, AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, GossipIP: netip.MustParseAddr("127.0.0.1"),
+		CheckHealth: func(_ context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr.Port() == 9 {
 				return errors.New("it refuses connections")
 			}
@@ -161,21 +161,21 @@ func newRig(t testing.TB) *rig {
 		},
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
-		Standings: discovery.ServiceAcks, Preview: discovery.Preview, Acked: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {
+		ServiceAcks: discovery.ServiceAcks, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {
 			r.asking.Lock()
 			defer r.asking.Unlock()
 			r.asked = append(r.asked, q)
 			return r.behind == nil, 2, r.behind
 		},
-		Refuses: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &ring{}, Refused: func(string) {},
-		Figures: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
-		History: past, Route: func(fleet.Route) ledger.AckStatus {
+		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &ring{}, OnLimitReached: func(string) {},
+		TimeSeries: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
+		History:    past, RouteAcks: func(fleet.Route) ledger.AckStatus {
 			return ledger.AckStatus{Have: 2, Of: 3, Behind: []string{"edge-1"}}
 		},
-		Clients: clients,
-		Lost:    func() status.Losses { return status.Losses{} },
-		Edges:   new(certreports.Table),
-		Look: func(now time.Time) status.Input {
+		Clients:     clients,
+		Losses:      func() status.Losses { return status.Losses{} },
+		CertReports: new(certreports.Table),
+		StatusInput: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: others{}.Servers(), FailingClients: reports.Failing}
 		},

@@ -5,17 +5,17 @@ import (
 	"net/http"
 )
 
-func healthz(w http.ResponseWriter, _ *http.Request) error { return plain(w, "ok\n") }
+func healthz(w http.ResponseWriter, _ *http.Request) error { return writeText(w, "ok\n") }
 
 // readyz returns 503 until gossip has settled.
-func (a *api) readyz(w http.ResponseWriter, _ *http.Request) error {
+func (a *apiHandler) readyz(w http.ResponseWriter, _ *http.Request) error {
 	if !a.Registry.Snapshot().Ready() {
 		return problemf(http.StatusServiceUnavailable, "gossip has not settled, so the list of endpoints may be incomplete")
 	}
-	return plain(w, "ready\n")
+	return writeText(w, "ready\n")
 }
 
-func plain(w http.ResponseWriter, text string) error {
+func writeText(w http.ResponseWriter, text string) error {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, _ = io.WriteString(w, text) // This fails only if the client has disconnected.
 	return nil

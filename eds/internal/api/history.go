@@ -13,16 +13,16 @@ import (
 
 // Limits on the number of entries that GET /history returns.
 const (
-	defaultHistory = 100
-	maxHistory     = 10_000
+	defaultHistoryLimit = 100
+	maxHistoryLimit     = 10_000
 )
 
-func (a *api) listHistory(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listHistory(w http.ResponseWriter, r *http.Request) error {
 	q, err := readHistoryQuery(r)
 	if err != nil {
 		return err
 	}
-	return answer(w, http.StatusOK, map[string]any{"history": a.History(q)})
+	return writeJSON(w, http.StatusOK, map[string]any{"history": a.History(q)})
 }
 
 func readHistoryQuery(r *http.Request) (q history.Query, err error) {
@@ -33,10 +33,10 @@ func readHistoryQuery(r *http.Request) (q history.Query, err error) {
 	if q.Since, err = readSince(query.Get("since"), time.Now()); err != nil {
 		return q, err
 	}
-	q.Service, q.Limit = query.Get("service"), defaultHistory
+	q.Service, q.Limit = query.Get("service"), defaultHistoryLimit
 	if query.Has("limit") {
-		if q.Limit, err = strconv.Atoi(query.Get("limit")); err != nil || q.Limit < 1 || q.Limit > maxHistory {
-			return q, problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxHistory)
+		if q.Limit, err = strconv.Atoi(query.Get("limit")); err != nil || q.Limit < 1 || q.Limit > maxHistoryLimit {
+			return q, problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxHistoryLimit)
 		}
 	}
 	host := query.Get("host")

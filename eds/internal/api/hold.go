@@ -18,25 +18,25 @@ import (
 // holdRegistration serves PUT /register?hold=true. It keeps the request open, renews the registration on the
 // application's behalf, and sends a line of JSON whenever the endpoint's state changes. When the process exits, the
 // kernel closes the connection, which triggers an immediate check of the endpoint.
-func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.Terms, watch *lifecycle.Watch, said lifecycle.Standing) error {
-	held := holding{take: func() (func(), bool) { return a.Registered.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
-	if !held.resume() {
-		a.Refused(refusedHeld)
+func (a *apiHandler) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.Terms, watch *lifecycle.Watch, state lifecycle.Standing) error {
+	slot := holdSlot{acquire: func() (func(), bool) { return a.Lifecycle.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
+	if !slot.resume() {
+		a.OnLimitReached(limitHeldRegistrations)
 		// Fall back to a normal response, which says when to renew.
-		return answer(w, http.StatusOK, a.viewRegistration(r, said, terms))
+		return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, terms))
 	}
-	defer held.pause()
+	defer slot.pause()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the lines.
-	out := stream.New(w, r, eventsWrite)
-	send := func(b []byte) bool { return write(out, append(b, '\n')) }
-	beat := time.NewTicker(heartbeat)
+	out := stream.New(w, r, streamWriteTimeout)
+	send := func(b []byte) bool { return tryWrite(out, append(b, '\n')) }
+	beat := time.NewTicker(heartbeatInterval)
 	defer beat.Stop()
 	view := func() []byte {
 		// Tell the application to register again soon after this stream ends.
-		terms.Again = soonAgain * time.Second
-		line, _ := json.Marshal(a.viewRegistration(r, said, terms)) // Encoding this type cannot fail.
+		terms.Again = quickRetrySeconds * time.Second
+		line, _ := json.Marshal(a.viewRegistration(r, state, terms)) // Encoding this type cannot fail.
 		return line
 	}
 	var last []byte
@@ -54,21 +54,21 @@ func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe
 		select {
 		case <-r.Context().Done():
 			return nil
-		case <-a.Registered.Closed():
+		case <-a.Lifecycle.Closed():
 			return nil
-		case said = <-watch.Value:
+		case state = <-watch.Value:
 		case <-beat.C:
 		}
 		// Either the machine or the network path is down. Keep the request open, but stop renewing.
-		if a.silence(r) > heartbeat+eventsWrite {
-			held.pause()
+		if a.sinceLastTCPAck(r) > heartbeatInterval+streamWriteTimeout {
+			slot.pause()
 			continue
 		}
-		if !held.resume() {
+		if !slot.resume() {
 			return nil
 		}
-		next, stands := a.Registrations.Renew(key)
-		if !stands { // The registration has ended. Send a last line that says why.
+		next, active := a.Registrations.Renew(key)
+		if !active { // The registration has ended. Send a last line that says why.
 			_ = send(view())
 			return nil
 		}
@@ -76,30 +76,30 @@ func (a *api) holdRegistration(w http.ResponseWriter, r *http.Request, key probe
 	}
 }
 
-func (a *api) silence(r *http.Request) time.Duration {
-	if a.Silence != nil {
-		return a.Silence(r)
+func (a *apiHandler) sinceLastTCPAck(r *http.Request) time.Duration {
+	if a.SinceLastTCPAck != nil {
+		return a.SinceLastTCPAck(r)
 	}
 	return sender.Silence(r)
 }
 
 // holdSlot is a request's slot among the limited number of held registrations. The request gives it up while its sender
 // is unresponsive.
-type holding struct {
-	take    func() (release func(), ok bool)
+type holdSlot struct {
+	acquire func() (release func(), ok bool)
 	release func() // Nil while the slot is not held.
 }
 
 // resume acquires the slot if necessary, and reports whether it is now held.
-func (h *holding) resume() (ok bool) {
+func (h *holdSlot) resume() (ok bool) {
 	if ok = h.release != nil; !ok {
-		h.release, ok = h.take()
+		h.release, ok = h.acquire()
 	}
 	return ok
 }
 
 // pause releases the slot if it is held.
-func (h *holding) pause() {
+func (h *holdSlot) pause() {
 	if h.release != nil {
 		h.release()
 		h.release = nil

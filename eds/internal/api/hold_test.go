@@ -42,10 +42,10 @@ func TestProgramThatHoldsItsRequestHearsOfOtherServers(t *testing.T) {
 	r.opts.Peers = others
 	r.registers(registering, `{}`)
 	synctest.Test(t, func(t *testing.T) {
-		r.opts.Registered = lifecycle.New(lifecycle.Options{Store: r.registry.registered, Standings: r.discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
-		ctx, stop := context.WithTimeout(t.Context(), 4*heartbeat+time.Second)
+		r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: r.registry.registered, Standings: r.discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
+		ctx, stop := context.WithTimeout(t.Context(), 4*heartbeatInterval+time.Second)
 		defer stop()
-		time.AfterFunc(2*heartbeat+time.Second, func() { others.joined.Store(true) })
+		time.AfterFunc(2*heartbeatInterval+time.Second, func() { others.joined.Store(true) })
 		w := stalled{httptest.NewRecorder()}
 		req := httptest.NewRequestWithContext(ctx, http.MethodPut, registering+"?hold=true", http.NoBody)
 		req.RemoteAddr = "127.0.0.1:5000"
@@ -60,7 +60,7 @@ func TestProgramThatHoldsItsRequestHearsOfOtherServers(t *testing.T) {
 func TestProgramThatHoldsItsRequestIsToComeAgainSoonAfterItsEnd(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.opts.Registered.Close() // as a server does that stops
+	r.opts.Lifecycle.Close() // as a server does that stops
 	held := r.must(http.StatusOK, http.MethodPut, "/register/shop/127.0.0.1:9000?hold=true", "")
 	var answer client.Registration
 	if err := json.Unmarshal([]byte(held.body), &answer); err != nil {
@@ -76,7 +76,7 @@ func TestProgramThatHoldsItsRequestIsToComeAgainSoonAfterItsEnd(t *testing.T) {
 
 func TestProgramRenewsWhereTooManyRequestsAreHeld(t *testing.T) {
 	r := newRig(t)
-	release, ok := r.opts.Registered.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{}) // the only one that this address may have
+	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{}) // the only one that this address may have
 	if !ok {
 		t.Fatal("there is no place")
 	}
@@ -96,13 +96,13 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 		}
 		cut := time.Now().Add(5 * time.Minute)
 		back := cut.Add(2 * time.Minute)
-		r.opts.Registrations, r.opts.Silence = store, func(*http.Request) time.Duration {
+		r.opts.Registrations, r.opts.SinceLastTCPAck = store, func(*http.Request) time.Duration {
 			if time.Now().After(back) {
 				return 0
 			}
 			return max(0, time.Since(cut))
 		}
-		r.opts.Registered = lifecycle.New(lifecycle.Options{Store: store, Standings: r.discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
+		r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: store, Standings: r.discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(1, 1)})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -114,7 +114,7 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 		for _, tt := range []struct {
 			at   time.Time
 			want fleet.Liveness
-		}{{cut, fleet.Alive}, {cut.Add(75 * time.Second), fleet.Dead}, {back.Add(2 * heartbeat), fleet.Alive}} {
+		}{{cut, fleet.Alive}, {cut.Add(75 * time.Second), fleet.Dead}, {back.Add(2 * heartbeatInterval), fleet.Alive}} {
 			if time.Sleep(time.Until(tt.at)); store.Members()[0].Liveness != tt.want {
 				t.Errorf("%s after its machine fell silent it is not %s", tt.at.Sub(cut), tt.want)
 			}

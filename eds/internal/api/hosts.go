@@ -19,25 +19,25 @@ import (
 )
 
 // hostRef is an endpoint (a "host" in the API) as a request refers to it, either by process UUID or by ip:port.
-type named struct {
-	key   override.Key
-	known bool              // Whether a member or a manual list provides the endpoint.
-	shown registry.Endpoint // Zero unless the service currently lists the endpoint.
-	other []override.Key    // Keys for the same endpoint by its other identifiers.
+type hostRef struct {
+	key      override.Key
+	known    bool              // Whether a member or a manual list provides the endpoint.
+	endpoint registry.Endpoint // Zero unless the service currently lists the endpoint.
+	aliases  []override.Key    // Keys for the same endpoint by its other identifiers.
 }
 
 // hostFromPath resolves the endpoint in the request path. A UUID must belong to a known process or have an override. An
 // address need not be known, because the endpoint may register later.
-func (a *api) hostName(r *http.Request) (named, error) {
+func (a *apiHandler) hostFromPath(r *http.Request) (hostRef, error) {
 	service, err := serviceName(r)
 	if err != nil {
-		return named{}, err
+		return hostRef{}, err
 	}
 	text, err := url.PathUnescape(mux.Vars(r)["host"])
 	if err != nil {
-		return named{}, problemf(http.StatusBadRequest, "host: %v", err)
+		return hostRef{}, problemf(http.StatusBadRequest, "host: %v", err)
 	}
-	return a.resolve(service, text)
+	return a.resolveHost(service, text)
 }
 
 // alsoParameter is the query parameter that lists more endpoints, separated by commas, to which a dry run applies the
@@ -45,7 +45,7 @@ func (a *api) hostName(r *http.Request) (named, error) {
 const alsoParameter = "also"
 
 // additionalHosts resolves the endpoints in the also parameter.
-func (a *api) also(r *http.Request, t terms, service string) (all []named, err error) {
+func (a *apiHandler) additionalHosts(r *http.Request, t writeOptions, service string) (all []hostRef, err error) {
 	query := r.URL.Query()
 	if !query.Has(alsoParameter) {
 		return nil, nil
@@ -54,7 +54,7 @@ func (a *api) also(r *http.Request, t terms, service string) (all []named, err e
 		return nil, problemf(http.StatusBadRequest, "also is for dry runs: want dry_run=true")
 	}
 	for text := range strings.SplitSeq(query.Get(alsoParameter), ",") {
-		n, err := a.resolve(service, text)
+		n, err := a.resolveHost(service, text)
 		if err != nil {
 			return nil, err
 		}
@@ -63,29 +63,29 @@ func (a *api) also(r *http.Request, t terms, service string) (all []named, err e
 	return all, nil
 }
 
-func (a *api) resolve(service, text string) (named, error) {
+func (a *apiHandler) resolveHost(service, text string) (hostRef, error) {
 	snap := a.Registry.Snapshot()
 	s, _ := snap.Find(service)
 	if id, err := uuid.Parse(text); err == nil {
-		return a.process(snap, s, override.Key{Service: service, Endpoint: id.String()}, id)
+		return a.resolveProcess(snap, s, override.Key{Service: service, Endpoint: id.String()}, id)
 	}
 	addr, err := netip.ParseAddrPort(text)
 	if err != nil {
-		return named{}, problemf(http.StatusBadRequest, "host %.100q is neither a uuid nor an ip:port", text)
+		return hostRef{}, problemf(http.StatusBadRequest, "host %.100q is neither a uuid nor an ip:port", text)
 	}
 	if err := fleet.CheckAddr(addr); err != nil {
-		return named{}, problemf(http.StatusBadRequest, "host: %v", err)
+		return hostRef{}, problemf(http.StatusBadRequest, "host: %v", err)
 	}
-	return address(s, override.Key{Service: service, Endpoint: addr.String()}, addr), nil
+	return resolveAddress(s, override.Key{Service: service, Endpoint: addr.String()}, addr), nil
 }
 
-func (a *api) process(snap *registry.Snapshot, s registry.Service, k override.Key, id uuid.UUID) (named, error) {
-	n := named{key: k}
+func (a *apiHandler) resolveProcess(snap *registry.Snapshot, s registry.Service, k override.Key, id uuid.UUID) (hostRef, error) {
+	n := hostRef{key: k}
 	m, found := snap.Member(id)
 	n.known = found && m.Service == k.Service && m.Liveness != fleet.Left
 	if j := slices.IndexFunc(s.Endpoints, func(h *registry.Endpoint) bool { return h.ID == id }); j >= 0 {
-		n.shown = *s.Endpoints[j]
-		n.other = []override.Key{{Service: k.Service, Endpoint: n.shown.Addr.String()}}
+		n.endpoint = *s.Endpoints[j]
+		n.aliases = []override.Key{{Service: k.Service, Endpoint: n.endpoint.Addr.String()}}
 	}
 	if _, overridden := a.Overrides.Get(k.ID()); !n.known && !overridden {
 		if !snap.Settled {
@@ -96,33 +96,33 @@ func (a *api) process(snap *registry.Snapshot, s registry.Service, k override.Ke
 	return n, nil
 }
 
-func address(s registry.Service, k override.Key, addr netip.AddrPort) named {
-	n := named{key: k}
+func resolveAddress(s registry.Service, k override.Key, addr netip.AddrPort) hostRef {
+	n := hostRef{key: k}
 	for _, h := range s.At(addr) {
 		if !n.known {
-			n.known, n.shown = true, *h
+			n.known, n.endpoint = true, *h
 		}
 		if h.ID != uuid.Nil {
-			n.other = append(n.other, override.Key{Service: k.Service, Endpoint: h.ID.String()})
+			n.aliases = append(n.aliases, override.Key{Service: k.Service, Endpoint: h.ID.String()})
 		}
 	}
 	return n
 }
 
-func (a *api) getHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostName(r)
+func (a *apiHandler) getHost(w http.ResponseWriter, r *http.Request) error {
+	n, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
 	if _, overridden := a.Overrides.Get(n.key.ID()); !n.known && !overridden {
 		return problemf(http.StatusNotFound, "%s does not exist and has no override", n.key.Name())
 	}
-	return a.answerHost(w, r, nil)
+	return a.writeHost(w, r, nil)
 }
 
 // writeHost responds with the current state of the endpoint in the request path.
-func (a *api) answerHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
-	n, err := a.hostName(r)
+func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
+	n, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
@@ -132,23 +132,23 @@ func (a *api) answerHost(w http.ResponseWriter, r *http.Request, acked *client.W
 	}
 	s, _ := a.Registry.Snapshot().Find(n.key.Service)
 	v.Served, v.Of = s.Count()
-	if n.shown.Addr.IsValid() {
-		v.Endpoint = new(a.viewHost(s, &n.shown, a.acksOf(r.Context(), s.Name)[s.Name]))
+	if n.endpoint.Addr.IsValid() {
+		v.Endpoint = new(a.viewHost(s, &n.endpoint, a.collectAcks(r.Context(), s.Name)[s.Name]))
 	}
-	setTag(w, tag)
-	return answer(w, http.StatusOK, waited[client.HostOverride]{v, acked})
+	setETag(w, tag)
+	return writeJSON(w, http.StatusOK, waitedResponse[client.HostOverride]{v, acked})
 }
 
-func (a *api) patchHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostName(r)
+func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
+	n, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	t, err := readTerms(r, time.Time{}, alsoParameter)
+	t, err := readWriteOptions(r, time.Time{}, alsoParameter)
 	if err != nil {
 		return err
 	}
-	also, err := a.also(r, t, n.key.Service)
+	also, err := a.additionalHosts(r, t, n.key.Service)
 	if err != nil {
 		return err
 	}
@@ -161,31 +161,31 @@ func (a *api) patchHost(w http.ResponseWriter, r *http.Request) error {
 		keys = append(keys, n.key)
 	}
 	before, _ := a.Registry.Snapshot().Find(n.key.Service)
-	made, revision, err := a.patch(r, p, t, t.match.ofOverride(n.known), keys...)
+	written, revision, err := a.patchOverrides(r, p, t, t.match.forOverride(n.known), keys...)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	return a.answerHost(w, r, a.waitAcked(w, r, t, stored{keys: keys, made: made, before: before, out: p.removes()}))
+	return a.writeHost(w, r, a.waitAcked(w, r, t, committedWrite{keys: keys, written: written, before: before, removes: p.removesFromService()}))
 }
 
 // putOverride stores o, replacing any override with the same key, and waits until the registry has applied it.
-func (a *api) put(r *http.Request, o override.Override, t terms, match func(service, overrideTag string) bool) ([]override.Override, error) {
-	made, revision, err := a.write(r, t, override.Edit{
+func (a *apiHandler) putOverride(r *http.Request, o override.Override, t writeOptions, match func(service, overrideTag string) bool) ([]override.Override, error) {
+	written, revision, err := a.commitEdits(r, t, override.Edit{
 		Key: o.Key, Actor: t.actor, Reason: t.reason, IfMatch: match,
 		Change: func(override.Override, bool) (override.Override, error) { return o, nil },
 	})
 	if err != nil {
 		return nil, err
 	}
-	a.logStored(made[0])
+	a.logStored(written[0])
 	a.awaitVisible(r, revision)
-	return made, nil
+	return written, nil
 }
 
 // patchOverrides applies p to the override for each key, and revokes an override if the patch removes its last field.
 // The returned revision is 0 if nothing changed. Only dry runs pass more than one key.
-func (a *api) patch(r *http.Request, p patch, t terms, match func(service, overrideTag string) bool, keys ...override.Key) ([]override.Override, uint64, error) {
+func (a *apiHandler) patchOverrides(r *http.Request, p mergePatch, t writeOptions, match func(service, overrideTag string) bool, keys ...override.Key) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
 	for i, k := range keys {
 		edits[i] = override.Edit{Key: k, Actor: t.actor, Change: func(cur override.Override, _ bool) (override.Override, error) {
@@ -197,36 +197,36 @@ func (a *api) patch(r *http.Request, p patch, t terms, match func(service, overr
 		}}
 	}
 	edits[0].IfMatch = match
-	all, revision, err := a.write(r, t, edits...)
+	all, revision, err := a.commitEdits(r, t, edits...)
 	if err != nil || revision == 0 {
 		return all, 0, err
 	}
-	if made := all[0]; made.Revoked {
-		a.logRevoked(made)
+	if written := all[0]; written.Revoked {
+		a.logRevoked(written)
 	} else {
-		a.logStored(made)
+		a.logStored(written)
 	}
 	return all, revision, nil
 }
 
 // releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the identifier in
 // the path.
-func (a *api) releaseHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostName(r)
+func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
+	n, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	t, err := readTerms(r, time.Time{}, "reason", alsoParameter)
+	t, err := readWriteOptions(r, time.Time{}, "reason", alsoParameter)
 	if err != nil {
 		return err
 	}
-	also, err := a.also(r, t, n.key.Service)
+	also, err := a.additionalHosts(r, t, n.key.Service)
 	if err != nil {
 		return err
 	}
 	var keys []override.Key
-	for _, n := range append([]named{n}, also...) {
-		keys = append(append(keys, n.key), n.other...)
+	for _, n := range append([]hostRef{n}, also...) {
+		keys = append(append(keys, n.key), n.aliases...)
 	}
-	return a.revoke(w, r, t, t.match.ofOverride(n.known), keys...)
+	return a.revokeKeys(w, r, t, t.match.forOverride(n.known), keys...)
 }

@@ -26,32 +26,32 @@ type Keyring interface {
 }
 
 // KeyRejectedError explains why the keys were not changed.
-type KeyRefused string
+type KeyRejectedError string
 
-func (e KeyRefused) Error() string { return string(e) }
+func (e KeyRejectedError) Error() string { return string(e) }
 
 // KeyNotFoundError reports that no key has the fingerprint.
-type KeyUnknown string
+type KeyNotFoundError string
 
-func (e KeyUnknown) Error() string { return string(e) }
+func (e KeyNotFoundError) Error() string { return string(e) }
 
 // KeyAmbiguousError reports that the fingerprint prefix matches several keys.
-type KeyAmbiguous string
+type KeyAmbiguousError string
 
-func (e KeyAmbiguous) Error() string { return string(e) }
+func (e KeyAmbiguousError) Error() string { return string(e) }
 
 // keyHandler returns a handler that runs a keyring operation and maps its errors to HTTP status codes.
-func (a *api) keys(do func(context.Context) (client.Keys, error)) func(http.ResponseWriter, *http.Request) error {
+func (a *apiHandler) keyHandler(do func(context.Context) (client.Keys, error)) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		keys, err := do(r.Context())
 		switch err := err.(type) {
 		case nil:
-			return answer(w, http.StatusOK, keys)
-		case KeyRefused:
+			return writeJSON(w, http.StatusOK, keys)
+		case KeyRejectedError:
 			return problemf(http.StatusConflict, "%v", err)
-		case KeyUnknown:
+		case KeyNotFoundError:
 			return problemf(http.StatusNotFound, "%v", err)
-		case KeyAmbiguous:
+		case KeyAmbiguousError:
 			return problemf(http.StatusBadRequest, "%v", err)
 		default:
 			return err
@@ -59,26 +59,26 @@ func (a *api) keys(do func(context.Context) (client.Keys, error)) func(http.Resp
 	}
 }
 
-func (a *api) listKeys(w http.ResponseWriter, r *http.Request) error {
-	return a.keys(a.Keys.List)(w, r)
+func (a *apiHandler) listKeys(w http.ResponseWriter, r *http.Request) error {
+	return a.keyHandler(a.Keys.List)(w, r)
 }
 
 // addKey returns an explanation to older clients, which sent keys over the network.
-func (a *api) addKey(http.ResponseWriter, *http.Request) error {
+func (a *apiHandler) addKey(http.ResponseWriter, *http.Request) error {
 	return problemf(http.StatusGone, "keys are no longer sent over the network: add the key to the --gossip-key-file of each member, which rereads it, then PUT /keys/{fingerprint}")
 }
 
-func (a *api) useKey(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) useKey(w http.ResponseWriter, r *http.Request) error {
 	return a.changeKeys(w, r, override.KeyUsed, a.Keys.Use)
 }
 
-func (a *api) removeKey(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) removeKey(w http.ResponseWriter, r *http.Request) error {
 	return a.changeKeys(w, r, override.KeyRemoved, a.Keys.Remove)
 }
 
 // changeKeys runs a key change, records it in the audit log and responds with the resulting keys. The "without"
 // parameter is a comma-separated list of the IDs of members that may be locked out.
-func (a *api) changeKeys(w http.ResponseWriter, r *http.Request, action override.Action, change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error)) error {
+func (a *apiHandler) changeKeys(w http.ResponseWriter, r *http.Request, action override.Action, change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error)) error {
 	by, err := sender.Name(r)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (a *api) changeKeys(w http.ResponseWriter, r *http.Request, action override
 	}
 	fingerprint := mux.Vars(r)["fingerprint"]
 	without := strings.FieldsFunc(query.Get("without"), func(r rune) bool { return r == ',' })
-	return a.keys(func(ctx context.Context) (client.Keys, error) {
+	return a.keyHandler(func(ctx context.Context) (client.Keys, error) {
 		changed, keys, err := change(ctx, fingerprint, without)
 		if err != nil {
 			return keys, err

@@ -29,18 +29,18 @@ func (r *ring) Use(ctx context.Context, fingerprint string, without []string) (s
 		keys, err := r.List(ctx)
 		return "fedcba9876543210", keys, err
 	case "9":
-		return "", client.Keys{}, KeyUnknown("no key has it")
+		return "", client.Keys{}, KeyNotFoundError("no key has it")
 	case "0":
-		return "", client.Keys{}, KeyAmbiguous("2 keys have it")
+		return "", client.Keys{}, KeyAmbiguousError("2 keys have it")
 	}
-	return "", client.Keys{}, KeyRefused("not all have it")
+	return "", client.Keys{}, KeyRejectedError("not all have it")
 }
 
 func (r *ring) Remove(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	if fingerprint == "9" {
-		return "", client.Keys{}, KeyUnknown("no key has it")
+		return "", client.Keys{}, KeyNotFoundError("no key has it")
 	}
-	return "", client.Keys{}, KeyRefused("it is in use")
+	return "", client.Keys{}, KeyRejectedError("it is in use")
 }
 
 func TestKeysAreListedAndKeptWhileInUse(t *testing.T) {

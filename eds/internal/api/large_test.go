@@ -38,7 +38,7 @@ func TestPageOfTheAuditIsBoundedInBytes(t *testing.T) {
 		t.Fatalf("%d lists come in %d pages", lists, len(pages))
 	}
 	first := pages[0]
-	if one := first.bytes / len(first.Audit); first.bytes < auditBytes || first.bytes > auditBytes+2*one {
+	if one := first.bytes / len(first.Audit); first.bytes < maxAuditPageBytes || first.bytes > maxAuditPageBytes+2*one {
 		t.Errorf("a page has %d bytes, with entries of %d", first.bytes, one)
 	}
 }

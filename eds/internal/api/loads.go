@@ -13,11 +13,11 @@ import (
 )
 
 func viewLoad(l loadstats.Load) client.Load {
-	return client.Load{Requests: rounded(l.Requests), Failed: rounded(l.Failed), InFlight: l.Active}
+	return client.Load{Requests: roundToHundredths(l.Requests), Failed: roundToHundredths(l.Failed), InFlight: l.Active}
 }
 
 // roundToHundredths rounds a rate for display. Load reports arrive once a second, so more digits would be noise.
-func rounded(n float64) float64 { return math.Round(n*100) / 100 }
+func roundToHundredths(n float64) float64 { return math.Round(n*100) / 100 }
 
 func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 	if l.Clients == 0 {
@@ -31,10 +31,10 @@ func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 }
 
 // maxClientLoads is the number of clients whose load is listed individually.
-const maxLoads = 10
+const maxClientLoads = 10
 
-func viewParts(parts []loadstats.Part) (v []client.ClientLoad) {
-	for _, p := range parts[:min(len(parts), maxLoads)] {
+func viewClientLoads(parts []loadstats.Part) (v []client.ClientLoad) {
+	for _, p := range parts[:min(len(parts), maxClientLoads)] {
 		v = append(v, client.ClientLoad{
 			Node:   cmp.Or(sanitize.Name(p.Node), "unknown"),
 			Region: sanitize.Clean(p.At.Region),

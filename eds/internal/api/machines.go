@@ -19,9 +19,9 @@ import (
 )
 
 // requireJoinServer wraps h so that it returns a 404 with advice if this server cannot admit machines.
-func (a *api) door(h handler) handler {
+func (a *apiHandler) requireJoinServer(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		if a.Door == nil {
+		if a.JoinServer == nil {
 			return problemf(http.StatusNotFound, "this server lets no machines in: it has no CA of its own. Start it with --ip, and without certificates of another CA. "+
 				"Or have your CA sign a certificate for the machine, such as by `openssl x509 -req -in machine.csr -CA ca.pem -CAkey ca-key.pem`, "+
 				"and copy that, ca.pem and the gossip key there (docs/deploy.md)")
@@ -40,15 +40,15 @@ func viewMachine(m joinserver.Machine) client.Machine {
 	return v
 }
 
-func (a *api) listMachines(w http.ResponseWriter, _ *http.Request) error {
+func (a *apiHandler) listMachines(w http.ResponseWriter, _ *http.Request) error {
 	list := []client.Machine{}
-	for _, m := range a.Door.Store.Machines() {
+	for _, m := range a.JoinServer.Store.Machines() {
 		list = append(list, viewMachine(m))
 	}
-	return answer(w, http.StatusOK, map[string]any{"machines": list})
+	return writeJSON(w, http.StatusOK, map[string]any{"machines": list})
 }
 
-func (a *api) invite(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	by, err := sender.Name(r)
 	if err != nil {
 		return err
@@ -57,30 +57,30 @@ func (a *api) invite(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var asked client.Invite
-	if err := json.Unmarshal(body, &asked, json.RejectUnknownMembers(true)); err != nil {
-		return problemf(http.StatusBadRequest, "%v", explain(err))
+	var req client.Invite
+	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
+		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(asked.Role), joinclient.Upstream), By: by, Maker: joinserver.Asker(r), Most: cmp.Or(asked.Uses, 1)}
-	lasts := joinserver.DefaultFor
+	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(req.Role), joinclient.Upstream), By: by, Maker: joinserver.Asker(r), Most: cmp.Or(req.Uses, 1)}
+	ttl := joinserver.DefaultFor
 	if i.Role == joinclient.EDS {
-		lasts = joinserver.EDSFor
+		ttl = joinserver.EDSFor
 	}
-	if asked.For != "" {
-		if lasts, err = parseDuration(asked.For); err != nil {
+	if req.For != "" {
+		if ttl, err = parseDuration(req.For); err != nil {
 			return problemf(http.StatusBadRequest, "for: %v", err)
 		}
 	}
-	if asked.From != "" {
-		if i.From, err = netip.ParseAddr(asked.From); err != nil {
-			return problemf(http.StatusBadRequest, "ip_address: %q is no IP address", asked.From)
+	if req.From != "" {
+		if i.From, err = netip.ParseAddr(req.From); err != nil {
+			return problemf(http.StatusBadRequest, "ip_address: %q is no IP address", req.From)
 		}
 		i.From = i.From.Unmap().WithZone("") // Normalize the address in the same way as a request's source address.
 	}
-	if err := i.Check(lasts); err != nil {
+	if err := i.Check(ttl); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	token, i, err := a.Door.Invite(i, lasts)
+	token, i, err := a.JoinServer.Invite(i, ttl)
 	if err != nil {
 		return err
 	}
@@ -88,18 +88,18 @@ func (a *api) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := a.Overrides.Note(override.Done{Action: override.MachineInvited, Key: i.ID, Actor: by}); err != nil {
 		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
 	}
-	return answer(w, http.StatusCreated, client.Invitation{
-		ID: i.ID, Token: token, Server: a.Door.Servers()[0].HTTP, Role: string(i.Role), Uses: i.Most, Until: i.Until.Truncate(time.Second),
+	return writeJSON(w, http.StatusCreated, client.Invitation{
+		ID: i.ID, Token: token, Server: a.JoinServer.Servers()[0].HTTP, Role: string(i.Role), Uses: i.Most, Until: i.Until.Truncate(time.Second),
 	})
 }
 
-func (a *api) revokeMachine(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error {
 	by, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
 	name := mux.Vars(r)["machine"]
-	found := a.Door.Store.Find(name)
+	found := a.JoinServer.Store.Find(name)
 	switch {
 	case len(found) == 0:
 		return problemf(http.StatusNotFound, "no machine %.100q has joined: `rollcall machines` lists them", name)
@@ -110,7 +110,7 @@ func (a *api) revokeMachine(w http.ResponseWriter, r *http.Request) error {
 		}
 		return problemf(http.StatusConflict, "%d machines are called %s: name one by its key: %s", len(found), name, strings.Join(keys, ", "))
 	}
-	m, err := a.Door.Revoke(found[0].Key, by)
+	m, err := a.JoinServer.Revoke(found[0].Key, by)
 	if err != nil {
 		return err
 	}
@@ -122,5 +122,5 @@ func (a *api) revokeMachine(w http.ResponseWriter, r *http.Request) error {
 	if m.Rotation != nil {
 		v.Key = m.Rotation.Fingerprint
 	}
-	return answer(w, http.StatusOK, v)
+	return writeJSON(w, http.StatusOK, v)
 }

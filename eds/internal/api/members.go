@@ -10,7 +10,7 @@ import (
 
 // viewMember converts a member to its JSON form. The endpoint fields stay empty if the member's metadata could not be
 // decoded.
-func (a *api) viewMember(m *fleet.Member) client.Member {
+func (a *apiHandler) viewMember(m *fleet.Member) client.Member {
 	v := client.Member{
 		ID:         m.ID,
 		Role:       m.Role,
@@ -28,11 +28,11 @@ func (a *api) viewMember(m *fleet.Member) client.Member {
 	return v
 }
 
-func (a *api) listMembers(w http.ResponseWriter, _ *http.Request) error {
+func (a *apiHandler) listMembers(w http.ResponseWriter, _ *http.Request) error {
 	members := a.Registry.Snapshot().Members
 	views := make([]client.Member, 0, len(members))
 	for _, m := range members {
 		views = append(views, a.viewMember(m))
 	}
-	return answer(w, http.StatusOK, map[string]any{"members": views})
+	return writeJSON(w, http.StatusOK, map[string]any{"members": views})
 }

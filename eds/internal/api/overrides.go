@@ -55,7 +55,7 @@ func viewOverride(o override.Override) client.Override {
 	return v
 }
 
-func (a *api) listOverrides(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listOverrides(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service")
 	if err != nil {
 		return err
@@ -67,33 +67,33 @@ func (a *api) listOverrides(w http.ResponseWriter, r *http.Request) error {
 			views = append(views, viewOverride(o))
 		}
 	}
-	return answer(w, http.StatusOK, map[string]any{"overrides": views})
+	return writeJSON(w, http.StatusOK, map[string]any{"overrides": views})
 }
 
-func (a *api) getOverride(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getOverride(w http.ResponseWriter, r *http.Request) error {
 	o, err := a.findOverride(r)
 	if err != nil {
 		return err
 	}
-	setTag(w, o.Tag())
-	return answer(w, http.StatusOK, viewOverride(o))
+	setETag(w, o.Tag())
+	return writeJSON(w, http.StatusOK, viewOverride(o))
 }
 
-func (a *api) revokeOverride(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) revokeOverride(w http.ResponseWriter, r *http.Request) error {
 	o, err := a.findOverride(r)
 	if err != nil {
 		return err
 	}
-	terms, err := readTerms(r, nowUTC(), "reason")
+	terms, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
-	return a.revoke(w, r, terms, terms.match.ofOverride(false), o.Key)
+	return a.revokeKeys(w, r, terms, terms.match.forOverride(false), o.Key)
 }
 
 // revokeOverrides revokes all of a service's overrides.
-func (a *api) revokeOverrides(w http.ResponseWriter, r *http.Request) error {
-	terms, err := readTerms(r, nowUTC(), "service", "reason")
+func (a *apiHandler) revokeOverrides(w http.ResponseWriter, r *http.Request) error {
+	terms, err := readWriteOptions(r, nowUTC(), "service", "reason")
 	if err != nil {
 		return err
 	}
@@ -111,10 +111,10 @@ func (a *api) revokeOverrides(w http.ResponseWriter, r *http.Request) error {
 	if len(keys) == 0 {
 		return fmt.Errorf("service %q: %w", service, override.ErrNotFound)
 	}
-	return a.revoke(w, r, terms, a.matchService(terms, service), keys...)
+	return a.revokeKeys(w, r, terms, a.matchService(terms, service), keys...)
 }
 
-func (a *api) findOverride(r *http.Request) (override.Override, error) {
+func (a *apiHandler) findOverride(r *http.Request) (override.Override, error) {
 	id := mux.Vars(r)["id"]
 	o, ok := a.Overrides.Get(id)
 	if !ok {
@@ -125,23 +125,23 @@ func (a *api) findOverride(r *http.Request) (override.Override, error) {
 
 // revokeKeys revokes the overrides with the given keys and writes the response. The keys either belong to one service,
 // or are a single route or selector key. match is the precondition for the first key.
-func (a *api) revoke(w http.ResponseWriter, r *http.Request, t terms, match func(service, overrideTag string) bool, keys ...override.Key) error {
+func (a *apiHandler) revokeKeys(w http.ResponseWriter, r *http.Request, t writeOptions, match func(service, overrideTag string) bool, keys ...override.Key) error {
 	if err := (override.Override{Key: keys[0], Revoked: true, Actor: t.actor, Reason: t.reason}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
 	service := keys[0].Service
 	before, _ := a.Registry.Snapshot().Find(service)
-	made, revision, err := a.write(r, t, revocations(t, match, keys)...)
+	written, revision, err := a.commitEdits(r, t, revocationEdits(t, match, keys)...)
 	if err != nil {
 		return err
 	}
-	for _, o := range made {
+	for _, o := range written {
 		if o.Revoked {
 			a.logRevoked(o)
 		}
 	}
 	a.awaitVisible(r, revision)
-	waited := a.waitAcked(w, r, t, stored{keys: keys, made: made, before: before})
+	waited := a.waitAcked(w, r, t, committedWrite{keys: keys, written: written, before: before})
 	if waited == nil {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
@@ -152,7 +152,7 @@ func (a *api) revoke(w http.ResponseWriter, r *http.Request, t terms, match func
 	if v.Served, v.Of = s.Count(); v.Selector != nil {
 		v.Served, v.Of = countSelected(snap, v.Selector)
 	}
-	return answer(w, http.StatusOK, v)
+	return writeJSON(w, http.StatusOK, v)
 }
 
 // revokedView is the response to a revocation that waited for ACKs. Package client has no matching type, and decodes it
@@ -168,7 +168,7 @@ type revokedView struct {
 
 // revocationEdits returns the edits that revoke the overrides with the given keys. The edits fail with
 // override.ErrNotFound if none of the keys has an active override.
-func revocations(t terms, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
+func revocationEdits(t writeOptions, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
 	edits, found := make([]override.Edit, len(keys)), false
 	for i, k := range keys {
 		edits[i] = override.Edit{Key: k, Actor: t.actor, Change: func(_ override.Override, exists bool) (override.Override, error) {
@@ -182,17 +182,17 @@ func revocations(t terms, match func(service, overrideTag string) bool, keys []o
 	return edits
 }
 
-func (a *api) logStored(o override.Override) {
+func (a *apiHandler) logStored(o override.Override) {
 	var shares slog.Attr
 	if len(o.To) > 0 {
 		shares = slog.Any("services", override.Shares(o.To))
 	} else if o.Split != nil {
 		shares = slog.String("shares", o.Split.String())
 	}
-	a.Logger.Info("override stored", o.Key.Attr(), shares, optional("state", o.State), optional("weight", o.Weight), o.ServiceSettings.Attr(),
-		"actor", o.Actor, optional("reason", o.Reason), optional("until", o.Until))
+	a.Logger.Info("override stored", o.Key.Attr(), shares, optionalAttr("state", o.State), optionalAttr("weight", o.Weight), o.ServiceSettings.Attr(),
+		"actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
 }
 
-func (a *api) logRevoked(o override.Override) {
-	a.Logger.Info("override revoked", o.Key.Attr(), "actor", o.Actor, optional("reason", o.Reason))
+func (a *apiHandler) logRevoked(o override.Override) {
+	a.Logger.Info("override revoked", o.Key.Attr(), "actor", o.Actor, optionalAttr("reason", o.Reason))
 }

@@ -13,17 +13,17 @@ import (
 
 // overviewPoints is the number of time series points returned per service. A request for a single service gets the
 // whole series.
-const shownPoints = 60
+const overviewPoints = 60
 
-func (a *api) getOverview(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service")
 	if err != nil {
 		return err
 	}
-	snap, points := a.Registry.Snapshot(), shownPoints
+	snap, points := a.Registry.Snapshot(), overviewPoints
 	list := allServices(snap, snap.Refusals())
 	if query.Has("service") {
-		s, err := a.find(query.Get("service"))
+		s, err := a.requireService(query.Get("service"))
 		if err != nil {
 			return err
 		}
@@ -31,25 +31,25 @@ func (a *api) getOverview(w http.ResponseWriter, r *http.Request) error {
 	}
 	markUnsettled(w, snap)
 	overrides, _ := a.Overrides.InForce()
-	return answer(w, http.StatusOK, a.overview(snap, list, points, overrides))
+	return writeJSON(w, http.StatusOK, a.overview(snap, list, points, overrides))
 }
 
-func (a *api) overview(snap *registry.Snapshot, list []registry.Service, points int, overrides []override.Override) client.Overview {
+func (a *apiHandler) overview(snap *registry.Snapshot, list []registry.Service, points int, overrides []override.Override) client.Overview {
 	names := make([]string, len(list))
 	for i, s := range list {
 		names[i] = s.Name
 	}
-	at, series := a.Figures.Read(points, names)
-	set, now := setOf(snap, overrides), time.Now()
+	at, series := a.TimeSeries.Read(points, names)
+	set, now := summarizeOverrides(snap, overrides), time.Now()
 	v := client.Overview{At: at.UTC().Truncate(time.Second), Every: int(timeseries.Every.Seconds()), Services: make([]client.ServiceOverview, len(list))}
 	for i, s := range list {
 		st, past := timeseries.StandingOf(s, now), series[i]
 		row := client.ServiceOverview{
 			Name: s.Name, Served: st.Served, Of: st.Of, Out: st.Out, Zones: make([]client.ZoneOverview, len(st.Zones)),
-			Done: past.Done, Failures: past.Failed, Bar: past.Bar, Set: shortened(set[s.Name]),
+			Done: past.Done, Failures: past.Failed, Bar: past.Bar, Set: truncateSummaries(set[s.Name]),
 		}
 		if n := past.Latest(); n.Done > 0 {
-			row.Each = rounded(float64(n.Done) / timeseries.Every.Seconds())
+			row.Each = roundToHundredths(float64(n.Done) / timeseries.Every.Seconds())
 			row.Failed = new(math.Round(float64(n.Failed)/float64(n.Done)*1000) / 1000)
 		}
 		for j, z := range st.Zones {

@@ -20,10 +20,10 @@ import (
 
 // mergePatch is a JSON merge patch (RFC 7396) for an endpoint's override or a service's settings. An absent field is
 // left unchanged, and null removes the field.
-type patch map[string]jsontext.Value
+type mergePatch map[string]jsontext.Value
 
 // readPatch decodes the request body as a merge patch.
-func readPatch(w http.ResponseWriter, r *http.Request) (patch, error) {
+func readPatch(w http.ResponseWriter, r *http.Request) (mergePatch, error) {
 	body, err := readBody(w, r, "application/merge-patch+json", "application/json")
 	if err != nil {
 		return nil, err
@@ -35,10 +35,10 @@ func readPatch(w http.ResponseWriter, r *http.Request) (patch, error) {
 	return p, nil
 }
 
-func decodePatch(body []byte) (patch, error) {
-	var p patch
+func decodePatch(body []byte) (mergePatch, error) {
+	var p mergePatch
 	if err := json.Unmarshal(body, &p); err != nil {
-		return nil, explain(err)
+		return nil, describeJSONError(err)
 	}
 	if p == nil {
 		return nil, errors.New("the body is not an object")
@@ -52,37 +52,37 @@ func decodePatch(body []byte) (patch, error) {
 //
 // The result is marked Revoked if no setting remains. The error either starts with the name of the invalid field, or is
 // override.ErrUnchanged.
-func (p patch) apply(was override.Override, actor string, now time.Time) (override.Override, error) {
+func (p mergePatch) apply(was override.Override, actor string, now time.Time) (override.Override, error) {
 	o := was
 	o.Actor = actor
-	if o.Since = override.Moment(now); !p.ends() {
+	if o.Since = override.Moment(now); !p.hasExpiry() {
 		o = o.Keep(was, now)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p)) {
-		if err := p.set(&o, name, now); err != nil {
+		if err := p.applyField(&o, name, now); err != nil {
 			return was, err
 		}
 	}
 	if !o.Sets() && (p.changesServing() || was.Sets()) {
-		return p.revoke(o)
+		return p.tombstone(o)
 	}
-	if !was.Stamp.IsZero() && alike(o, was) && o.Reason == was.Reason && (!p.ends() || o.Until.Equal(was.Until)) {
+	if !was.Stamp.IsZero() && hasSameEffect(o, was) && o.Reason == was.Reason && (!p.hasExpiry() || o.Until.Equal(was.Until)) {
 		return was, override.ErrUnchanged
 	}
-	if actor != was.Actor && p["reason"] == nil && !alike(o, was) {
+	if actor != was.Actor && p["reason"] == nil && !hasSameEffect(o, was) {
 		o.Reason = ""
 	}
 	return o, o.Check()
 }
 
 // hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.
-func alike(a, b override.Override) bool {
+func hasSameEffect(a, b override.Override) bool {
 	return a.State == b.State && a.Weight == b.Weight && maps.Equal(a.Tags, b.Tags) && a.ServiceSettings == b.ServiceSettings
 }
 
 // tombstone returns the record that revokes o. It has a reason only if the patch gives one, because the old reason
 // explained the override and not its removal.
-func (p patch) revoke(o override.Override) (override.Override, error) {
+func (p mergePatch) tombstone(o override.Override) (override.Override, error) {
 	end := override.Override{Key: o.Key, Actor: o.Actor, Revoked: true}
 	if p["reason"] != nil {
 		end.Reason = o.Reason
@@ -91,29 +91,29 @@ func (p patch) revoke(o override.Override) (override.Override, error) {
 }
 
 // changesServing reports whether p sets or removes a field that affects traffic.
-func (p patch) changesServing() bool {
+func (p mergePatch) changesServing() bool {
 	return p["state"] != nil || p["load_balancing_weight"] != nil || p["tags"] != nil ||
 		slices.ContainsFunc(override.SettingNames, func(name string) bool { return p[name] != nil })
 }
 
 // hasExpiry reports whether p sets or removes the override's expiry.
-func (p patch) ends() bool { return p["expires_in"] != nil }
+func (p mergePatch) hasExpiry() bool { return p["expires_in"] != nil }
 
 // removesFromService reports whether p drains or excludes the endpoint.
-func (p patch) removes() bool {
+func (p mergePatch) removesFromService() bool {
 	var state override.State
-	_ = field(p["state"], "state", "a string", (*string)(&state)) // apply reports an invalid value.
+	_ = decodeField(p["state"], "state", "a string", (*string)(&state)) // apply reports an invalid value.
 	return state == override.Drain || state == override.Exclude
 }
 
-func (p patch) set(o *override.Override, name string, now time.Time) (err error) {
+func (p mergePatch) applyField(o *override.Override, name string, now time.Time) (err error) {
 	v := p[name]
 	if slices.Contains(override.SettingNames, name) {
 		return patchSetting(&o.ServiceSettings, name, v)
 	}
 	switch name {
 	case "state":
-		if err := field(v, name, "a string", (*string)(&o.State)); err != nil {
+		if err := decodeField(v, name, "a string", (*string)(&o.State)); err != nil {
 			return err
 		}
 		if !isNull(v) && o.State == "" {
@@ -121,7 +121,7 @@ func (p patch) set(o *override.Override, name string, now time.Time) (err error)
 		}
 	case "load_balancing_weight":
 		var w int64
-		if err := field(v, name, "a whole number", &w); err != nil {
+		if err := decodeField(v, name, "a whole number", &w); err != nil {
 			return err
 		}
 		if !isNull(v) && (w < 1 || w > fleet.MaxWeight) {
@@ -132,12 +132,12 @@ func (p patch) set(o *override.Override, name string, now time.Time) (err error)
 		o.Tags, err = patchTags(o.Tags, v)
 		return err
 	case "reason":
-		err = field(v, name, "a string", &o.Reason)
+		err = decodeField(v, name, "a string", &o.Reason)
 		o.Reason = sanitize.Line(o.Reason)
 		return err
 	case "expires_in":
 		var text string
-		if err := field(v, name, "a string", &text); err != nil {
+		if err := decodeField(v, name, "a string", &text); err != nil {
 			return err
 		}
 		o.Until, o.For = time.Time{}, 0
@@ -166,7 +166,7 @@ func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) er
 		return err
 	}
 	if err := json.Unmarshal(change, &changed); err != nil {
-		return explain(err)
+		return describeJSONError(err)
 	}
 	*s, err = changed.Settings()
 	return err
@@ -176,7 +176,7 @@ func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) er
 // strings.
 func patchTags(was map[string]string, v jsontext.Value) (map[string]string, error) {
 	var changes map[string]jsontext.Value
-	if err := field(v, "tags", "an object", &changes); err != nil || isNull(v) {
+	if err := decodeField(v, "tags", "an object", &changes); err != nil || isNull(v) {
 		return nil, err
 	}
 	tags := maps.Clone(was)
@@ -190,7 +190,7 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 			delete(tags, name)
 		case name == "canary":
 			var canary bool
-			if err := field(v, path, "true or false", &canary); err != nil {
+			if err := decodeField(v, path, "true or false", &canary); err != nil {
 				return nil, err
 			}
 			tags[name] = strconv.FormatBool(canary)
@@ -198,7 +198,7 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 			return nil, fmt.Errorf("%s is a field of its own, not a tag", path)
 		default:
 			var text string
-			if err := field(v, path, "a string", &text); err != nil {
+			if err := decodeField(v, path, "a string", &text); err != nil {
 				return nil, err
 			}
 			tags[name] = text
@@ -208,7 +208,7 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 }
 
 // decodeField decodes v, treating null as the zero value. The name and the description want are used in the error.
-func field[T any](v jsontext.Value, name, want string, into *T) error {
+func decodeField[T any](v jsontext.Value, name, want string, into *T) error {
 	*into = *new(T)
 	if isNull(v) {
 		return nil

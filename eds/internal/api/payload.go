@@ -91,12 +91,12 @@ func readBody(w http.ResponseWriter, r *http.Request, types ...string) ([]byte, 
 	case err != nil:
 		return nil, problemf(http.StatusBadRequest, "the body ended early: %v", err)
 	}
-	return textOf(body)
+	return decodeText(body)
 }
 
 // decodeText converts a body to plain UTF-8. Some clients upload a file unchanged, so it may have a byte order mark or
 // another encoding.
-func textOf(body []byte) ([]byte, error) {
+func decodeText(body []byte) ([]byte, error) {
 	text, err := textfile.Decode(body)
 	if err != nil {
 		return nil, problemf(http.StatusBadRequest, "the body is not JSON: %v", err)
@@ -108,7 +108,7 @@ func textOf(body []byte) ([]byte, error) {
 func decodeHosts(body []byte) ([]override.Endpoint, error) {
 	var list hostList
 	if err := json.Unmarshal(body, &list, json.RejectUnknownMembers(true)); err != nil {
-		return nil, explain(err)
+		return nil, describeJSONError(err)
 	}
 	if list.Hosts == nil {
 		return nil, errors.New("hosts is missing")
@@ -163,17 +163,17 @@ func (h hostEntry) endpoint() (fleet.Endpoint, error) {
 }
 
 // describeJSONError converts a JSON decoding error to a message that identifies the field.
-func explain(err error) error {
+func describeJSONError(err error) error {
 	if sem, ok := errors.AsType[*json.SemanticError](err); ok {
-		field := fieldName(sem.JSONPointer)
+		field := fieldPath(sem.JSONPointer)
 		if errors.Is(err, json.ErrUnknownName) {
-			return unknownField(field, sem.JSONPointer.LastToken(), fieldsOf(sem.GoType))
+			return unknownField(field, sem.JSONPointer.LastToken(), jsonFieldNames(sem.GoType))
 		}
 		return fmt.Errorf("%s is not %s", field, kindName(sem.GoType))
 	}
 	if syn, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		if errors.Is(err, jsontext.ErrDuplicateName) {
-			return fmt.Errorf("%s is given twice", fieldName(syn.JSONPointer))
+			return fmt.Errorf("%s is given twice", fieldPath(syn.JSONPointer))
 		}
 		return fmt.Errorf("the body is not JSON: %w, at byte %d", syn.Err, syn.ByteOffset)
 	}
@@ -182,14 +182,14 @@ func explain(err error) error {
 
 // unknownField returns the error for an unknown field at path, with a suggestion from names if one is close.
 func unknownField(path, name string, names []string) error {
-	if near := meant(name, names); near != "" {
+	if near := suggestField(name, names); near != "" {
 		return fmt.Errorf("%.100s is not a field that can be set: did you mean %s?", path, near)
 	}
 	return fmt.Errorf("%.100s is not a field that can be set", path)
 }
 
 // jsonFieldNames returns the JSON names of a struct's fields.
-func fieldsOf(t reflect.Type) (names []string) {
+func jsonFieldNames(t reflect.Type) (names []string) {
 	if t == nil || t.Kind() != reflect.Struct {
 		return nil
 	}
@@ -202,7 +202,7 @@ func fieldsOf(t reflect.Type) (names []string) {
 }
 
 // fieldPath formats a JSON pointer in the style hosts[1].port.
-func fieldName(p jsontext.Pointer) string {
+func fieldPath(p jsontext.Pointer) string {
 	var b strings.Builder
 	for token := range p.Tokens() {
 		switch {

@@ -15,15 +15,15 @@ import (
 
 // dryRunResult carries the response to a dry run. It is returned as an error to abort the transaction before anything
 // is stored, and handleErrors sends it with status 200.
-type dryRun struct {
-	answer any
+type dryRunResult struct {
+	response any
 }
 
-func (*dryRun) Error() string { return "the write is a dry run" }
+func (*dryRunResult) Error() string { return "the write is a dry run" }
 
 // servicePreview is the response to a dry run that affects one service. Clients decode it as a client.Preview, which
 // has the fields of every kind of dry run except dry_run itself.
-type preview struct {
+type servicePreview struct {
 	DryRun  bool                    `json:"dry_run"`
 	Service string                  `json:"service"`
 	Served  client.BeforeAfter[int] `json:"served"`
@@ -41,71 +41,71 @@ type preview struct {
 // commitEdits applies edits to the overrides in one transaction, honoring the request's options. A dry run returns a
 // *dryRunResult, and a write that would leave too few endpoints returns a problem. The edits must all concern one
 // service, one route or one selector.
-func (a *api) write(r *http.Request, t terms, edits ...override.Edit) ([]override.Override, uint64, error) {
-	if !t.dryRun && t.keep == 0 && edits[0].Key.Kind() != override.OfSplit {
+func (a *apiHandler) commitEdits(r *http.Request, t writeOptions, edits ...override.Edit) ([]override.Override, uint64, error) {
+	if !t.dryRun && t.minServed == 0 && edits[0].Key.Kind() != override.OfSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
-	return a.Overrides.EditAll(edits, func(inForce []override.Override) error {
-		before, after, err := a.decide(r, inForce)
+	return a.Overrides.EditAll(edits, func(active []override.Override) error {
+		before, after, err := a.previewSnapshots(r, active)
 		if err != nil {
 			return err
 		}
 		var replaced *client.Override
 		if t.dryRun {
 			now, _ := a.Overrides.InForce()
-			replaced = replacedBy(t.actor, edits, decided{now, before}, decided{inForce, after})
+			replaced = findReplacedOverride(t.actor, edits, overrideState{now, before}, overrideState{active, after})
 		}
-		return a.judge(t, edits[0].Key, before, after, replaced)
+		return a.checkWrite(t, edits[0].Key, before, after, replaced)
 	})
 }
 
 // previewSnapshots returns the current Snapshot, and the Snapshot that would result from the given overrides.
-func (a *api) decide(r *http.Request, inForce []override.Override) (before, after *registry.Snapshot, err error) {
-	ctx, cancel := context.WithTimeout(r.Context(), visibleWithin)
+func (a *apiHandler) previewSnapshots(r *http.Request, active []override.Override) (before, after *registry.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(r.Context(), visibilityTimeout)
 	defer cancel()
-	return a.Registry.Preview(ctx, inForce)
+	return a.Registry.Preview(ctx, active)
 }
 
 // checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
 // That includes every dry run. replaced is another operator's override that the write replaces, or nil.
-func (a *api) judge(t terms, about override.Key, before, after *registry.Snapshot, replaced *client.Override) error {
-	if about.Kind() == override.OfRoute {
+func (a *apiHandler) checkWrite(t writeOptions, key override.Key, before, after *registry.Snapshot, replaced *client.Override) error {
+	if key.Kind() == override.OfRoute {
 		if !t.dryRun {
 			return nil
 		}
-		return &dryRun{previewRoute(about.Route, tableOf(before), tableOf(after), replaced)}
+		return &dryRunResult{previewRoute(key.Route, routeTable(before), routeTable(after), replaced)}
 	}
-	if about.Kind() == override.OfSelection {
-		return a.judgeSelected(t, about.Selection(), before, after, replaced)
+	if key.Kind() == override.OfSelection {
+		return a.checkSelectionWrite(t, key.Selection(), before, after, replaced)
 	}
-	was, _ := before.Find(about.Service)
-	will, _ := after.Find(about.Service)
-	if left, _ := will.Count(); left < t.keep {
-		return tooFew(left, about.Service, t.keep)
+	was, _ := before.Find(key.Service)
+	next, _ := after.Find(key.Service)
+	if left, _ := next.Count(); left < t.minServed {
+		return tooFewEndpointsError(left, key.Service, t.minServed)
 	}
-	if about.Kind() == override.OfSplit && will.Split != nil && will.Split.Off {
-		return unreachable(will.Split)
+	if key.Kind() == override.OfSplit && next.Split != nil && next.Split.Off {
+		return unachievableSplitError(next.Split)
 	}
 	if t.dryRun {
-		will.Name = about.Service // The name is empty if the write removes the service.
-		p := a.previewOf(was, will)
+		next.Name = key.Service // The name is empty if the write removes the service.
+		p := a.previewService(was, next)
 		p.Replaces = replaced
-		return &dryRun{p}
+		return &dryRunResult{p}
 	}
 	return nil
 }
 
 // overrideState is a sorted set of active overrides and the Snapshot that results from them.
-type decided struct {
-	inForce []override.Override
-	snap    *registry.Snapshot
+type overrideState struct {
+	active []override.Override
+	snap   *registry.Snapshot
 }
 
 // findReplacedOverride returns the first override by another operator that actor's edits change or revoke, or nil.
-func replacedBy(actor string, edits []override.Edit, before, after decided) *client.Override {
+func findReplacedOverride(actor string, edits []override.Edit, before, after overrideState) *client.Override {
 	for _, e := range edits {
-		was, will := before.about(e.Key), after.about(e.Key)
-		if was != nil && was.Actor != actor && (will == nil || will.Stamp != was.Stamp) {
+		was, next := before.effectiveOverride(e.Key), after.effectiveOverride(e.Key)
+		if was != nil && was.Actor != actor && (next == nil || next.Stamp != was.Stamp) {
 			return new(viewOverride(*was))
 		}
 	}
@@ -114,7 +114,7 @@ func replacedBy(actor string, edits []override.Edit, before, after decided) *cli
 
 // effectiveOverride returns the override that applies to the target of k, or nil. For an endpoint, that may be an
 // override by address, by process ID or by selector.
-func (d decided) about(k override.Key) *override.Override {
+func (d overrideState) effectiveOverride(k override.Key) *override.Override {
 	if k.Kind() == override.OfEndpoint {
 		s, _ := d.snap.Find(k.Service)
 		for _, h := range s.Endpoints {
@@ -123,74 +123,74 @@ func (d decided) about(k override.Key) *override.Override {
 			}
 		}
 	}
-	if i, found := slices.BinarySearchFunc(d.inForce, k, func(o override.Override, k override.Key) int { return o.Compare(k) }); found {
-		return &d.inForce[i]
+	if i, found := slices.BinarySearchFunc(d.active, k, func(o override.Override, k override.Key) int { return o.Compare(k) }); found {
+		return &d.active[i]
 	}
 	return nil
 }
 
 // previewChanges checks every service that changes, and fails if one would have too few endpoints or an unachievable
 // split. For a dry run it returns their previews, sorted by name.
-func (a *api) changes(t terms, before, after *registry.Snapshot) ([]*preview, error) {
-	list := []*preview{}
-	var refused error
-	slicediff.Sorted(before.Services, after.Services, byName, func(was, will *registry.Service) {
+func (a *apiHandler) previewChanges(t writeOptions, before, after *registry.Snapshot) ([]*servicePreview, error) {
+	list := []*servicePreview{}
+	var firstErr error
+	slicediff.Sorted(before.Services, after.Services, byName, func(was, next *registry.Service) {
 		if was == nil {
-			was = &registry.Service{Name: will.Name}
-		} else if will == nil {
-			will = &registry.Service{Name: was.Name}
+			was = &registry.Service{Name: next.Name}
+		} else if next == nil {
+			next = &registry.Service{Name: was.Name}
 		}
-		if !differs(was, will) {
+		if !serviceChanged(was, next) {
 			return
 		}
 		served, _ := was.Count()
-		if left, _ := will.Count(); left < min(t.keep, served) && refused == nil {
-			refused = tooFew(left, will.Name, t.keep)
+		if left, _ := next.Count(); left < min(t.minServed, served) && firstErr == nil {
+			firstErr = tooFewEndpointsError(left, next.Name, t.minServed)
 		}
-		if splitOf(was) != splitOf(will) && will.Split != nil && will.Split.Off && refused == nil {
-			refused = unreachable(will.Split)
+		if splitStamp(was) != splitStamp(next) && next.Split != nil && next.Split.Off && firstErr == nil {
+			firstErr = unachievableSplitError(next.Split)
 		}
 		if t.dryRun {
-			list = append(list, a.previewOf(*was, *will))
+			list = append(list, a.previewService(*was, *next))
 		}
 	})
-	return list, refused
+	return list, firstErr
 }
 
 // serviceChanged reports whether clients would see a difference between the two states of a service.
-func differs(was, will *registry.Service) bool {
-	return len(changedHosts(was, will)) > 0 || settingsOf(was) != settingsOf(will) || splitOf(was) != splitOf(will)
+func serviceChanged(was, next *registry.Service) bool {
+	return len(changedHosts(was, next)) > 0 || settingsOf(was) != settingsOf(next) || splitStamp(was) != splitStamp(next)
 }
 
-func splitOf(s *registry.Service) (by replica.Stamp) {
+func splitStamp(s *registry.Service) (by replica.Stamp) {
 	if s.Split != nil {
 		by = s.Split.Override.Stamp
 	}
 	return by
 }
 
-func tooFew(left int, service string, keep int) error {
+func tooFewEndpointsError(left int, service string, keep int) error {
 	return problemf(http.StatusConflict, "%d endpoints of service %q would be served after this: want at least %d, as keep says", left, service, keep)
 }
 
 func byName(a, b *registry.Service) int { return strings.Compare(a.Name, b.Name) }
 
-func (a *api) previewOf(was, will registry.Service) *preview {
-	p := &preview{DryRun: true, Service: will.Name, Hosts: changedHosts(&was, &will)}
+func (a *apiHandler) previewService(was, next registry.Service) *servicePreview {
+	p := &servicePreview{DryRun: true, Service: next.Name, Hosts: changedHosts(&was, &next)}
 	p.Served.Before, _ = was.Count()
-	p.Served.After, p.Of = will.Count()
-	p.Version, p.Clients = a.Preview(will)
-	p.SettingsChange = settingsOf(&was).Change(settingsOf(&will))
-	if was.Split == nil || will.Split == nil || was.Split.Override.Stamp != will.Split.Override.Stamp || will.Dropped() > was.Dropped() {
-		p.Split = viewSplit(will.Split)
+	p.Served.After, p.Of = next.Count()
+	p.Version, p.Clients = a.PreviewAssignment(next)
+	p.SettingsChange = settingsOf(&was).Change(settingsOf(&next))
+	if was.Split == nil || next.Split == nil || was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
+		p.Split = viewSplit(next.Split)
 	}
 	return p
 }
 
 // changedHosts compares the served endpoints of two states of a service, by address. It omits endpoints whose share of
 // traffic changes only as a side effect of other endpoints changing.
-func changedHosts(was, will *registry.Service) []client.HostPreview {
-	changed, before, after := []client.HostPreview{}, weighed(was), weighed(will)
+func changedHosts(was, next *registry.Service) []client.HostPreview {
+	changed, before, after := []client.HostPreview{}, weightsOf(was), weightsOf(next)
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
 	slicediff.Shared(before.served, after.served, byAddr, func(a, b *registry.Endpoint) {
 		v := client.HostPreview{Served: client.BeforeAfter[bool]{Before: a != nil, After: b != nil}}
@@ -213,7 +213,7 @@ func changedHosts(was, will *registry.Service) []client.HostPreview {
 }
 
 // servedWeights holds the weights of a service's served endpoints.
-type weights struct {
+type servedWeights struct {
 	served []*registry.Endpoint
 	sum    float64
 	// The effective weight that corresponds to a configured weight of 1. It is 10 when warm-up scales weights to
@@ -221,8 +221,8 @@ type weights struct {
 	unit float64
 }
 
-func weighed(s *registry.Service) weights {
-	w, tenths := weights{served: s.Served(), unit: 1}, s.Warmup > 0
+func weightsOf(s *registry.Service) servedWeights {
+	w, tenths := servedWeights{served: s.Served(), unit: 1}, s.Warmup > 0
 	for _, h := range w.served {
 		w.sum += float64(h.Weight)
 		tenths = tenths || h.Warmth > 0

@@ -27,20 +27,20 @@ func problemf(status int, format string, args ...any) *problem.Problem {
 }
 
 // handleErrors adapts h to http.Handler. It is the only place where handlers' errors become HTTP responses.
-func (a *api) edge(h handler) http.Handler {
+func (a *apiHandler) handleErrors(h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)
 		if err == nil {
 			return
 		}
-		if dry, ok := errors.AsType[*dryRun](err); ok {
-			_ = answer(w, http.StatusOK, dry.answer) // Encoding a preview cannot fail.
+		if dry, ok := errors.AsType[*dryRunResult](err); ok {
+			_ = writeJSON(w, http.StatusOK, dry.response) // Encoding a preview cannot fail.
 			return
 		}
-		a.countRefusal(err)
-		p := cmp.Or(unwanted(r, err), asProblem(err))
+		a.countLimitError(err)
+		p := cmp.Or(ifNoneMatchProblem(r, err), asProblem(err))
 		if p.Status == http.StatusInternalServerError {
-			p = failed(r)
+			p = internalErrorProblem(r)
 			a.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		}
 		p.Write(w)
@@ -49,20 +49,20 @@ func (a *api) edge(h handler) http.Handler {
 
 // The limits that a request can hit. The strings are metric label values.
 const (
-	refusedOverride = "overrides"
-	refusedReader   = "event_readers"
-	refusedHeld     = "held_registrations"
+	limitOverrides         = "overrides"
+	limitEventReaders      = "event_readers"
+	limitHeldRegistrations = "held_registrations"
 )
 
 // LimitReasons lists every value that is passed to Options.OnLimitReached.
-var Refusals = []string{refusedOverride, refusedReader, refusedHeld}
+var LimitReasons = []string{limitOverrides, limitEventReaders, limitHeldRegistrations}
 
-func (a *api) countRefusal(err error) {
+func (a *apiHandler) countLimitError(err error) {
 	switch {
 	case errors.Is(err, override.ErrFull):
-		a.Refused(refusedOverride)
+		a.OnLimitReached(limitOverrides)
 	case errors.Is(err, events.ErrFull):
-		a.Refused(refusedReader)
+		a.OnLimitReached(limitEventReaders)
 	}
 }
 
@@ -94,7 +94,7 @@ func asProblem(err error) *problem.Problem {
 
 // internalErrorProblem returns the response for an internal error. For a write, it warns that the change may have been
 // made.
-func failed(r *http.Request) *problem.Problem {
+func internalErrorProblem(r *http.Request) *problem.Problem {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return asProblem(nil)
 	}
@@ -127,7 +127,7 @@ func methodNotAllowed(router *mux.Router) handler {
 }
 
 // writeJSON sends v as a JSON response. A status of 0 means 200.
-func answer(w http.ResponseWriter, status int, v any) error {
+func writeJSON(w http.ResponseWriter, status int, v any) error {
 	b, err := json.Marshal(v, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 	if err != nil {
 		return fmt.Errorf("encode answer: %w", err)

@@ -44,7 +44,7 @@ func (l *labels) add(name, value string) {
 // prometheusTargets lists every endpoint in a separate group, so that each can have its own labels. Dead endpoints stay
 // in the list while they are known, so that alerts can refer to them. Prometheus keeps its previous list if the status
 // is not 200.
-func (a *api) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (a *api) prometheusTargets(w http.ResponseWriter, r *http.Request) error {
 			groups = append(groups, targetGroup{[]string{h.Addr.String()}, labelsOf(s.Name, h)})
 		}
 	}
-	return answer(w, http.StatusOK, groups)
+	return writeJSON(w, http.StatusOK, groups)
 }
 
 // labelsOf returns an endpoint's labels for use in relabeling rules. Prometheus drops labels that start with __meta_

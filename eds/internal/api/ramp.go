@@ -14,7 +14,7 @@ import (
 
 // viewRamp returns the progress of a service's ramp on this server, or nil if there is none. A ramp shifts traffic to a
 // new group of endpoints in timed steps.
-func (a *api) viewRamp(service string) *client.Ramp {
+func (a *apiHandler) viewRamp(service string) *client.Ramp {
 	r, ok := a.Overrides.Ramp(service)
 	if !ok {
 		return nil
@@ -40,7 +40,7 @@ func (a *api) viewRamp(service string) *client.Ramp {
 }
 
 // steerRamp pauses a ramp, advances it to its next step, or rolls it back. The change applies on all EDS servers.
-func (a *api) steerRamp(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
@@ -61,13 +61,13 @@ func (a *api) steerRamp(w http.ResponseWriter, r *http.Request) error {
 		Ramp string `json:"ramp"`
 	}
 	if err := json.Unmarshal(body, &change, json.RejectUnknownMembers(true)); err != nil {
-		return problemf(http.StatusBadRequest, "%v", explain(err))
+		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
 	ramp, ok := a.Overrides.Ramp(name)
 	if !ok {
 		return problemf(http.StatusNotFound, "service %q has no ramp", name)
 	}
-	c, back, err := steer(ramp, change.Ramp)
+	c, back, err := nextCourse(ramp, change.Ramp)
 	if err != nil {
 		return err
 	}
@@ -77,14 +77,14 @@ func (a *api) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err := a.Overrides.Steer(ramp, back, c, by, query.Get("reason")); err != nil {
 		return err
 	}
-	a.Logger.Info("ramp steered", "service", name, "to", change.Ramp, "actor", by, optional("reason", query.Get("reason")))
+	a.Logger.Info("ramp steered", "service", name, "to", change.Ramp, "actor", by, optionalAttr("reason", query.Get("reason")))
 	_, revision := a.Overrides.InForce()
 	a.awaitVisible(r, revision)
-	return answer(w, http.StatusOK, a.viewRamp(name))
+	return writeJSON(w, http.StatusOK, a.viewRamp(name))
 }
 
 // nextCourse returns the ramp's new course for the action "pause", "go" or "back".
-func steer(r override.Ramp, to string) (c split.Course, back bool, err error) {
+func nextCourse(r override.Ramp, to string) (c split.Course, back bool, err error) {
 	at := r.Position.Step
 	switch {
 	case to != "pause" && to != "go" && to != "back":

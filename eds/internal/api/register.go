@@ -36,12 +36,12 @@ type Registrations interface {
 }
 
 const (
-	soonAgain   = 1               // When to register again after a failed health check or a closed hold.
-	triedWithin = 2 * time.Second // Timeout of the health check that precedes a new registration.
+	quickRetrySeconds = 1               // When to register again after a failed health check or a closed hold.
+	firstCheckTimeout = 2 * time.Second // Timeout of the health check that precedes a new registration.
 )
 
 // registerRequest is the body of PUT /register. Pointers distinguish missing fields from zero values.
-type registration struct {
+type registerRequest struct {
 	Port     *int64            `json:"port"`
 	Health   string            `json:"health"` // An HTTP path, "tcp" or "none".
 	Interval string            `json:"interval"`
@@ -57,7 +57,7 @@ type registration struct {
 }
 
 // register handles PUT /register. The same request creates, renews or updates a registration.
-func (a *api) register(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "hold")
 	if err != nil {
 		return err
@@ -70,11 +70,11 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	service, addr, err := a.registrant(r, body.Port)
+	service, addr, err := a.endpointFromRequest(r, body.Port)
 	if err != nil {
 		return err
 	}
-	by, err := sender.RegistrarOf(r, service, a.Home)
+	by, err := sender.RegistrarOf(r, service, a.GossipIP)
 	if err != nil {
 		return err
 	}
@@ -82,44 +82,44 @@ func (a *api) register(w http.ResponseWriter, r *http.Request) error {
 	if c.Member, err = body.member(service, addr); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	stands := a.Registrations.Stands(service, addr)
-	if !stands {
+	active := a.Registrations.Stands(service, addr)
+	if !active {
 		if err := a.Registrations.Check(c); err != nil {
-			return refusedRegistration(err)
+			return registrationProblem(err)
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), triedWithin)
+		ctx, cancel := context.WithTimeout(r.Context(), firstCheckTimeout)
 		defer cancel()
-		err := a.Try(ctx, c.Member)
-		a.Registered.Tried(service, addr, err)
+		err := a.CheckHealth(ctx, c.Member)
+		a.Lifecycle.Tried(service, addr, err)
 		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
-			a.again.Info("a program is not registered until its health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
-			return answer(w, http.StatusOK, client.Registration{
-				Cause: fmt.Sprintf("it is registered once its health check passes: %v", err), Again: soonAgain, Expires: soonAgain, Servers: a.servers(r),
+			a.throttledLog.Info("a program is not registered until its health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
+			return writeJSON(w, http.StatusOK, client.Registration{
+				Cause: fmt.Sprintf("it is registered once its health check passes: %v", err), Again: quickRetrySeconds, Expires: quickRetrySeconds, Servers: a.serverAddresses(r),
 			})
 		}
 	}
 	id, terms, err := a.Registrations.Put(c)
 	if err != nil {
-		return refusedRegistration(err)
+		return registrationProblem(err)
 	}
-	if !stands {
+	if !active {
 		a.Logger.Info("endpoint registered by a request", "service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
 	key := probe.Key{ID: id, Addr: addr}
-	watch := a.Registered.Watch(service, key)
+	watch := a.Lifecycle.Watch(service, key)
 	defer watch.Close()
 	a.Registrations.Saved(r.Context(), addr)
-	said := watch.Decided(r.Context())
+	state := watch.Decided(r.Context())
 	if hold {
-		return a.holdRegistration(w, r, key, terms, watch, said)
+		return a.holdRegistration(w, r, key, terms, watch, state)
 	}
-	return answer(w, http.StatusOK, a.viewRegistration(r, said, terms))
+	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, terms))
 }
 
 // unreadyHint returns a suffix for a "not found" message if the endpoint tried to register but failed its health check,
 // and "" otherwise. An empty endpoint matches any endpoint of the service.
-func (a *api) unready(service, endpoint string) string {
-	for _, p := range a.Registered.Unready() {
+func (a *apiHandler) unreadyHint(service, endpoint string) string {
+	for _, p := range a.Lifecycle.Unready() {
 		if p.Service == service && (endpoint == "" || endpoint == p.Addr.String()) {
 			return ": " + p.Describe(time.Now())
 		}
@@ -128,7 +128,7 @@ func (a *api) unready(service, endpoint string) string {
 }
 
 // registeredBy returns the details of an endpoint's HTTP registration, or nil if it has none.
-func (a *api) registeredBy(endpoint probe.Key) *client.Registered {
+func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 	r, ok := a.Registrations.Renewal(endpoint)
 	if !ok {
 		return nil
@@ -136,26 +136,26 @@ func (a *api) registeredBy(endpoint probe.Key) *client.Registered {
 	return &client.Registered{By: r.By, Renewed: r.At.UTC().Truncate(time.Millisecond), Late: r.Late, Server: r.Server.String()}
 }
 
-func (a *api) viewRegistration(r *http.Request, said lifecycle.Standing, terms regstore.Terms) client.Registration {
+func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.Standing, terms regstore.Terms) client.Registration {
 	v := client.Registration{
-		Served: said.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.servers(r), Earlier: a.Peers.Earlier(),
+		Served: state.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.Earlier(),
 	}
-	if !said.Served {
-		v.Cause = said.Cause
+	if !state.Served {
+		v.Cause = state.Cause
 	}
-	if said.Acked.Of > 0 {
-		v.Acked = &said.Acked
+	if state.Acked.Of > 0 {
+		v.Acked = &state.Acked
 	}
 	return v
 }
 
 // serverAddresses returns the API addresses of all EDS servers, starting with this one. For this server it uses the
 // host name from the request, because that name is known to match the certificate.
-func (a *api) servers(r *http.Request) []string {
+func (a *apiHandler) serverAddresses(r *http.Request) []string {
 	return append([]string{cmp.Or(r.Host, a.Address)}, a.Peers.APIs()...)
 }
 
-func refusedRegistration(err error) error {
+func registrationProblem(err error) error {
 	_, taken := errors.AsType[regstore.TakenError](err)
 	switch {
 	case taken, errors.Is(err, regstore.ErrEnded):
@@ -169,7 +169,7 @@ func refusedRegistration(err error) error {
 
 // deregister handles DELETE /register. With the wait parameter, it responds only when no client has a request in flight
 // to the endpoint, so that the application can then exit safely.
-func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "wait", "timeout")
 	if err != nil {
 		return err
@@ -178,18 +178,18 @@ func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	service, addr, err := a.registrant(r, nil)
+	service, addr, err := a.endpointFromRequest(r, nil)
 	if err != nil {
 		return err
 	}
-	by, err := sender.RegistrarOf(r, service, a.Home)
+	by, err := sender.RegistrarOf(r, service, a.GossipIP)
 	if err != nil {
 		return err
 	}
-	endpoint, known, err := a.Registered.End(service, addr, by)
+	endpoint, known, err := a.Lifecycle.End(service, addr, by)
 	switch {
 	case err != nil:
-		return refusedRegistration(err)
+		return registrationProblem(err)
 	case !known:
 		return problemf(http.StatusNotFound, "%s is not registered for %s", addr, service)
 	}
@@ -198,35 +198,35 @@ func (a *api) deregister(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	ctx, cancel := answerBy(w, r, time.Now().Add(wait))
+	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
-	gone := a.Registered.Leave(ctx, endpoint)
-	return answer(w, http.StatusOK, client.Deregistration{Acked: gone.Gone, Behind: gone.Behind})
+	gone := a.Lifecycle.Leave(ctx, endpoint)
+	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: gone.Gone, Behind: gone.Behind})
 }
 
 // readRegistration decodes the request body, which may be empty. It ignores the content type, because curl -d labels
 // JSON as a form.
-func readRegistration(r *http.Request) (v registration, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRegistration))
+func readRegistration(r *http.Request) (v registerRequest, err error) {
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRegistrationBody))
 	if err == nil {
-		body, err = textOf(body)
+		body, err = decodeText(body)
 	}
 	if err != nil || len(strings.TrimSpace(string(body))) == 0 {
 		return v, err
 	}
 	if err := json.Unmarshal(body, &v, json.RejectUnknownMembers(true)); err != nil {
-		return v, problemf(http.StatusBadRequest, "%v", explain(err))
+		return v, problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
 	return v, nil
 }
 
 // maxRegistrationBody is the maximum size of a registration request, in bytes. Its contents must fit in a member's
 // metadata.
-const maxRegistration = 8 << 10
+const maxRegistrationBody = 8 << 10
 
 // endpointFromRequest returns the service and address that a registration request is about. It rejects addresses that
 // the sender is not allowed to register.
-func (a *api) registrant(r *http.Request, port *int64) (string, netip.AddrPort, error) {
+func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, netip.AddrPort, error) {
 	service, err := serviceName(r)
 	if err != nil {
 		return "", netip.AddrPort{}, err
@@ -237,7 +237,7 @@ func (a *api) registrant(r *http.Request, port *int64) (string, netip.AddrPort, 
 			return "", netip.AddrPort{}, problemf(http.StatusBadRequest, `port is missing, or not 1 to 65535: want PUT /register/%s/IP:PORT, or a body such as {"port":9000}`, url.PathEscape(service))
 		}
 		from, err := sender.Address(r)
-		return service, netip.AddrPortFrom(sender.FromOutside(from, a.Home), uint16(*port)), err
+		return service, netip.AddrPortFrom(sender.FromOutside(from, a.GossipIP), uint16(*port)), err
 	}
 	if text, err = url.PathUnescape(text); err != nil {
 		return "", netip.AddrPort{}, problemf(http.StatusBadRequest, "address: %v", err)
@@ -246,12 +246,12 @@ func (a *api) registrant(r *http.Request, port *int64) (string, netip.AddrPort, 
 	if err != nil {
 		return "", addr, problemf(http.StatusBadRequest, "address %.100q is no ip:port, such as 10.0.0.7:9000", text)
 	}
-	addr, err = sender.Endpoint(r, addr, a.Home, a.Allow)
+	addr, err = sender.Endpoint(r, addr, a.GossipIP, a.AllowedNetworks)
 	return service, addr, err
 }
 
 // member converts the request to the metadata that a gossip member would announce.
-func (b registration) member(service string, addr netip.AddrPort) (fleet.Member, error) {
+func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
 		// The flags call the default protocol "http1", but the metadata uses "".
 		Version: fleet.FormatVersion, Service: service, Protocol: strings.TrimPrefix(b.Protocol, "http1"),
@@ -276,10 +276,10 @@ func (b registration) member(service string, addr netip.AddrPort) (fleet.Member,
 		return m, fmt.Errorf("health is %.100q: want a path such as /healthz, tcp or none", b.Health)
 	}
 	var err error
-	if m.Probe.Interval, err = checkTime("interval", b.Interval); err != nil {
+	if m.Probe.Interval, err = parseOptionalDuration("interval", b.Interval); err != nil {
 		return m, err
 	}
-	if m.Probe.Timeout, err = checkTime("timeout", b.Timeout); err != nil {
+	if m.Probe.Timeout, err = parseOptionalDuration("timeout", b.Timeout); err != nil {
 		return m, err
 	}
 	for _, text := range b.Routes {
@@ -292,7 +292,7 @@ func (b registration) member(service string, addr netip.AddrPort) (fleet.Member,
 	return m, nil
 }
 
-func checkTime(name, text string) (time.Duration, error) {
+func parseOptionalDuration(name, text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}

@@ -42,7 +42,7 @@ func (r *rig) registers(path, body string) client.Registration {
 }
 
 func TestRegistrationIsTheSameHoweverItsFileIsSaved(t *testing.T) {
-	textfiletest.Check(t, "{\"weight\":3,\n\"tags\":{\"raum\":\"büro\"}}\n", func(file string) (registration, error) {
+	textfiletest.Check(t, "{\"weight\":3,\n\"tags\":{\"raum\":\"büro\"}}\n", func(file string) (registerRequest, error) {
 		return readRegistration(httptest.NewRequest(http.MethodPut, registering, strings.NewReader(file)))
 	})
 }
@@ -80,7 +80,7 @@ func TestWhatAProgramIsAnsweredSurvivesACrash(t *testing.T) {
 		return restarted.Stands("shop", addr)
 	}
 	for port := range uint16(5) {
-		addr := netip.AddrPortFrom(r.opts.Home, 9000+port)
+		addr := netip.AddrPortFrom(r.opts.GossipIP, 9000+port)
 		if r.registers("/register/shop/"+addr.String(), `{}`); !stands(addr) {
 			t.Errorf("%s is lost", addr)
 		}
@@ -110,7 +110,7 @@ func TestAProgramIsRegisteredOnceItsPortIsOpen(t *testing.T) {
 
 func TestALoopbackAddressIsRegisteredAsOthersReachIt(t *testing.T) {
 	r := newRig(t)
-	r.opts.Home = netip.MustParseAddr("10.0.0.5")
+	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	server := httptest.NewServer(New(r.opts))
 	defer server.Close()
 	r.url = server.URL
@@ -126,7 +126,7 @@ func TestALoopbackAddressIsRegisteredAsOthersReachIt(t *testing.T) {
 // The agent of a machine passes on what programs send there.
 func TestALoopbackAddressIsOneOfTheMachineThatTheRequestComesFrom(t *testing.T) {
 	r := newRig(t)
-	r.opts.Home = netip.MustParseAddr("10.0.0.5")
+	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	handler := New(r.opts)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		req.RemoteAddr, req.Host = "10.0.0.7:7946", "localhost:8080"
@@ -237,7 +237,7 @@ func TestMistakesAreRefusedBeforeTheHealthCheck(t *testing.T) {
 		}
 	}
 	r.registers(registering, `{}`)
-	r.opts.Try = func(_ context.Context, m fleet.Member) error {
+	r.opts.CheckHealth = func(_ context.Context, m fleet.Member) error {
 		t.Errorf("the program of another one is asked for %s", m.Probe.Path)
 		return errors.New("it answers 404")
 	}

@@ -23,14 +23,14 @@ import (
 )
 
 // viewRoutes converts routing rules to their JSON form, including the ACK counts from all EDS servers.
-func (a *api) viewRoutes(ctx context.Context, rules ...route.Rule) []client.Route {
+func (a *apiHandler) viewRoutes(ctx context.Context, rules ...route.Rule) []client.Route {
 	names, views := make([]string, len(rules)), make([]client.Route, len(rules))
 	for i, r := range rules {
 		names[i] = r.String()
 	}
 	others := a.Peers.Acks(ctx, nil, names)
 	for i, r := range rules {
-		st := a.Route(r.Route)
+		st := a.RouteAcks(r.Route)
 		for _, o := range others {
 			st = o.Routes[names[i]].Add(st)
 		}
@@ -52,22 +52,22 @@ func viewRoute(r route.Rule, st ledger.AckStatus) client.Route {
 	return v
 }
 
-func (a *api) listRoutes(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) listRoutes(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
 	snap := a.Registry.Snapshot()
 	markUnsettled(w, snap)
-	table := tableOf(snap)
+	table := routeTable(snap)
 	conflicts := make([]client.RouteConflict, len(table.Conflicts))
 	for i, c := range table.Conflicts {
 		conflicts[i] = client.RouteConflict{Host: c.Host, Prefix: c.Prefix, Service: c.Service, Has: c.Has, Reason: c.Reason}
 	}
-	return answer(w, http.StatusOK, map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
+	return writeJSON(w, http.StatusOK, map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
 }
 
 // routeTable returns a Snapshot's routes. The table is empty until the registry has made its first decision.
-func tableOf(snap *registry.Snapshot) *route.Table {
+func routeTable(snap *registry.Snapshot) *route.Table {
 	if snap.Routes == nil {
 		return &route.Table{}
 	}
@@ -94,13 +94,13 @@ func routeKey(r *http.Request) (override.Key, error) {
 	return override.Key{Route: route.String()}, nil
 }
 
-func (a *api) setRoute(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	k, err := routeKey(r)
 	if err != nil {
 		return err
 	}
 	now := nowUTC()
-	t, err := readTerms(r, now, "prefix", "ahead", "expires_in", "until", "reason")
+	t, err := readWriteOptions(r, now, "prefix", "ahead", "expires_in", "until", "reason")
 	if err != nil {
 		return err
 	}
@@ -108,43 +108,43 @@ func (a *api) setRoute(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o := override.Override{Key: k, Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.last}
+	o := override.Override{Key: k, Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration}
 	if o.To, err = decodeTargets(body); err == nil {
 		err = o.Check()
 	}
 	if err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if err := a.reachable(r, o.To); err != nil {
+	if err := a.requireServices(r, o.To); err != nil {
 		return err
 	}
-	made, err := a.put(r, o, t, t.match.ofOverride(a.routed(k)))
+	written, err := a.putOverride(r, o, t, t.match.forOverride(a.routeExists(k)))
 	if err != nil {
 		return err
 	}
-	acked := a.waitAcked(w, r, t, stored{keys: []override.Key{k}, made: made})
-	setTag(w, made[0].Tag())
-	return answer(w, http.StatusOK, waited[client.Route]{a.viewRoutes(r.Context(), route.OfOperator(&made[0]))[0], acked})
+	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
+	setETag(w, written[0].Tag())
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OfOperator(&written[0]))[0], acked})
 }
 
-func (a *api) deleteRoute(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 	k, err := routeKey(r)
 	if err != nil {
 		return err
 	}
-	t, err := readTerms(r, nowUTC(), "prefix", "reason")
+	t, err := readWriteOptions(r, nowUTC(), "prefix", "reason")
 	if err != nil {
 		return err
 	}
-	err = a.revoke(w, r, t, t.match.ofOverride(a.routed(k)), k)
-	if rule := ruleOf(tableOf(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) && rule != nil && rule.Override == nil {
-		return problemf(http.StatusNotFound, "%v: %s", err, claimOf(rule))
+	err = a.revokeKeys(w, r, t, t.match.forOverride(a.routeExists(k)), k)
+	if rule := findRule(routeTable(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) && rule != nil && rule.Override == nil {
+		return problemf(http.StatusNotFound, "%v: %s", err, describeClaim(rule))
 	}
 	return err
 }
 
 // describeClaim explains why a service owns a route, and how to give the route to another service.
-func claimOf(r *route.Rule) string {
+func describeClaim(r *route.Rule) string {
 	by := "since its members claim it with --route"
 	if r.Source == route.Name {
 		by = "which is its name"
@@ -153,18 +153,18 @@ func claimOf(r *route.Rule) string {
 }
 
 // routeExists reports whether any service currently owns the route.
-func (a *api) routed(k override.Key) bool {
-	return ruleOf(tableOf(a.Registry.Snapshot()), k.Route) != nil
+func (a *apiHandler) routeExists(k override.Key) bool {
+	return findRule(routeTable(a.Registry.Snapshot()), k.Route) != nil
 }
 
 // requireServices returns an error if a target service does not exist, unless the request has ahead=true.
-func (a *api) reachable(r *http.Request, to []override.Target) error {
+func (a *apiHandler) requireServices(r *http.Request, to []override.Target) error {
 	ahead, err := readAhead(r)
 	if err != nil || ahead {
 		return err
 	}
 	for _, t := range to {
-		if _, err := a.find(t.Service); err != nil {
+		if _, err := a.requireService(t.Service); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func decodeTargets(body []byte) ([]override.Target, error) {
 		Services map[string]int64 `json:"services"`
 	}
 	if err := json.Unmarshal(body, &to, json.RejectUnknownMembers(true)); err != nil {
-		return nil, explain(err)
+		return nil, describeJSONError(err)
 	}
 	switch {
 	case to.Service != nil && to.Services != nil:
@@ -223,7 +223,7 @@ type routePreview struct {
 
 func previewRoute(name string, before, after *route.Table, replaced *client.Override) *routePreview {
 	shares := func(t *route.Table) map[string]uint32 {
-		if r := ruleOf(t, name); r != nil {
+		if r := findRule(t, name); r != nil {
 			return override.Shares(r.To)
 		}
 		return nil
@@ -232,7 +232,7 @@ func previewRoute(name string, before, after *route.Table, replaced *client.Over
 }
 
 // findRule returns the rule for a route, or nil. The name must be in canonical form.
-func ruleOf(t *route.Table, name string) *route.Rule {
+func findRule(t *route.Table, name string) *route.Rule {
 	r, _ := fleet.ParseRoute(name) // A canonical name always parses.
 	if i, known := slices.BinarySearchFunc(t.Rules, r, func(rule route.Rule, r fleet.Route) int { return rule.Compare(r) }); known {
 		return &t.Rules[i]

@@ -17,8 +17,8 @@ const tagParameter = "tag"
 
 // patchSelected handles PATCH /hosts. It changes the override for a selector, which applies to the matching endpoints
 // of all services.
-func (a *api) patchSelected(w http.ResponseWriter, r *http.Request) error {
-	t, err := readTerms(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
+func (a *apiHandler) patchSelected(w http.ResponseWriter, r *http.Request) error {
+	t, err := readWriteOptions(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
 	if err != nil {
 		return err
 	}
@@ -31,19 +31,19 @@ func (a *api) patchSelected(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	k := selection.Key()
-	made, revision, err := a.patch(r, p, t, t.match.ofOverride(true), k)
+	written, revision, err := a.patchOverrides(r, p, t, t.match.forOverride(true), k)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, t, stored{keys: []override.Key{k}, made: made})
+	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
 	v, tag := client.Selected{Selector: client.Selector(selection)}, ""
 	if o, ok := a.Overrides.Get(k.ID()); ok {
 		v.Override, tag = new(viewOverride(o)), o.Tag()
 	}
 	v.Served, v.Of = countSelected(a.Registry.Snapshot(), selection)
-	setTag(w, tag)
-	return answer(w, http.StatusOK, waited[client.Selected]{v, acked})
+	setETag(w, tag)
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Selected]{v, acked})
 }
 
 func readSelection(query url.Values) (override.Selection, error) {
@@ -64,7 +64,7 @@ func readSelection(query url.Values) (override.Selection, error) {
 }
 
 // selectedEndpoints returns a service's endpoints that match the selector, one per address.
-func selectedIn(s registry.Service, selection override.Selection) (hosts []*registry.Endpoint) {
+func selectedEndpoints(s registry.Service, selection override.Selection) (hosts []*registry.Endpoint) {
 	for _, h := range s.Endpoints {
 		if selection.Has(&h.Endpoint) && (len(hosts) == 0 || hosts[len(hosts)-1].Addr != h.Addr) {
 			hosts = append(hosts, h)
@@ -76,7 +76,7 @@ func selectedIn(s registry.Service, selection override.Selection) (hosts []*regi
 // countSelected returns how many of the addresses that match the selector are served, and how many match in total.
 func countSelected(snap *registry.Snapshot, selection override.Selection) (served, of int) {
 	for _, s := range snap.Services {
-		for _, h := range selectedIn(s, selection) {
+		for _, h := range selectedEndpoints(s, selection) {
 			if of++; h.Served {
 				served++
 			}
@@ -91,16 +91,16 @@ type selectionPreview struct {
 	DryRun   bool               `json:"dry_run"`
 	Selector override.Selection `json:"selector"`
 	Of       int                `json:"of"`      // The number of matching endpoints.
-	Changes  []*preview         `json:"changes"` // One entry per changed service, sorted by name.
+	Changes  []*servicePreview  `json:"changes"` // One entry per changed service, sorted by name.
 	Replaces *client.Override   `json:"replaces,omitempty"`
 }
 
 // checkSelectionWrite is the equivalent of checkWrite for an override by selector.
-func (a *api) judgeSelected(t terms, selection override.Selection, before, after *registry.Snapshot, replaced *client.Override) error {
-	changes, err := a.changes(t, before, after)
+func (a *apiHandler) checkSelectionWrite(t writeOptions, selection override.Selection, before, after *registry.Snapshot, replaced *client.Override) error {
+	changes, err := a.previewChanges(t, before, after)
 	if err != nil || !t.dryRun {
 		return err
 	}
 	_, of := countSelected(after, selection)
-	return &dryRun{&selectionPreview{DryRun: true, Selector: selection, Of: of, Changes: changes, Replaces: replaced}}
+	return &dryRunResult{&selectionPreview{DryRun: true, Selector: selection, Of: of, Changes: changes, Replaces: replaced}}
 }

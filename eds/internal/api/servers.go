@@ -15,7 +15,7 @@ import (
 
 // proxyToPeer forwards a request for /servers/{server}/... to another EDS server's API. The caller has been authorized
 // here as for a local request. Package peers decides which paths may be forwarded.
-func (a *api) askServer(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	id, err := uuid.Parse(mux.Vars(r)["server"])
 	if err != nil {
 		return problemf(http.StatusBadRequest, "server %.60q is no uuid: GET /status lists the servers", mux.Vars(r)["server"])

@@ -17,19 +17,19 @@ import (
 )
 
 // visibilityTimeout limits how long a response waits for the registry to apply a write that is already durable.
-const visibleWithin = 2 * time.Second
+const visibilityTimeout = 2 * time.Second
 
 // waitedResponse is the response to a write, combined with the result of waiting for clients to acknowledge it. Waited
 // is nil if the request did not ask to wait. Package client decodes the two parts separately.
-type waited[T any] struct {
+type waitedResponse[T any] struct {
 	Answer T              `json:",inline"`
 	Waited *client.Waited `json:",inline"`
 }
 
-func (a *api) viewService(s registry.Service, refusals map[string]registry.Refusal, acks acks) client.Service {
+func (a *apiHandler) viewService(s registry.Service, refusals map[string]registry.Refusal, acks fleetAcks) client.Service {
 	v := client.Service{
 		Mode:     string(s.Mode),
-		Clients:  acks.clients(),
+		Clients:  acks.clientCount(),
 		Protocol: s.Protocol,
 		Policy:   s.Policy,
 		Near:     string(s.Near),
@@ -57,14 +57,14 @@ func (a *api) viewService(s registry.Service, refusals map[string]registry.Refus
 	for _, h := range s.Endpoints {
 		v.Hosts = append(v.Hosts, a.viewHost(s, h, acks))
 	}
-	for _, h := range a.Lost().Departed(&s, time.Now()) {
+	for _, h := range a.Losses().Departed(&s, time.Now()) {
 		v.Lost = append(v.Lost, a.viewHost(s, h, acks))
 	}
 	return v
 }
 
-func (a *api) viewHost(s registry.Service, h *registry.Endpoint, acks acks) client.Host {
-	st := acks.at(h.Addr)
+func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fleetAcks) client.Host {
+	st := acks.statusAt(h.Addr)
 	v := client.Host{
 		IPAddress: h.Addr.Addr(),
 		Port:      h.Addr.Port(),
@@ -100,52 +100,52 @@ func markUnsettled(w http.ResponseWriter, snap *registry.Snapshot) {
 	}
 }
 
-func (a *api) getService(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getService(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
 	}
-	a.tagService(w, r, name)
+	a.setServiceETag(w, r, name)
 	markUnsettled(w, a.Registry.Snapshot())
-	s, err := a.find(name)
+	s, err := a.requireService(name)
 	if err != nil {
 		w.Header().Del("ETag")
 		return err
 	}
-	return answer(w, http.StatusOK, a.viewService(s, a.Registry.Snapshot().Refusals(), a.acksOf(r.Context(), name)[name]))
+	return writeJSON(w, http.StatusOK, a.viewService(s, a.Registry.Snapshot().Refusals(), a.collectAcks(r.Context(), name)[name]))
 }
 
 // createList handles POST /edsservice/{service}. It stores a manual list of endpoints that are served in addition to
 // the registered ones.
-func (a *api) createOverride(w http.ResponseWriter, r *http.Request) error {
-	o, t, err := readOverride(w, r, override.Merge)
+func (a *apiHandler) createList(w http.ResponseWriter, r *http.Request) error {
+	o, t, err := readListOverride(w, r, override.Merge)
 	if err != nil {
 		return err
 	}
 	if len(o.Endpoints) == 0 {
 		return problemf(http.StatusBadRequest, "hosts is empty and would add no host: use PUT to serve none")
 	}
-	return a.keepList(w, r, http.StatusCreated, o, t)
+	return a.storeList(w, r, http.StatusCreated, o, t)
 }
 
 // replaceList handles PUT /edsservice/{service}. It pins the service to a manual list of endpoints, which are served
 // instead of the registered ones.
-func (a *api) replaceOverride(w http.ResponseWriter, r *http.Request) error {
-	o, t, err := readOverride(w, r, override.Pin)
+func (a *apiHandler) replaceList(w http.ResponseWriter, r *http.Request) error {
+	o, t, err := readListOverride(w, r, override.Pin)
 	if err != nil {
 		return err
 	}
-	if _, err := a.find(o.Service); err != nil {
+	if _, err := a.requireService(o.Service); err != nil {
 		return err
 	}
-	return a.keepList(w, r, http.StatusOK, o, t)
+	return a.storeList(w, r, http.StatusOK, o, t)
 }
 
 // storeList stores the manual list o and writes the response. If status is 201, it fails rather than replace an
 // existing list.
-func (a *api) keepList(w http.ResponseWriter, r *http.Request, status int, o override.Override, t terms) error {
+func (a *apiHandler) storeList(w http.ResponseWriter, r *http.Request, status int, o override.Override, t writeOptions) error {
 	before, _ := a.Registry.Snapshot().Find(o.Service)
-	kept, revision, err := a.write(r, t, override.Edit{
+	kept, revision, err := a.commitEdits(r, t, override.Edit{
 		Key: o.Key, Actor: o.Actor, Reason: o.Reason, IfMatch: a.matchService(t, o.Service),
 		Change: func(_ override.Override, exists bool) (override.Override, error) {
 			if exists && status == http.StatusCreated {
@@ -160,62 +160,62 @@ func (a *api) keepList(w http.ResponseWriter, r *http.Request, status int, o ove
 	if status == http.StatusCreated {
 		w.Header().Set("Location", "/edsservice/"+url.PathEscape(o.Service))
 	}
-	a.Logger.Info("manual list stored", "service", o.Service, "mode", o.Mode, "endpoints", len(o.Endpoints), "actor", o.Actor, optional("reason", o.Reason), optional("until", o.Until))
-	acked := a.waitAcked(w, r, t, stored{keys: []override.Key{o.Key}, made: kept, before: before})
-	return a.answerWrite(w, r, status, kept[0], revision, acked)
+	a.Logger.Info("manual list stored", "service", o.Service, "mode", o.Mode, "endpoints", len(o.Endpoints), "actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
+	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: kept, before: before})
+	return a.writeListResponse(w, r, status, kept[0], revision, acked)
 }
 
-func (a *api) deleteOverride(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) deleteList(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
 	}
-	terms, err := readTerms(r, nowUTC(), "reason")
+	terms, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
-	return a.revoke(w, r, terms, a.matchService(terms, name), override.Key{Service: name})
+	return a.revokeKeys(w, r, terms, a.matchService(terms, name), override.Key{Service: name})
 }
 
 // matchService returns the precondition check for a write whose ETag covers all of a service's overrides.
-func (a *api) matchService(t terms, service string) func(service, overrideTag string) bool {
+func (a *apiHandler) matchService(t writeOptions, service string) func(service, overrideTag string) bool {
 	_, known := a.Registry.Snapshot().Find(service)
-	return t.match.ofService(known)
+	return t.match.forService(known)
 }
 
 // writeListResponse responds to a write of a manual list. The write is already durable, so the response reports success
 // whatever fails from here on.
-func (a *api) answerWrite(w http.ResponseWriter, r *http.Request, status int, o override.Override, revision uint64, acked *client.Waited) error {
-	a.tagService(w, r, o.Service)
+func (a *apiHandler) writeListResponse(w http.ResponseWriter, r *http.Request, status int, o override.Override, revision uint64, acked *client.Waited) error {
+	a.setServiceETag(w, r, o.Service)
 	snap := a.Registry.Snapshot()
 	s, ok := snap.Find(o.Service)
 	if !ok || snap.Revision < revision {
 		// The registry has not applied the change yet, so respond with the state that it will have.
 		overrides, _ := a.Overrides.InForce()
-		_, after, err := a.decide(r, overrides)
+		_, after, err := a.previewSnapshots(r, overrides)
 		if err != nil { // The registry is not responding, so compute the result without its accumulated state.
 			after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: o.Since, Members: snap.Members, Overrides: overrides})
 		}
 		s, _ = after.Find(o.Service)
 	}
-	v := a.viewService(s, snap.Refusals(), a.acksOf(r.Context(), o.Service)[o.Service])
-	v.Warnings = a.warnings(r.Context(), o, s)
-	return answer(w, status, waited[client.Service]{v, acked})
+	v := a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), o.Service)[o.Service])
+	v.Warnings = a.listWarnings(r.Context(), o, s)
+	return writeJSON(w, status, waitedResponse[client.Service]{v, acked})
 }
 
 // setServiceETag sets a service's ETag once the registry has applied its overrides. If the ETag covered an override
 // that the response did not show, a client could overwrite that override without having seen it.
-func (a *api) tagService(w http.ResponseWriter, r *http.Request, service string) {
+func (a *apiHandler) setServiceETag(w http.ResponseWriter, r *http.Request, service string) {
 	tag := a.Overrides.ServiceTag(service)
 	if _, revision := a.Overrides.InForce(); a.awaitVisible(r, revision) {
-		setTag(w, tag)
+		setETag(w, tag)
 	}
 }
 
 // awaitVisible waits until the registry has applied a write, so that a subsequent GET shows it. It returns false on
 // timeout.
-func (a *api) awaitVisible(r *http.Request, revision uint64) bool {
-	ctx, cancel := context.WithTimeout(r.Context(), visibleWithin)
+func (a *apiHandler) awaitVisible(r *http.Request, revision uint64) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), visibilityTimeout)
 	defer cancel()
 	if err := a.Registry.Wait(ctx, revision); err != nil {
 		a.Logger.Warn("override stored but not in service yet", "revision", revision, "err", err)
@@ -226,27 +226,27 @@ func (a *api) awaitVisible(r *http.Request, revision uint64) bool {
 
 // emptyService returns a placeholder for a service that is not in the Snapshot, for example because all its members
 // were rejected.
-func refused(name string) registry.Service {
+func emptyService(name string) registry.Service {
 	return registry.Service{Name: name, Mode: override.Auto}
 }
 
 // requireService returns the service with the given name, or a problem if it has neither members nor overrides. A
 // client's subscription alone does not make a service exist.
-func (a *api) find(name string) (registry.Service, error) {
+func (a *apiHandler) requireService(name string) (registry.Service, error) {
 	snap := a.Registry.Snapshot()
 	if s, ok := snap.Find(name); ok {
 		return s, nil
 	}
 	if _, ok := snap.Refusals()[name]; ok {
-		return refused(name), nil
+		return emptyService(name), nil
 	}
 	if !snap.Settled {
 		return registry.Service{}, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether service %q exists: ask again", name)
 	}
-	if why := a.unready(name, ""); why != "" {
+	if why := a.unreadyHint(name, ""); why != "" {
 		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides%s", name, why)
 	}
-	switch n := a.Standings(name).Clients(); n {
+	switch n := a.ServiceAcks(name).Clients(); n {
 	case 0:
 		return registry.Service{}, problemf(http.StatusNotFound, "service %q is unknown: it has no members and no overrides", name)
 	case 1:
@@ -257,30 +257,30 @@ func (a *api) find(name string) (registry.Service, error) {
 }
 
 // readListOverride returns the validated manual list from a request, and the request's write options.
-func readOverride(w http.ResponseWriter, r *http.Request, mode override.Mode) (override.Override, terms, error) {
+func readListOverride(w http.ResponseWriter, r *http.Request, mode override.Mode) (override.Override, writeOptions, error) {
 	name, err := serviceName(r)
 	if err != nil {
-		return override.Override{}, terms{}, err
+		return override.Override{}, writeOptions{}, err
 	}
 	now := nowUTC()
-	t, err := readTerms(r, now, "expires_in", "until", "reason")
+	t, err := readWriteOptions(r, now, "expires_in", "until", "reason")
 	if err != nil {
-		return override.Override{}, terms{}, err
+		return override.Override{}, writeOptions{}, err
 	}
 	body, err := readBody(w, r, "application/json")
 	if err != nil {
-		return override.Override{}, terms{}, err
+		return override.Override{}, writeOptions{}, err
 	}
 	hosts, err := decodeHosts(body)
 	if err != nil {
-		return override.Override{}, terms{}, problemf(http.StatusBadRequest, "%v", err)
+		return override.Override{}, writeOptions{}, problemf(http.StatusBadRequest, "%v", err)
 	}
 	o := override.Override{
 		Key: override.Key{Service: name}, Mode: mode, Endpoints: hosts,
-		Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.last,
+		Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration,
 	}
 	if err := o.Check(); err != nil {
-		return override.Override{}, terms{}, problemf(http.StatusBadRequest, "%v", err)
+		return override.Override{}, writeOptions{}, problemf(http.StatusBadRequest, "%v", err)
 	}
 	return o, t, nil
 }

@@ -249,7 +249,7 @@ func TestWriteSucceedsWhileTheRegistryLags(t *testing.T) {
 				req := httptest.NewRequest(method, "/edsservice/myservice", strings.NewReader(body))
 				req.Header.Set("Content-Type", "application/json")
 				w := httptest.NewRecorder()
-				began, most := time.Now(), visibleWithin
+				began, most := time.Now(), visibilityTimeout
 				if hangs {
 					most *= 2
 				}

@@ -10,12 +10,12 @@ import (
 )
 
 // patchService changes an operator's settings for a whole service, such as its protocol and load balancing policy.
-func (a *api) patchService(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
 	}
-	t, err := readTerms(r, nowUTC(), "ahead")
+	t, err := readWriteOptions(r, nowUTC(), "ahead")
 	if err != nil {
 		return err
 	}
@@ -23,28 +23,28 @@ func (a *api) patchService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := a.reachable(r, []override.Target{{Service: name}}); err != nil {
+	if err := a.requireServices(r, []override.Target{{Service: name}}); err != nil {
 		return err
 	}
 	k := override.Key{Service: name, Endpoint: override.Settings}
-	made, revision, err := a.patch(r, p, t, a.matchService(t, name), k)
+	written, revision, err := a.patchOverrides(r, p, t, a.matchService(t, name), k)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, t, stored{keys: []override.Key{k}, made: made})
-	a.tagService(w, r, name)
-	return a.answerService(w, r, name, acked)
+	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
+	a.setServiceETag(w, r, name)
+	return a.writeService(w, r, name, acked)
 }
 
 // writeService responds to a service-wide change with the service's current state.
-func (a *api) answerService(w http.ResponseWriter, r *http.Request, name string, acked *client.Waited) error {
+func (a *apiHandler) writeService(w http.ResponseWriter, r *http.Request, name string, acked *client.Waited) error {
 	snap := a.Registry.Snapshot()
 	s, known := snap.Find(name)
 	if !known {
-		s = refused(name) // The service existed only because of the override that was just removed.
+		s = emptyService(name) // The service existed only because of the override that was just removed.
 	}
-	return answer(w, http.StatusOK, waited[client.Service]{a.viewService(s, snap.Refusals(), a.acksOf(r.Context(), name)[name]), acked})
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Service]{a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), name)[name]), acked})
 }
 
 // settingsOf returns a service's settings as clients see them. The protocol may come from the members rather than from

@@ -15,7 +15,7 @@ import (
 func decodeSplit(body []byte) (*split.Split, error) {
 	var j client.Split
 	if err := json.Unmarshal(body, &j, json.RejectUnknownMembers(true)); err != nil {
-		return nil, explain(err)
+		return nil, describeJSONError(err)
 	}
 	s, err := split.Of(j)
 	if err != nil {
@@ -41,13 +41,13 @@ func splitKey(service string) override.Key {
 }
 
 // setSplit stores a split, which divides a service's traffic among groups of its endpoints by percentage.
-func (a *api) setSplit(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
 	}
 	now := nowUTC()
-	t, err := readTerms(r, now, "ahead", "expires_in", "until", "reason")
+	t, err := readWriteOptions(r, now, "ahead", "expires_in", "until", "reason")
 	if err != nil {
 		return err
 	}
@@ -55,49 +55,49 @@ func (a *api) setSplit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o := override.Override{Key: splitKey(name), Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.last}
+	o := override.Override{Key: splitKey(name), Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration}
 	if o.Split, err = decodeSplit(body); err == nil {
 		err = o.Check()
 	}
 	if err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if err := a.reachable(r, []override.Target{{Service: name}}); err != nil {
+	if err := a.requireServices(r, []override.Target{{Service: name}}); err != nil {
 		return err
 	}
 	before, _ := a.Registry.Snapshot().Find(name)
-	made, err := a.put(r, o, t, t.match.ofOverride(before.Split != nil))
+	written, err := a.putOverride(r, o, t, t.match.forOverride(before.Split != nil))
 	if err != nil {
 		return err
 	}
-	acked := a.waitAcked(w, r, t, stored{keys: []override.Key{o.Key}, made: made, before: before})
-	setTag(w, made[0].Tag())
-	return a.answerService(w, r, name, acked)
+	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: written, before: before})
+	setETag(w, written[0].Tag())
+	return a.writeService(w, r, name, acked)
 }
 
 // deleteSplit removes a split, so that traffic follows the endpoints' own weights again.
-func (a *api) deleteSplit(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) deleteSplit(w http.ResponseWriter, r *http.Request) error {
 	name, err := serviceName(r)
 	if err != nil {
 		return err
 	}
-	t, err := readTerms(r, nowUTC(), "reason")
+	t, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
 	s, _ := a.Registry.Snapshot().Find(name)
-	return a.revoke(w, r, t, t.match.ofOverride(s.Split != nil), splitKey(name))
+	return a.revokeKeys(w, r, t, t.match.forOverride(s.Split != nil), splitKey(name))
 }
 
 // unachievableSplitError returns the problem for a split that endpoint weights cannot express. It reports the group
 // that is furthest from its configured share.
-func unreachable(s *registry.Split) error {
-	most, by := 0, split.Share(0)
+func unachievableSplitError(s *registry.Split) error {
+	worst, worstError := 0, split.Share(0)
 	for i, g := range s.Override.Split.Groups {
-		if off := max(g.Share, s.Shares[i]) - min(g.Share, s.Shares[i]); s.Served[i] > 0 && off >= by {
-			most, by = i, off
+		if off := max(g.Share, s.Shares[i]) - min(g.Share, s.Shares[i]); s.Served[i] > 0 && off >= worstError {
+			worst, worstError = i, off
 		}
 	}
 	return problemf(http.StatusConflict, "%s would get %s of the requests, not %s: weights go from 1 to 65535; use fewer endpoints in it, or another share",
-		s.Override.Split.Name(most), s.Shares[most], s.Override.Split.Groups[most].Share)
+		s.Override.Split.Name(worst), s.Shares[worst], s.Override.Split.Groups[worst].Share)
 }

@@ -35,32 +35,32 @@ type Peers interface {
 
 // callerIdentity returns the caller's name and role. If authentication is off, the caller is an operator, and the name
 // is whatever the caller claims, possibly empty.
-func you(r *http.Request) client.You {
+func callerIdentity(r *http.Request) client.You {
 	if id, known := auth.IdentityOf(r.Context()); known {
 		return client.You{Name: id.Name, Role: string(id.Role)}
 	}
 	return client.You{Name: r.Header.Get(fleet.ActorHeader), Role: string(auth.Operator)}
 }
 
-func (a *api) getStatus(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getStatus(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	v := status.Evaluate(a.Look(time.Now()))
-	v.You = you(r)
-	return answer(w, http.StatusOK, v)
+	v := status.Evaluate(a.StatusInput(time.Now()))
+	v.You = callerIdentity(r)
+	return writeJSON(w, http.StatusOK, v)
 }
 
 // getVerdict handles GET /verdict, which returns the merged status of all EDS servers.
-func (a *api) getVerdict(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getVerdict(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	others, unheard, err := a.Peers.Reports(r.Context())
+	others, unreachable, err := a.Peers.Reports(r.Context())
 	if err != nil {
 		return err
 	}
-	v := status.MergeReports(append([]status.Report{status.ReportOf(a.Look(time.Now()))}, others...), unheard)
-	v.You = you(r)
-	return answer(w, http.StatusOK, v)
+	v := status.MergeReports(append([]status.Report{status.ReportOf(a.StatusInput(time.Now()))}, others...), unreachable)
+	v.You = callerIdentity(r)
+	return writeJSON(w, http.StatusOK, v)
 }

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	longestTimeline = 24 * time.Hour
-	maxMarks        = 300
-	marksAtOnce     = 10     // Audit entries are read in small batches, because they can contain long lists.
-	maxListed       = 50_000 // Reading stops once the entries have contained this many endpoints.
+	maxTimelineAge       = 24 * time.Hour
+	maxMarks             = 300
+	timelineBatchSize    = 10     // Audit entries are read in small batches, because they can contain long lists.
+	maxTimelineEndpoints = 50_000 // Reading stops once the entries have contained this many endpoints.
 )
 
-func (a *api) getTimeline(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service", "since")
 	if err != nil {
 		return err
@@ -26,48 +26,48 @@ func (a *api) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if day := now.Add(-longestTimeline); since.Before(day) {
+	if day := now.Add(-maxTimelineAge); since.Before(day) {
 		since = day
 	}
-	marks, err := a.marks(query.Get("service"), since)
+	marks, err := a.timelineMarks(query.Get("service"), since)
 	if err != nil {
 		return err
 	}
-	return answer(w, http.StatusOK, client.Timeline{Since: since.UTC().Truncate(time.Second), Outages: a.Figures.Outages(query.Get("service"), since), Marks: marks})
+	return writeJSON(w, http.StatusOK, client.Timeline{Since: since.UTC().Truncate(time.Second), Outages: a.TimeSeries.Outages(query.Get("service"), since), Marks: marks})
 }
 
 // timelineMarks returns the changes that operators have made since the given time, newest first. If service is not
 // empty, it returns only changes to that service and changes that are not specific to one service.
-func (a *api) marks(service string, since time.Time) ([]client.Mark, error) {
+func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Mark, error) {
 	marks, snap, last, listed := []client.Mark{}, a.Registry.Snapshot(), "", 0
 	for {
-		entries, err := a.Overrides.Audit(since, marksAtOnce, last)
+		entries, err := a.Overrides.Audit(since, timelineBatchSize, last)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range entries {
 			last, listed = e.ID, listed+len(e.Override.Endpoints)
 			if of := e.Override.Service; e.Action != override.Deregistered && (service == "" || of == "" || of == service) {
-				marks = append(marks, client.Mark{At: e.At, Service: of, Text: changeInWords(snap, e), Actor: e.Override.Actor, Reason: e.Override.Reason})
+				marks = append(marks, client.Mark{At: e.At, Service: of, Text: describeAuditEntry(snap, e), Actor: e.Override.Actor, Reason: e.Override.Reason})
 			}
 			if len(marks) == maxMarks {
 				return marks, nil
 			}
 		}
-		if len(entries) < marksAtOnce || listed > maxListed {
+		if len(entries) < timelineBatchSize || listed > maxTimelineEndpoints {
 			return marks, nil
 		}
 	}
 }
 
 // describeAuditEntry returns a short description of an audit log entry.
-func changeInWords(snap *registry.Snapshot, e override.Entry) string {
+func describeAuditEntry(snap *registry.Snapshot, e override.Entry) string {
 	switch e.Action {
 	case override.Created, override.Changed:
-		return inWords(snap, e.Override)
+		return describeOverride(snap, e.Override)
 	case override.Revoked, override.Expired, override.Overtaken:
 		if e.Before != nil { // A tombstone has no values, so describe the previous override.
-			return inWords(snap, *e.Before) + " " + string(e.Action)
+			return describeOverride(snap, *e.Before) + " " + string(e.Action)
 		}
 		return e.Override.Key.Name() + " " + string(e.Action)
 	case override.Confirmed:

@@ -22,9 +22,9 @@ import (
 
 // Timeouts for a write that waits for clients to acknowledge it.
 const (
-	defaultWait = 10 * time.Second
-	maxWait     = 10 * time.Minute
-	answerTime  = 30 * time.Second // Time allowed for sending the response after the wait.
+	defaultWait          = 10 * time.Second
+	maxWait              = 10 * time.Minute
+	responseWriteTimeout = 30 * time.Second // Time allowed for sending the response after the wait.
 )
 
 // readWait returns how long a request wants to wait for acknowledgements, or 0 if it does not.
@@ -47,34 +47,34 @@ func readWait(query url.Values) (time.Duration, error) {
 }
 
 // committedWrite describes a stored change to the overrides that clients have yet to acknowledge.
-type stored struct {
-	keys []override.Key      // The keys of one service, one route or one selector.
-	made []override.Override // The override written for each key. Zero if it did not change.
+type committedWrite struct {
+	keys    []override.Key      // The keys of one service, one route or one selector.
+	written []override.Override // The override written for each key. Zero if it did not change.
 	// The service as it was before the write.
-	before registry.Service
-	out    bool // Wait for the endpoints to leave service, even if the Snapshot still serves them.
+	before  registry.Service
+	removes bool // Wait for the endpoints to leave service, even if the Snapshot still serves them.
 }
 
 // maxConcurrentWaits limits how many services and routes one write waits for in parallel.
-const askedAtOnce = 32
+const maxConcurrentWaits = 32
 
 // extendDeadline lifts the server's timeouts so that a handler can wait until end, and returns a context that is done
 // at that time.
-func answerBy(w http.ResponseWriter, r *http.Request, end time.Time) (context.Context, context.CancelFunc) {
+func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (context.Context, context.CancelFunc) {
 	control := http.NewResponseController(w) // The calls fail only if the server does not support deadlines.
 	_ = control.SetReadDeadline(time.Time{})
-	_ = control.SetWriteDeadline(end.Add(answerTime))
+	_ = control.SetWriteDeadline(end.Add(responseWriteTimeout))
 	return context.WithDeadline(r.Context(), end)
 }
 
 // waitAcked waits until all clients have acknowledged the writes. It returns nil if the request did not ask to wait.
 // The writes stay in effect whatever the outcome.
-func (a *api) waitAcked(w http.ResponseWriter, r *http.Request, t terms, writes ...stored) *client.Waited {
+func (a *apiHandler) waitAcked(w http.ResponseWriter, r *http.Request, t writeOptions, writes ...committedWrite) *client.Waited {
 	if t.wait == 0 {
 		return nil
 	}
 	end := time.Now().Add(t.wait)
-	ctx, cancel := answerBy(w, r, end)
+	ctx, cancel := extendDeadline(w, r, end)
 	defer cancel()
 	_, revision := a.Overrides.InForce()
 	if err := a.Registry.Wait(ctx, revision); err != nil {
@@ -91,16 +91,16 @@ func (a *api) waitAcked(w http.ResponseWriter, r *http.Request, t terms, writes 
 			questions = append(questions, q)
 		}
 	}
-	return a.ask(r, end, questions)
+	return a.waitForAll(r, end, questions)
 }
 
 // stampsOf returns the stamps (version timestamps) of a write's overrides by ID, or reports that a later write has
 // replaced one of them.
-func (a *api) stampsOf(s stored) (stamps map[string]replica.Stamp, replaced bool) {
+func (a *apiHandler) stampsOf(s committedWrite) (stamps map[string]replica.Stamp, replaced bool) {
 	stamps = make(map[string]replica.Stamp)
 	for i, k := range s.keys {
 		stamp, _ := a.Overrides.StampOf(k.ID())
-		if made := s.made[i].Stamp; !made.IsZero() && stamp != made {
+		if written := s.written[i].Stamp; !written.IsZero() && stamp != written {
 			return nil, true
 		}
 		if !stamp.IsZero() {
@@ -111,16 +111,16 @@ func (a *api) stampsOf(s stored) (stamps map[string]replica.Stamp, replaced bool
 }
 
 // waitForAll waits for each question concurrently until end, and combines the results.
-func (a *api) ask(r *http.Request, end time.Time, questions []await.Question) *client.Waited {
+func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []await.Question) *client.Waited {
 	v := &client.Waited{Acked: true}
 	var (
-		mu     sync.Mutex // Guards v.
-		asking errgroup.Group
+		mu    sync.Mutex // Guards v.
+		group errgroup.Group
 	)
-	asking.SetLimit(askedAtOnce)
+	group.SetLimit(maxConcurrentWaits)
 	for _, q := range questions {
-		asking.Go(func() error {
-			acked, by, behind := a.Acked(r.Context(), q, time.Until(end))
+		group.Go(func() error {
+			acked, by, behind := a.WaitForAcks(r.Context(), q, time.Until(end))
 			mu.Lock()
 			defer mu.Unlock()
 			v.Acked, v.By = v.Acked && acked, max(v.By, by)
@@ -132,13 +132,13 @@ func (a *api) ask(r *http.Request, end time.Time, questions []await.Question) *c
 			return nil
 		})
 	}
-	_ = asking.Wait() // The goroutines never return an error.
+	_ = group.Wait() // The goroutines never return an error.
 	return v
 }
 
 // questions returns the states that clients must acknowledge: those that the affected endpoints have in snap. aperture
 // is the server's default for how many of a service's endpoints each client receives.
-func (s stored) questions(snap *registry.Snapshot, aperture int) []await.Question {
+func (s committedWrite) questions(snap *registry.Snapshot, aperture int) []await.Question {
 	selection := s.keys[0].Selection()
 	if selection == nil {
 		return []await.Question{s.question(snap, aperture)}
@@ -146,8 +146,8 @@ func (s stored) questions(snap *registry.Snapshot, aperture int) []await.Questio
 	var questions []await.Question
 	for _, service := range snap.Services {
 		q := await.Question{Service: service.Name}
-		for _, h := range selectedIn(service, selection) {
-			if serves(service, h.Addr, uuid.Nil) {
+		for _, h := range selectedEndpoints(service, selection) {
+			if isServed(service, h.Addr, uuid.Nil) {
 				q.In = append(q.In, h.Addr)
 			} else {
 				q.Out = append(q.Out, h.Addr)
@@ -161,7 +161,7 @@ func (s stored) questions(snap *registry.Snapshot, aperture int) []await.Questio
 }
 
 // question returns the state that clients must acknowledge after a write to one service or route.
-func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
+func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Question {
 	if route := s.keys[0].Route; route != "" {
 		return await.Question{Route: route}
 	}
@@ -172,7 +172,7 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 	for _, k := range s.keys {
 		switch k.Kind() {
 		case override.OfList:
-			addrs = append(addrs, affected(s.before, after)...)
+			addrs = append(addrs, affectedAddresses(s.before, after)...)
 		case override.OfSettings:
 			q.Cluster = true
 			// The clients keep the same endpoints.
@@ -201,7 +201,7 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 	}
 	slices.SortFunc(addrs, netip.AddrPort.Compare)
 	for _, addr := range slices.Compact(addrs) {
-		if !s.out && serves(after, addr, q.Process) {
+		if !s.removes && isServed(after, addr, q.Process) {
 			q.In = append(q.In, addr)
 		} else {
 			q.Out = append(q.Out, addr)
@@ -212,10 +212,10 @@ func (s stored) question(snap *registry.Snapshot, aperture int) await.Question {
 
 // affectedAddresses returns the addresses that a change to a service's manual list affects. Unless the service is
 // pinned, registered endpoints come and go independently, so they are included only if their served state changed.
-func affected(before, after registry.Service) (addrs []netip.AddrPort) {
+func affectedAddresses(before, after registry.Service) (addrs []netip.AddrPort) {
 	for _, from := range []registry.Service{before, after} {
 		for _, h := range from.Endpoints {
-			if after.Mode == override.Pin || h.Source == registry.Manual || serves(before, h.Addr, uuid.Nil) != serves(after, h.Addr, uuid.Nil) {
+			if after.Mode == override.Pin || h.Source == registry.Manual || isServed(before, h.Addr, uuid.Nil) != isServed(after, h.Addr, uuid.Nil) {
 				addrs = append(addrs, h.Addr)
 			}
 		}
@@ -225,7 +225,7 @@ func affected(before, after registry.Service) (addrs []netip.AddrPort) {
 
 // isServed reports whether the service serves addr. If process is not uuid.Nil, an endpoint that belongs to another
 // process does not count.
-func serves(s registry.Service, addr netip.AddrPort, process uuid.UUID) bool {
+func isServed(s registry.Service, addr netip.AddrPort, process uuid.UUID) bool {
 	return slices.ContainsFunc(s.At(addr), func(h *registry.Endpoint) bool {
 		return h.Served && (process == uuid.Nil || h.ID == uuid.Nil || h.ID == process)
 	})

@@ -18,35 +18,35 @@ import (
 
 // getWhy handles GET /why/{service}/{host}. It explains why an endpoint is or is not in service, with the evidence from
 // gossip, health checks and clients.
-func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	n, err := a.hostName(r)
+	n, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
 	snap := a.Registry.Snapshot()
 	s, _ := snap.Find(n.key.Service)
-	v := client.Why{Service: n.key.Service, Host: n.shown.Addr, ID: n.shown.IDText(), Served: n.shown.Served, State: n.shown.State}
-	id, shown := n.shown.ID, n.shown.Endpoint
+	v := client.Why{Service: n.key.Service, Host: n.endpoint.Addr, ID: n.endpoint.IDText(), Served: n.endpoint.Served, State: n.endpoint.State}
+	id, endpoint := n.endpoint.ID, n.endpoint.Endpoint
 	m := memberOf(snap, n)
 	if m != nil && !v.Host.IsValid() {
-		shown = m.Endpoint
+		endpoint = m.Endpoint
 	}
-	v.Tags = tagsOf(shown)
+	v.Tags = tagsOf(endpoint)
 	switch {
 	case v.Host.IsValid():
-		v.Cause, v.Rules = s.Cause(&n.shown), s.Rules(&n.shown)
-		if said := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.shown.Locality}).Spread(s.Localities()); said != "" {
-			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: said})
+		v.Cause, v.Rules = s.Cause(&n.endpoint), s.Rules(&n.endpoint)
+		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).Spread(s.Localities()); spread != "" {
+			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
 	case m == nil:
-		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s", n.key.Service, n.key.Endpoint, a.unready(n.key.Service, n.key.Endpoint))
+		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s", n.key.Service, n.key.Endpoint, a.unreadyHint(n.key.Service, n.key.Endpoint))
 	case m.Quarantine != "":
 		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{{Rule: "admission", Result: m.Quarantine}}
 	default:
-		gone := &registry.Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: registry.Gossip, State: departed(m)}
+		gone := &registry.Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: registry.Gossip, State: departedState(m)}
 		v.State, v.Cause, v.Rules = gone.State, registry.Service{}.Cause(gone), registry.Service{}.Rules(gone)
 	}
 	if m != nil {
@@ -55,28 +55,28 @@ func (a *api) getWhy(w http.ResponseWriter, r *http.Request) error {
 			v.Gossip = &client.Gossip{Liveness: string(m.Liveness), Since: m.Since, Address: m.Gossip}
 		}
 	}
-	v.Probe = a.probed(r.Context(), probe.Key{ID: id, Addr: v.Host})
+	v.Probe = a.probeResult(r.Context(), probe.Key{ID: id, Addr: v.Host})
 	if v.Probe != nil && v.Probe.Verdict == string(probe.Good) && m != nil && m.Probe.Kind == fleet.ProbeNone {
 		v.Probe.Detail = "its process answers, and says itself how healthy it is"
 	}
-	acks := a.acksOf(r.Context(), v.Service)[v.Service]
-	st := acks.at(v.Host)
+	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
+	st := acks.statusAt(v.Host)
 	v.Clients = client.Behind{Have: st.Have, Of: st.Of, Behind: append([]string{}, st.Behind...)}
 	if s.PartSize(len(s.Endpoints), a.Aperture) > 0 {
-		h := acks.own.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
+		h := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: h.Have, Of: h.Of, Nodes: append([]string{}, h.Nodes...)}
 	}
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
 	}
-	v.Loads = viewParts(a.Loads.Parts(v.Service, v.Host))
-	return answer(w, http.StatusOK, v)
+	v.Loads = viewClientLoads(a.Loads.Parts(v.Service, v.Host))
+	return writeJSON(w, http.StatusOK, v)
 }
 
 // memberOf returns the member that n refers to, or nil. If several members have had the address, it prefers the one
 // that the service lists, and otherwise the most recent.
-func memberOf(snap *registry.Snapshot, n named) (last *fleet.Member) {
-	if m, ok := snap.Member(n.shown.ID); ok {
+func memberOf(snap *registry.Snapshot, n hostRef) (last *fleet.Member) {
+	if m, ok := snap.Member(n.endpoint.ID); ok {
 		return m
 	}
 	// The key is either an address or a UUID, so only one of these parses.
@@ -92,7 +92,7 @@ func memberOf(snap *registry.Snapshot, n named) (last *fleet.Member) {
 }
 
 // departedState returns the state of a member that its service no longer lists.
-func departed(m *fleet.Member) string {
+func departedState(m *fleet.Member) string {
 	if m.Liveness == fleet.Left {
 		return registry.StateLeft
 	}
@@ -100,7 +100,7 @@ func departed(m *fleet.Member) string {
 }
 
 // verdictDescriptions explains each probe verdict to the user.
-var details = map[probe.Verdict]string{
+var verdictDescriptions = map[probe.Verdict]string{
 	probe.Unknown:      "no probe has reached it yet",
 	probe.Good:         "its last answer was good",
 	probe.Failing:      "it answers that it cannot serve",
@@ -113,12 +113,12 @@ var details = map[probe.Verdict]string{
 }
 
 // probeQueryTimeout limits how long a response waits for the prober.
-const probeWithin = 100 * time.Millisecond
+const probeQueryTimeout = 100 * time.Millisecond
 
 // probeResult returns the result of this server's health checks of an endpoint, or nil if it does not check the
 // endpoint.
-func (a *api) probed(ctx context.Context, k probe.Key) *client.Probe {
-	ctx, cancel := context.WithTimeout(ctx, probeWithin)
+func (a *apiHandler) probeResult(ctx context.Context, k probe.Key) *client.Probe {
+	ctx, cancel := context.WithTimeout(ctx, probeQueryTimeout)
 	defer cancel()
 	e, last, watched := a.Probe(ctx, k)
 	if !watched {
@@ -133,6 +133,6 @@ func (a *api) probed(ctx context.Context, k probe.Key) *client.Probe {
 		Since:   e.Since,
 		At:      last.At,
 		Latency: float64(last.Took.Microseconds()) / 1000,
-		Detail:  details[e.Verdict],
+		Detail:  verdictDescriptions[e.Verdict],
 	}
 }

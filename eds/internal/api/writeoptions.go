@@ -18,51 +18,51 @@ import (
 )
 
 // writeOptions holds the options that every write to the overrides takes from its query and headers.
-type terms struct {
-	actor  string
-	reason string
-	until  time.Time     // When the override expires. Zero means never.
-	last   time.Duration // The value of expires_in, if the request has one.
-	dryRun bool          // Report what would change, without changing it.
-	keep   int           // Reject the write if fewer endpoints of the service would be served.
-	wait   time.Duration // How long to wait for clients to acknowledge the write. Zero means no waiting.
-	match  condition
+type writeOptions struct {
+	actor     string
+	reason    string
+	until     time.Time     // When the override expires. Zero means never.
+	duration  time.Duration // The value of expires_in, if the request has one.
+	dryRun    bool          // Report what would change, without changing it.
+	minServed int           // Reject the write if fewer endpoints of the service would be served.
+	wait      time.Duration // How long to wait for clients to acknowledge the write. Zero means no waiting.
+	match     precondition
 }
 
 // readWriteOptions parses a write's actor, query and preconditions. It rejects unknown parameters, because a misspelled
 // expires_in would otherwise create a permanent override.
-func readTerms(r *http.Request, now time.Time, allowed ...string) (terms, error) {
+func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeOptions, error) {
 	query, err := readQuery(r, append(allowed, "dry_run", "keep", "wait", "timeout")...)
 	if err != nil {
-		return terms{}, err
+		return writeOptions{}, err
 	}
-	t := terms{reason: query.Get("reason")}
+	t := writeOptions{reason: query.Get("reason")}
 	if query.Has("dry_run") {
 		if t.dryRun, err = strconv.ParseBool(query.Get("dry_run")); err != nil {
-			return terms{}, problemf(http.StatusBadRequest, "dry_run is %.60q: want true or false", query.Get("dry_run"))
+			return writeOptions{}, problemf(http.StatusBadRequest, "dry_run is %.60q: want true or false", query.Get("dry_run"))
 		}
 	}
 	if query.Has("keep") {
-		if t.keep, err = strconv.Atoi(query.Get("keep")); err != nil || t.keep < 0 {
-			return terms{}, problemf(http.StatusBadRequest, "keep is %.60q: want a number of endpoints, 0 or more", query.Get("keep"))
+		if t.minServed, err = strconv.Atoi(query.Get("keep")); err != nil || t.minServed < 0 {
+			return writeOptions{}, problemf(http.StatusBadRequest, "keep is %.60q: want a number of endpoints, 0 or more", query.Get("keep"))
 		}
 	}
 	if t.wait, err = readWait(query); err != nil {
-		return terms{}, err
+		return writeOptions{}, err
 	}
 	if t.actor, err = sender.Name(r); err != nil {
-		return terms{}, err
+		return writeOptions{}, err
 	}
-	if t.match, err = readCondition(r); err != nil {
-		return terms{}, err
+	if t.match, err = readPrecondition(r); err != nil {
+		return writeOptions{}, err
 	}
-	t.until, t.last, err = readEnd(query, now)
+	t.until, t.duration, err = readExpiry(query, now)
 	return t, err
 }
 
 // readExpiry returns an override's expiry time from the until or expires_in parameter. For expires_in, it also returns
 // the duration.
-func readEnd(query url.Values, now time.Time) (time.Time, time.Duration, error) {
+func readExpiry(query url.Values, now time.Time) (time.Time, time.Duration, error) {
 	switch {
 	case query.Has("until") && query.Has("expires_in"):
 		return time.Time{}, 0, problemf(http.StatusBadRequest, "until and expires_in are both set: want one")
@@ -100,8 +100,8 @@ func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 			return nil, problemf(http.StatusBadRequest, "%s is given twice", name)
 		}
 	}
-	if query.Has(inReason) {
-		query.Set(inReason, sanitize.Line(query.Get(inReason)))
+	if query.Has(fieldReason) {
+		query.Set(fieldReason, sanitize.Line(query.Get(fieldReason)))
 	}
 	return query, nil
 }
@@ -119,7 +119,7 @@ func parseDuration(text string) (time.Duration, error) {
 }
 
 // optionalAttr returns a log attribute that is omitted if value is the zero value.
-func optional[T comparable](name string, value T) slog.Attr {
+func optionalAttr[T comparable](name string, value T) slog.Attr {
 	if value == *new(T) {
 		return slog.Attr{} // Handlers in slog skip empty attributes.
 	}

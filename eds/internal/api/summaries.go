@@ -12,41 +12,41 @@ import (
 )
 
 // maxOverrideSummaries is the number of overrides that the overview shows per service.
-const maxSet = 3
+const maxOverrideSummaries = 3
 
 // summarizeOverrides returns short descriptions of the overrides (operators' instructions) that affect each service.
-func setOf(snap *registry.Snapshot, overrides []override.Override) map[string][]string {
-	set, selects := make(map[string][]string), false
+func summarizeOverrides(snap *registry.Snapshot, overrides []override.Override) map[string][]string {
+	summaries, hasSelectors := make(map[string][]string), false
 	for _, o := range overrides {
 		switch o.Kind() {
 		case override.OfRoute:
 			for _, to := range o.To {
-				set[to.Service] = append(set[to.Service], inWords(snap, o))
+				summaries[to.Service] = append(summaries[to.Service], describeOverride(snap, o))
 			}
 		case override.OfSelection:
-			selects = true
+			hasSelectors = true
 		default:
-			set[o.Service] = append(set[o.Service], inWords(snap, o))
+			summaries[o.Service] = append(summaries[o.Service], describeOverride(snap, o))
 		}
 	}
-	if !selects {
-		return set
+	if !hasSelectors {
+		return summaries
 	}
 	for _, s := range snap.Services {
 		for _, h := range s.Endpoints {
 			if h.Override == nil || h.Override.Kind() != override.OfSelection {
 				continue
 			}
-			if said := inWords(snap, *h.Override); !slices.Contains(set[s.Name], said) {
-				set[s.Name] = append(set[s.Name], said)
+			if summary := describeOverride(snap, *h.Override); !slices.Contains(summaries[s.Name], summary) {
+				summaries[s.Name] = append(summaries[s.Name], summary)
 			}
 		}
 	}
-	return set
+	return summaries
 }
 
 // describeOverride returns a short description of an override, without the service name.
-func inWords(snap *registry.Snapshot, o override.Override) string {
+func describeOverride(snap *registry.Snapshot, o override.Override) string {
 	switch o.Kind() {
 	case override.OfRoute, override.OfClaim:
 		return o.Key.Name()
@@ -73,12 +73,12 @@ func inWords(snap *registry.Snapshot, o override.Override) string {
 	default:
 		what = "tags"
 	}
-	return what + " " + placeOf(snap, o.Endpoint)
+	return what + " " + endpointAddress(snap, o.Endpoint)
 }
 
 // endpointAddress returns the ip:port of an endpoint that an override identifies by address or by process UUID. An
 // unknown UUID is returned unchanged.
-func placeOf(snap *registry.Snapshot, endpoint string) string {
+func endpointAddress(snap *registry.Snapshot, endpoint string) string {
 	if _, err := netip.ParseAddrPort(endpoint); err == nil {
 		return endpoint
 	}
@@ -91,9 +91,9 @@ func placeOf(snap *registry.Snapshot, endpoint string) string {
 }
 
 // truncateSummaries limits a list to maxOverrideSummaries items, using the last one to count the omitted items.
-func shortened(set []string) []string {
-	if len(set) <= maxSet {
+func truncateSummaries(set []string) []string {
+	if len(set) <= maxOverrideSummaries {
 		return set
 	}
-	return append(slices.Clone(set[:maxSet-1]), fmt.Sprintf("%d more", len(set)-maxSet+1))
+	return append(slices.Clone(set[:maxOverrideSummaries-1]), fmt.Sprintf("%d more", len(set)-maxOverrideSummaries+1))
 }

@@ -13,37 +13,37 @@ import (
 )
 
 // noOverrideETag is the ETag of an endpoint or a service that has no overrides.
-const automatic = "auto"
+const noOverrideETag = "auto"
 
 // precondition holds a request's If-Match and If-None-Match headers (RFC 9110, sections 13.1.1 and 13.1.2). A nil field
 // means that the header is absent and imposes no condition.
-type condition struct{ match, noneMatch *tags }
+type precondition struct{ match, noneMatch *etagList }
 
-func readCondition(r *http.Request) (c condition, err error) {
-	if c.match, err = readTags(r, "If-Match"); err != nil {
+func readPrecondition(r *http.Request) (c precondition, err error) {
+	if c.match, err = readETags(r, "If-Match"); err != nil {
 		return c, err
 	}
-	c.noneMatch, err = readTags(r, "If-None-Match")
+	c.noneMatch, err = readETags(r, "If-None-Match")
 	return c, err
 }
 
 // etagList is the parsed value of an If-Match or If-None-Match header.
-type tags struct {
+type etagList struct {
 	any  bool // The header is "*".
 	list []string
 }
 
 // encodingSuffix matches what compressing proxies append to an ETag. Apache adds -gzip, and others add /gzip or --gzip.
-var encoded = regexp.MustCompile(`[-/;]+(gzip|br|zstd|deflate)$`)
+var encodingSuffix = regexp.MustCompile(`[-/;]+(gzip|br|zstd|deflate)$`)
 
 // readETags parses a header, and returns nil if it is absent. Our ETags identify a state of the overrides regardless of
 // content encoding, so the W/ prefix and the suffix that compressing proxies add are removed.
-func readTags(r *http.Request, header string) (*tags, error) {
+func readETags(r *http.Request, header string) (*etagList, error) {
 	lines := r.Header.Values(header)
 	if len(lines) == 0 {
 		return nil, nil
 	}
-	t, rest := &tags{}, strings.TrimSpace(strings.Join(lines, ","))
+	t, rest := &etagList{}, strings.TrimSpace(strings.Join(lines, ","))
 	if rest == "*" {
 		t.any = true
 		return t, nil
@@ -54,7 +54,7 @@ func readTags(r *http.Request, header string) (*tags, error) {
 		if !ok || !strings.HasPrefix(rest, `"`) {
 			return nil, problemf(http.StatusBadRequest, `%s is %.100q: want "*" or the value of ETag, in its quotes`, header, strings.Join(lines, ","))
 		}
-		t.list = append(t.list, encoded.ReplaceAllString(tag, ""))
+		t.list = append(t.list, encodingSuffix.ReplaceAllString(tag, ""))
 		after = strings.TrimSpace(after)
 		rest, more = strings.CutPrefix(after, ",")
 		if !more && after != "" {
@@ -66,26 +66,26 @@ func readTags(r *http.Request, header string) (*tags, error) {
 
 // matches reports whether the list contains the current ETag. "*" matches only if the resource exists, as given by
 // known.
-func (t *tags) has(tag string, known bool) bool {
+func (t *etagList) matches(tag string, known bool) bool {
 	return t.any && known || slices.Contains(t.list, tag)
 }
 
-func (c condition) allows(tag string, known bool) bool {
-	return (c.match == nil || c.match.has(tag, known)) && (c.noneMatch == nil || !c.noneMatch.has(tag, known))
+func (c precondition) allows(tag string, known bool) bool {
+	return (c.match == nil || c.match.matches(tag, known)) && (c.noneMatch == nil || !c.noneMatch.matches(tag, known))
 }
 
 // forService returns a check against the ETag that covers all of a service's overrides. known says whether the service
 // exists.
-func (c condition) ofService(known bool) func(service, overrideTag string) bool {
-	return func(service, _ string) bool { return c.allows(cmp.Or(service, automatic), known) }
+func (c precondition) forService(known bool) func(service, overrideTag string) bool {
+	return func(service, _ string) bool { return c.allows(cmp.Or(service, noOverrideETag), known) }
 }
 
 // forOverride returns a check against the ETag of a single override. known says whether the resource exists even
 // without an override.
-func (c condition) ofOverride(known bool) func(service, overrideTag string) bool {
+func (c precondition) forOverride(known bool) func(service, overrideTag string) bool {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {
-			return c.allows(automatic, known)
+			return c.allows(noOverrideETag, known)
 		}
 		return c.allows(overrideTag, true)
 	}
@@ -93,7 +93,7 @@ func (c condition) ofOverride(known bool) func(service, overrideTag string) bool
 
 // ifNoneMatchProblem returns the response for a write that failed because of If-None-Match alone. It returns nil for
 // any other error.
-func unwanted(r *http.Request, err error) *problem.Problem {
+func ifNoneMatchProblem(r *http.Request, err error) *problem.Problem {
 	if !errors.Is(err, override.ErrStale) || r.Header.Get("If-None-Match") == "" || r.Header.Get("If-Match") != "" {
 		return nil
 	}
@@ -101,6 +101,6 @@ func unwanted(r *http.Request, err error) *problem.Problem {
 }
 
 // setETag sets the ETag header. An empty tag means that there is no override.
-func setTag(w http.ResponseWriter, tag string) {
-	w.Header().Set("ETag", `"`+cmp.Or(tag, automatic)+`"`)
+func setETag(w http.ResponseWriter, tag string) {
+	w.Header().Set("ETag", `"`+cmp.Or(tag, noOverrideETag)+`"`)
 }

@@ -14,7 +14,7 @@ import (
 
 // reportCertificates receives a machine's report on the certificates that its Envoy presents to callers. Unknown fields
 // are ignored, because they may come from a newer release.
-func (a *api) reportCertificates(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) reportCertificates(w http.ResponseWriter, r *http.Request) error {
 	from, err := sender.Address(r)
 	if err != nil {
 		return err
@@ -25,9 +25,9 @@ func (a *api) reportCertificates(w http.ResponseWriter, r *http.Request) error {
 	}
 	var report client.CertificateReport
 	if err := json.Unmarshal(body, &report); err != nil {
-		return problemf(http.StatusBadRequest, "%v", explain(err))
+		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	switch err := a.Edges.Put(time.Now(), from, report); {
+	switch err := a.CertReports.Put(time.Now(), from, report); {
 	case errors.Is(err, certreports.ErrFull):
 		return problemf(http.StatusInsufficientStorage, "%v", err)
 	case err != nil:
