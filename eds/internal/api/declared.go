@@ -47,7 +47,7 @@ func (a *apiHandler) getDeclared(w http.ResponseWriter, r *http.Request) error {
 func ownerName(r *http.Request) (string, error) {
 	owner, err := url.PathUnescape(mux.Vars(r)["owner"])
 	if err != nil || owner == "" {
-		return "", problemf(http.StatusBadRequest, "owner is %.100q: want the name of a certificate or a token, as the audit has it", owner)
+		return "", problemf(http.StatusBadRequest, "owner is %.100q: want the name of a certificate or a token, as shown in the audit log", owner)
 	}
 	return owner, nil
 }
@@ -126,7 +126,7 @@ func (a *apiHandler) applyWithRetry(w http.ResponseWriter, r *http.Request, d de
 
 // errConcurrentChange means that the overrides changed after planning, so the plan no longer leads to the declared
 // state.
-var errConcurrentChange = fmt.Errorf("overrides are changed by other requests at the same time: %w", override.ErrStale)
+var errConcurrentChange = fmt.Errorf("other requests are changing the overrides concurrently: %w", override.ErrStale)
 
 func (a *apiHandler) readDeclaration(w http.ResponseWriter, r *http.Request) (d declaration, err error) {
 	if d.Owner, err = ownerName(r); err != nil {
@@ -262,7 +262,7 @@ func declaredWrites(d declaration, plan declared.Plan, written []override.Overri
 // file.
 func skippedImportWarnings(steps []declared.Step) (warnings []string) {
 	for _, s := range steps {
-		warnings = append(warnings, fmt.Sprintf("the %s is not as in the file, and stays as it is", s.Key().Name()))
+		warnings = append(warnings, fmt.Sprintf("the %s differs from the file and was left unchanged", s.Key().Name()))
 	}
 	return truncateList(warnings)
 }
@@ -288,5 +288,5 @@ func conflictError(conflicts []declared.Step) error {
 		}
 		list = append(list, fmt.Sprintf("the %s was %s by %s", s.Key().Name(), how, s.Before.Actor))
 	}
-	return problemf(http.StatusConflict, "other actors have set otherwise what is declared: %s; with force=true the declared state wins", strings.Join(truncateList(list), ", "))
+	return problemf(http.StatusConflict, "the declared state conflicts with changes by other operators: %s; use force=true to overwrite them", strings.Join(truncateList(list), ", "))
 }

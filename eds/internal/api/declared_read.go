@@ -126,7 +126,7 @@ func (r *stateReader) readService(at jsontext.Pointer, name string, v jsontext.V
 func (r *stateReader) readHost(at jsontext.Pointer, o override.Override, v jsontext.Value) {
 	addr, err := netip.ParseAddrPort(o.Endpoint)
 	if err != nil {
-		r.addMistake(at, fmt.Errorf("host %.100q is no ip:port: want one, since the id of a process is new at each start", o.Endpoint))
+		r.addMistake(at, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, because they change on every start", o.Endpoint))
 		return
 	}
 	o.Endpoint = addr.String()

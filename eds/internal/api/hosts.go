@@ -89,7 +89,7 @@ func (a *apiHandler) resolveProcess(snap *registry.Snapshot, s registry.Service,
 	}
 	if _, overridden := a.Overrides.Get(k.ID()); !n.known && !overridden {
 		if !snap.Settled {
-			return n, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether %s exists: ask again", k.Name())
+			return n, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
 		}
 		return n, problemf(http.StatusNotFound, "%s does not exist", k.Name())
 	}

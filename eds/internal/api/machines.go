@@ -22,7 +22,8 @@ import (
 func (a *apiHandler) requireJoinServer(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if a.JoinServer == nil {
-			return problemf(http.StatusNotFound, "this server lets no machines in: it has no CA of its own. Start it with --ip, and without certificates of another CA. "+
+			return problemf(http.StatusNotFound, "this server cannot admit machines because it has no CA of its own. "+
+				"Start it with --ip and without certificates from another CA. "+
 				"Or have your CA sign a certificate for the machine, such as by `openssl x509 -req -in machine.csr -CA ca.pem -CAkey ca-key.pem`, "+
 				"and copy that, ca.pem and the gossip key there (docs/deploy.md)")
 		}
@@ -73,7 +74,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	}
 	if req.From != "" {
 		if i.From, err = netip.ParseAddr(req.From); err != nil {
-			return problemf(http.StatusBadRequest, "ip_address: %q is no IP address", req.From)
+			return problemf(http.StatusBadRequest, "ip_address: %q is not an IP address", req.From)
 		}
 		i.From = i.From.Unmap().WithZone("") // Normalize the address in the same way as a request's source address.
 	}
@@ -108,7 +109,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		for i, m := range found {
 			keys[i] = fmt.Sprintf("%s at %s", m.Key[:8], m.Address)
 		}
-		return problemf(http.StatusConflict, "%d machines are called %s: name one by its key: %s", len(found), name, strings.Join(keys, ", "))
+		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s", len(found), name, strings.Join(keys, ", "))
 	}
 	m, err := a.JoinServer.Revoke(found[0].Key, by)
 	if err != nil {

@@ -118,7 +118,7 @@ func (a *apiHandler) findOverride(r *http.Request) (override.Override, error) {
 	id := mux.Vars(r)["id"]
 	o, ok := a.Overrides.Get(id)
 	if !ok {
-		return o, problemf(http.StatusNotFound, "no override in force has the id %.60q", id)
+		return o, problemf(http.StatusNotFound, "no active override has the id %.60q", id)
 	}
 	return o, nil
 }

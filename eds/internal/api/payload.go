@@ -222,7 +222,7 @@ func fieldPath(p jsontext.Pointer) string {
 
 func kindName(t reflect.Type) string {
 	if t == nil {
-		return "what belongs there"
+		return "of the expected type"
 	}
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -97,7 +97,7 @@ func ifNoneMatchProblem(r *http.Request, err error) *problem.Problem {
 	if !errors.Is(err, override.ErrStale) || r.Header.Get("If-None-Match") == "" || r.Header.Get("If-Match") != "" {
 		return nil
 	}
-	return problemf(http.StatusPreconditionFailed, "nothing was changed: it is in a state that If-None-Match excludes; with * it must not exist")
+	return problemf(http.StatusPreconditionFailed, "nothing was changed: the current state matches If-None-Match (with *, the resource must not exist)")
 }
 
 // setETag sets the ETag header. An empty tag means that there is no override.

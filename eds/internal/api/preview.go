@@ -170,7 +170,7 @@ func splitStamp(s *registry.Service) (by replica.Stamp) {
 }
 
 func tooFewEndpointsError(left int, service string, keep int) error {
-	return problemf(http.StatusConflict, "%d endpoints of service %q would be served after this: want at least %d, as keep says", left, service, keep)
+	return problemf(http.StatusConflict, "%d endpoints of service %q would be served after this: keep requires at least %d", left, service, keep)
 }
 
 func byName(a, b *registry.Service) int { return strings.Compare(a.Name, b.Name) }

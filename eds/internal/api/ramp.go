@@ -90,7 +90,7 @@ func nextCourse(r override.Ramp, to string) (c split.Course, back bool, err erro
 	case to != "pause" && to != "go" && to != "back":
 		err = problemf(http.StatusBadRequest, "ramp is %.60q: want pause, go or back", to)
 	case at == split.Back:
-		err = problemf(http.StatusConflict, "the ramp was taken back, which is final: make another split")
+		err = problemf(http.StatusConflict, "the ramp was rolled back and cannot be resumed: create a new split")
 	case to == "back":
 		return split.Course{}, true, nil
 	case to == "go" && at == len(r.Split.Ramp.Steps)-1:

@@ -92,9 +92,9 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 		err := a.CheckHealth(ctx, c.Member)
 		a.Lifecycle.Tried(service, addr, err)
 		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
-			a.throttledLog.Info("a program is not registered until its health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
+			a.throttledLog.Info("registration deferred until the health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
 			return writeJSON(w, http.StatusOK, client.Registration{
-				Cause: fmt.Sprintf("it is registered once its health check passes: %v", err), Again: quickRetrySeconds, Expires: quickRetrySeconds, Servers: a.serverAddresses(r),
+				Cause: fmt.Sprintf("it will be registered once its health check passes: %v", err), Again: quickRetrySeconds, Expires: quickRetrySeconds, Servers: a.serverAddresses(r),
 			})
 		}
 	}
@@ -103,7 +103,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 		return registrationProblem(err)
 	}
 	if !active {
-		a.Logger.Info("endpoint registered by a request", "service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
+		a.Logger.Info("endpoint registered over HTTP", "service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
 	key := probe.Key{ID: id, Addr: addr}
 	watch := a.Lifecycle.Watch(service, key)
@@ -244,7 +244,7 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 	}
 	addr, err := netip.ParseAddrPort(text)
 	if err != nil {
-		return "", addr, problemf(http.StatusBadRequest, "address %.100q is no ip:port, such as 10.0.0.7:9000", text)
+		return "", addr, problemf(http.StatusBadRequest, "address %.100q is not an ip:port, such as 10.0.0.7:9000", text)
 	}
 	addr, err = sender.Endpoint(r, addr, a.GossipIP, a.AllowedNetworks)
 	return service, addr, err

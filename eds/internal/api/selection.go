@@ -56,7 +56,7 @@ func readSelection(query url.Values) (override.Selection, error) {
 	for _, tag := range query[tagParameter] {
 		name, value, _ := strings.Cut(tag, "=")
 		if _, twice := s[override.WithTag+name]; twice {
-			return nil, fmt.Errorf("tag %.100q is given twice: endpoints have one value of it", name)
+			return nil, fmt.Errorf("tag %.100q is given twice: an endpoint has only one value per tag", name)
 		}
 		s[override.WithTag+name] = value
 	}

@@ -241,7 +241,7 @@ func (a *apiHandler) requireService(name string) (registry.Service, error) {
 		return emptyService(name), nil
 	}
 	if !snap.Settled {
-		return registry.Service{}, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether service %q exists: ask again", name)
+		return registry.Service{}, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether service %q exists: try again", name)
 	}
 	if why := a.unreadyHint(name, ""); why != "" {
 		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides%s", name, why)

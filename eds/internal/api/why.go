@@ -57,7 +57,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	}
 	v.Probe = a.probeResult(r.Context(), probe.Key{ID: id, Addr: v.Host})
 	if v.Probe != nil && v.Probe.Verdict == string(probe.Good) && m != nil && m.Probe.Kind == fleet.ProbeNone {
-		v.Probe.Detail = "its process answers, and says itself how healthy it is"
+		v.Probe.Detail = "its process responds and reports its own health"
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	st := acks.statusAt(v.Host)
@@ -102,13 +102,13 @@ func departedState(m *fleet.Member) string {
 // verdictDescriptions explains each probe verdict to the user.
 var verdictDescriptions = map[probe.Verdict]string{
 	probe.Unknown:      "no probe has reached it yet",
-	probe.Good:         "its last answer was good",
-	probe.Failing:      "it answers that it cannot serve",
+	probe.Good:         "its last health check passed",
+	probe.Failing:      "it reports that it cannot serve",
 	probe.Replaced:     "another process answers at its address",
-	probe.Refused:      "its port refuses connections, its process may still run",
+	probe.Refused:      "its port refuses connections, but its process may still be running",
 	probe.Dead:         "all its ports refuse connections",
-	probe.Hanging:      "its port does not answer, its gossip does",
-	probe.Silent:       "neither its port nor its gossip answers",
+	probe.Hanging:      "its port does not respond, but its gossip port does",
+	probe.Silent:       "neither its port nor its gossip port responds",
 	probe.Contradicted: "connections to it fail, but its process answers",
 }
 
