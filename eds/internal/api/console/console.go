@@ -1,6 +1,6 @@
-// Package console has the pages of an EDS server: the console at /, plain ES modules and CSS that
-// are embedded as they are, and Swagger UI at /api. The pages ask the HTTP API and follow its
-// events like any other client; nothing of them runs in the server.
+// Package console serves an EDS server's web pages: the console at /, and Swagger UI at /api. The console consists of
+// plain ES modules and CSS, embedded without a build step. Both pages run entirely in the browser, and use the HTTP API
+// and its event stream like any other client. Package api mounts the handlers.
 package console
 
 import (
@@ -13,39 +13,39 @@ import (
 	"github.com/vearutop/statigz"
 )
 
-// The files of the console: app.js owns the state, lib knows nothing of screens, and screens has a
-// module for each.
+// site holds the console's files. app.js owns the state, lib has helpers that do not depend on any screen, and screens
+// has one module per screen.
 //
 //go:embed site
 var site embed.FS
 
-// The pages, and what starts Swagger UI.
+// pages holds the two HTML pages and the script that starts Swagger UI.
 //
 //go:embed pages
 var pages embed.FS
 
-// Where the files of the two pages are served.
+// URL prefixes for the static files of the console and of Swagger UI.
 const (
 	Prefix    = "/console/"
 	APIPrefix = "/api/"
 )
 
 const (
-	// policy lets the console run its own modules and speak to its own server only, and forbids
-	// it to make markup or code of text.
+	// consolePolicy is the console's Content-Security-Policy. The page may load only its own modules, connect only to
+	// its own server, and never turn strings into markup or code.
 	policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-	// apiPolicy allows what Swagger UI does: it draws its icons from data: URLs and sets styles
-	// on elements.
+	// apiPolicy is the looser Content-Security-Policy for Swagger UI, which needs data: URLs for icons and inline
+	// styles.
 	apiPolicy = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; " +
 		"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
 
-// Page answers with the console. Any goroutine may call it.
+// Page serves the console's HTML page.
 func Page(w http.ResponseWriter, _ *http.Request) error { return page(w, "console.html", policy) }
 
-// APIPage answers with Swagger UI over the document at /openapi.yaml. Any goroutine may call it.
+// APIPage serves Swagger UI for the document at /openapi.yaml.
 func APIPage(w http.ResponseWriter, _ *http.Request) error { return page(w, "api.html", apiPolicy) }
 
 func page(w http.ResponseWriter, name, policy string) error {
@@ -56,12 +56,12 @@ func page(w http.ResponseWriter, name, policy string) error {
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(content) // the client has gone
+	_, _ = w.Write(content) // This fails only if the client has disconnected.
 	return nil
 }
 
-// Both read each of their files for its ETag, and siteFiles compresses them: at the first request, so
-// that a server starts without it.
+// Creating these file servers reads every file to compute its ETag, and siteFiles also compresses them. That is
+// deferred to the first request to keep startup fast.
 var (
 	siteFiles = sync.OnceValue(func() *statigz.Server {
 		return statigz.FileServer(site, statigz.FSPrefix("site"), statigz.EncodeOnInit)
@@ -69,17 +69,17 @@ var (
 	swaggerFiles = sync.OnceValue(func() *statigz.Server { return statigz.FileServer(static.FS) })
 )
 
-// Files returns the handler of everything below Prefix. Each file has an ETag, and is compressed
-// for those who take that. notFound answers for other paths.
+// Files returns the handler for the paths under Prefix. Each file has an ETag, and is compressed if the client accepts
+// that. Unknown paths go to notFound.
 func Files(notFound http.Handler) http.Handler {
 	return http.StripPrefix("/console", revalidated(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		files := *siteFiles() // the copy shares the files
+		files := *siteFiles() // A shallow copy, so that OnNotFound can be set without affecting other handlers.
 		files.OnNotFound = notFound.ServeHTTP
 		files.ServeHTTP(w, r)
 	})))
 }
 
-// APIFiles returns the handler of everything below APIPrefix.
+// APIFiles returns the handler for the paths under APIPrefix.
 func APIFiles() http.Handler {
 	files := http.StripPrefix(APIPrefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { swaggerFiles().ServeHTTP(w, r) }))
 	return revalidated(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

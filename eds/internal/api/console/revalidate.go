@@ -5,27 +5,28 @@ import (
 	"strings"
 )
 
-// revalidated has browsers ask whether an ETag is still right: an upgrade replaces all files. The
-// library writes its tags without the quotes that RFC 9110 wants, and compares them so; proxies do
-// not forward or compare such tags reliably.
+// withRevalidation makes browsers revalidate cached files, because an upgrade replaces all of them. It also translates
+// ETags: statigz writes and compares them without the quotes that RFC 9110 requires, and proxies do not handle unquoted
+// ETags reliably.
 func revalidated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-cache")
-		known := strings.Trim(strings.TrimPrefix(r.Header.Get("If-None-Match"), "W/"), `"`) // a proxy that compresses makes it weak
+		// A compressing proxy turns the ETag into a weak one.
+		known := strings.Trim(strings.TrimPrefix(r.Header.Get("If-None-Match"), "W/"), `"`)
 		if known != "" {
 			r = r.Clone(r.Context())
 			r.Header.Set("If-None-Match", known)
 		}
 		q := quoting{w, known}
 		next.ServeHTTP(q, r)
-		q.quote() // of an answer without a body
+		q.quote() // This covers responses without a body.
 	})
 }
 
-// quoting puts the ETag of an answer in quotes.
+// etagQuoter is an http.ResponseWriter that adds quotes to the response's ETag.
 type quoting struct {
 	http.ResponseWriter
-	known string // which the client has
+	known string // The ETag from If-None-Match, without quotes.
 }
 
 func (q quoting) quote() {
