@@ -33,7 +33,7 @@ const (
 const (
 	// consolePolicy is the console's Content-Security-Policy. The page may load only its own modules, connect only to
 	// its own server, and never turn strings into markup or code.
-	policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 	// apiPolicy is the looser Content-Security-Policy for Swagger UI, which needs data: URLs for icons and inline
@@ -43,12 +43,16 @@ const (
 )
 
 // Page serves the console's HTML page.
-func Page(w http.ResponseWriter, _ *http.Request) error { return page(w, "console.html", policy) }
+func Page(w http.ResponseWriter, _ *http.Request) error {
+	return servePage(w, "console.html", consolePolicy)
+}
 
 // APIPage serves Swagger UI for the document at /openapi.yaml.
-func APIPage(w http.ResponseWriter, _ *http.Request) error { return page(w, "api.html", apiPolicy) }
+func APIPage(w http.ResponseWriter, _ *http.Request) error {
+	return servePage(w, "api.html", apiPolicy)
+}
 
-func page(w http.ResponseWriter, name, policy string) error {
+func servePage(w http.ResponseWriter, name, policy string) error {
 	content, err := pages.ReadFile("pages/" + name)
 	if err != nil {
 		return fmt.Errorf("read a page of this program: %w", err)
@@ -72,7 +76,7 @@ var (
 // Files returns the handler for the paths under Prefix. Each file has an ETag, and is compressed if the client accepts
 // that. Unknown paths go to notFound.
 func Files(notFound http.Handler) http.Handler {
-	return http.StripPrefix("/console", revalidated(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return http.StripPrefix("/console", withRevalidation(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		files := *siteFiles() // A shallow copy, so that OnNotFound can be set without affecting other handlers.
 		files.OnNotFound = notFound.ServeHTTP
 		files.ServeHTTP(w, r)
@@ -82,7 +86,7 @@ func Files(notFound http.Handler) http.Handler {
 // APIFiles returns the handler for the paths under APIPrefix.
 func APIFiles() http.Handler {
 	files := http.StripPrefix(APIPrefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { swaggerFiles().ServeHTTP(w, r) }))
-	return revalidated(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return withRevalidation(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case APIPrefix:
 			http.Redirect(w, r, "../api", http.StatusFound)
