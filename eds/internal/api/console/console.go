@@ -55,7 +55,7 @@ func APIPage(w http.ResponseWriter, _ *http.Request) error {
 func servePage(w http.ResponseWriter, name, policy string) error {
 	content, err := pages.ReadFile("pages/" + name)
 	if err != nil {
-		return fmt.Errorf("read a page of this program: %w", err)
+		return fmt.Errorf("read embedded page: %w", err)
 	}
 	w.Header().Set("Content-Security-Policy", policy)
 	w.Header().Set("Referrer-Policy", "no-referrer")
