@@ -18,6 +18,8 @@ var containersCommands = map[string]string{
 	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
 	"docker run -d -p 8080 --label rollcall.service=shop my/shop": "TestContainersRegisterByTheirLabels",
 
+	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key --check": "TestContainersRegisterByTheirLabels",
+
 	"for old in $(docker ps --quiet --filter label=rollcall.service=shop); do": "TestContainersAreReplacedWithoutAFailedRequest",
 	"docker run -d -p 8080 --label rollcall.service=shop my/shop || break":     "TestContainersAreReplacedWithoutAFailedRequest",
 	`rollcall stop "$old"`: "TestContainersAreReplacedWithoutAFailedRequest",
@@ -76,9 +78,10 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 docker run -d --name shop-2 --label rollcall.service=shop my/shop
 docker run -d --name cart-1 -p 9002:8080 --label rollcall.service=cart --label rollcall.health=/healthz my/shop
 docker run -d --name cart-2 -p 9003:8080 --label rollcall.sevice=cart my/shop`)
-	command, want, _ := strings.Cut(fencedWith(t, containersPage, "console", "--check"), "\n")
-	if said := h.sh(in + strings.TrimPrefix(command, "$ ") + " | sed 's/ *$//; s/10.0.0.5/10.0.0.7/'"); said != strings.TrimSpace(want) {
-		t.Errorf("%s\nsays\n%s\nwant\n%s", command, said, want)
+	check := commandsStarting(t, containersPage, "rollcall agent")[1]
+	want := printed(t, containersPage, check).text // It is compared exactly, because the ports matter.
+	if said := h.sh(in + check + " | sed 's/ *$//; s/10.0.0.5/10.0.0.7/'"); said != strings.TrimSpace(want) {
+		t.Errorf("%s\nsays\n%s\nwant\n%s", check, said, want)
 	}
 	h.sh("systemctl stop agent; " + end + "--all")
 

@@ -59,18 +59,31 @@ func (j joining) awaitOutput(host, script, want string) {
 
 func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 	t.Parallel()
-	const page, server, web = "docs/deploy.md", "10.0.0.5", "10.0.0.7"
+	const server, web = "10.0.0.5", "10.0.0.7"
 	j := joining{newReadmeHosts(t, server, web)}
 	j.startFirstServer(server, "rollcall eds --ip "+server)
 	j.script(web, j.script(server, "rollcall invite"))
 	j.on(web, "rollcall upstream -p 8081")
 
-	define := fencedWith(t, page, "sh", "api()") + "\n"
-	read, drain := define+commandsStarting(t, page, "api https")[0], define+commandsStarting(t, page, "api -X PATCH")[0]
+	define := fencedWith(t, deployPage, "sh", "api()") + "\n"
+	read := define + commandsStarting(t, deployPage, "api https")[0]
+	drain := define + commandsStarting(t, deployPage, "api -X PATCH")[0]
 	j.awaitOutput(web, read, `"served":true`)
 	if out := j.script(web, drain); !strings.Contains(out, `"status":403`) {
 		t.Errorf("a machine with the role upstream got %s, want status 403", out)
 	}
 	j.script(server, drain)
 	j.awaitOutput(server, read, `"served":false`)
+}
+
+// awaitPrinted repeats a command that changes nothing until its output matches what the page shows.
+func (j joining) awaitPrinted(host string, want printedOutput) {
+	j.t.Helper()
+	must(j.t, 0, localfleet.Eventually(within(j.t, patience), func(ctx context.Context) error {
+		out, err := j.tryScript(ctx, host, want.command)
+		if err != nil {
+			return err
+		}
+		return want.compare(out)
+	}))
 }

@@ -11,9 +11,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
 )
 
-// deployPage has the commands that these tests run.
-const deployPage = "docs/deploy.md"
-
 // bare boots a machine without rollcall, with a network of its own, as soon as no other test has one,
 // and returns it with what runs a line of a shell there.
 func bare(t *testing.T) (m *systemdhost.Machine, sh func(line string) string) {
@@ -49,15 +46,10 @@ func TestLongInstalledByHand(t *testing.T) {
 	sh("umask 027; rollcall keygen gossip >/etc/rollcall/gossip.key; chgrp rollcall /etc/rollcall/gossip.key")
 	must(t, 0, m.Write(within(t, patience), "/etc/rollcall/eds.yaml", 0o644, []byte(fencedWith(t, deployPage, "yaml", "near: zone"))))
 	sh("systemctl reload rollcall-eds")
-	command, answer := "", ""
-	for line := range strings.Lines(fencedWith(t, deployPage, "console", "--check")) {
-		if next, ok := strings.CutPrefix(line, "$ "); ok {
-			command, answer = next, sh(next)
-		} else if strings.TrimSpace(line) != answer {
-			t.Errorf("%s\nsays %s\nwant %s", command, answer, line)
-		}
-	}
-	sh("runuser -u rollcall -- rollcall eds --config /etc/rollcall/eds.yaml --check")
+	check := commandsStarting(t, deployPage, "rollcall eds --config")[0]
+	printed(t, deployPage, check).check(t, sh(check))
+	sh(commandsStarting(t, deployPage, "systemctl restart")[0])
+	sh(commandsStarting(t, deployPage, "runuser")[0])
 
 	must(t, 0, m.Write(within(t, patience), "/etc/rollcall/web.yaml", 0o644, []byte(fencedWith(t, deployPage, "yaml", "service: web"))))
 	must(t, 0, m.Write(within(t, patience), "/srv/web/server", 0o755, []byte("#!/bin/sh\ncd /srv/web; exec python3 -m http.server $2\n")))

@@ -4,9 +4,10 @@ import (
 	"maps"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 )
+
+const deployPage = "docs/deploy.md"
 
 // deployCommands maps each command in docs/deploy.md to the test that runs it.
 var deployCommands = map[string]string{
@@ -43,9 +44,10 @@ var deployCommands = map[string]string{
 
 // notRun are the commands in docs/deploy.md that no test runs, and why.
 var notRun = map[string]string{
-	"rpm -i dist/rollcall_*_amd64.rpm":  "there is no Fedora here, as the page says",
+	"rpm -i dist/rollcall_*_amd64.rpm":  "the tests have no rpm-based distribution, as the page says",
+	"rollcall envoy run":                "the page only mentions the command by name",
 	"systemctl edit rollcall@web":       "it opens an editor",
-	"systemctl restart 'rollcall@web*'": "the page warns of it",
+	"systemctl restart 'rollcall@web*'": "the page warns against it",
 }
 
 // inline is a command with an argument in the text of a page.
@@ -53,25 +55,17 @@ var inline = regexp.MustCompile("`((?:dpkg|rpm|docker|podman|systemctl|runuser|r
 
 func TestDeployCommandsAreCovered(t *testing.T) {
 	t.Parallel()
-	const page = "docs/deploy.md"
-	lines := commandsOf(t, page)
+	lines := commandsOf(t, deployPage)
 	by := maps.Clone(deployCommands)
 	for _, prefix := range []string{"machine=", "api"} {
-		for _, line := range commandsStarting(t, page, prefix) {
+		for _, line := range commandsStarting(t, deployPage, prefix) {
 			by[line] = "TestCurlCallsTheAPIFromAJoinedMachine"
 		}
 	}
-	for _, block := range fenced(t, page, "console") {
-		for line := range strings.Lines(block) {
-			if command, ok := strings.CutPrefix(strings.TrimSpace(line), "$ "); ok {
-				lines = append(lines, command)
-			}
-		}
-	}
-	for _, found := range inline.FindAllStringSubmatch(string(must2(os.ReadFile("../"+page))(t)), -1) {
+	for _, found := range inline.FindAllStringSubmatch(string(must2(os.ReadFile("../"+deployPage))(t)), -1) {
 		if notRun[found[1]] == "" {
 			lines = append(lines, found[1])
 		}
 	}
-	covered(t, page, lines, by)
+	covered(t, deployPage, lines, by)
 }

@@ -34,6 +34,7 @@ func TestCommandsForHTTPSAreCovered(t *testing.T) {
 	for prefix, test := range map[string]string{
 		"rollcall envoy run": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "systemctl": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
 		"rollcall route": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
+		"openssl":        "TestFirewallTableListsEveryPortThatAFleetUses",
 		"certbot":        "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "runuser": "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
 	} {
 		for _, line := range commandsStarting(t, httpsPage, prefix) {

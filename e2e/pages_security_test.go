@@ -10,7 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// All commands of the page run in their order, beside an EDS server that has a gossip key.
+const securityPage = "docs/security.md"
+
+// The test runs every command of the page in order, alongside an EDS server that has a gossip key.
 func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	t.Parallel()
 	const host = "10.0.0.5"
@@ -30,12 +32,17 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	running := make(map[string]*localfleet.Process)
 	j.types(host, "rollcall eds --gossip-key-file gossip.key", running)
 	old := keys(1)[0]
-	for _, line := range commandsOf(t, "docs/security.md") {
+	for _, line := range commandsOf(t, securityPage) {
 		switch {
 		case strings.HasPrefix(line, "rollcall security check"):
-			if p := j.on(host, line); p.Wait(within(t, patience)) == nil || p.ExitCode() != 1 || !strings.Contains(p.Log(), "--http") {
+			p := j.on(host, line)
+			if p.Wait(within(t, patience)) == nil || p.ExitCode() != 1 {
 				t.Errorf("%s\nexit code %d: %s", line, p.ExitCode(), p.Log())
 			}
+			printed(t, securityPage, line).check(t, p.Log())
+		case line == "rollcall keys list":
+			keys(2)
+			printed(t, securityPage, line).inAnyOrder().check(t, j.says(host, line))
 		case strings.HasPrefix(line, "("):
 			j.says(host, line)
 		case strings.HasPrefix(line, "rollcall keys use"):
