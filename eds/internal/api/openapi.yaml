@@ -2,53 +2,58 @@ openapi: 3.0.3
 info:
   title: rollcall
   version: "1"
-  description: |
-    Upstreams register themselves in a gossip pool and this server feeds them to Envoy as endpoints.
-    Operators override that here: they add hosts to the self-registered ones (POST), serve only a list of their
-    own (PUT), or return to self-registered hosts (DELETE). They can also override a single host (PATCH): drain it,
-    exclude it, force it, or change its weight or tags. An override for a host has priority over a manual list. A
-    write is answered once it is on disk; it is then sent to the other EDS servers of the pool.
+  description: |-
+    The HTTP API of a rollcall EDS server. rollcall is a service discovery control plane: applications register by
+    gossip or over HTTP, and EDS servers send their endpoints to xDS clients (Envoys and proxyless gRPC applications).
+    This API calls an endpoint a `host`. A host is `served` when clients may send it requests.
 
-    An override can expire (`expires_in`) and have a reason (`reason`). The header `X-Rollcall-Actor` names the
-    person who makes the change, in at most 200 printable bytes; without it the client's IP address is recorded. A write with
-    `If-Match` is refused with 412 unless the current state still has that `ETag`, one with `If-None-Match: *` if there is one;
-    without them the last writer wins. A tag counts as well with the marks of a proxy that compresses: `W/"x"`, `"x-gzip"`.
+    Operators change what is served with overrides. For a service, you can add a manual list of hosts to the registered
+    hosts (POST), serve only a manual list (PUT), or remove the list (DELETE). For a single host, you can drain it,
+    exclude it, force it into service, or change its weight or tags (PATCH). A host override takes precedence over a
+    manual list. The EDS server responds to a write once it is on disk, and then replicates it to the other EDS servers.
 
-    Answers of more than 1 KB are compressed for clients that accept gzip.
+    An override can have an expiry (`expires_in`) and a reason (`reason`). The `X-Rollcall-Actor` header identifies the
+    person who makes the change, in at most 200 printable bytes. Without it, the caller's IP address is recorded.
 
-    An error is an `application/problem+json` document whose `detail` names the field, and changes
-    nothing. Request bodies are at most 1 MiB long; a field that is not described here is refused.
+    By default the last write wins. A write with `If-Match` fails with 412 unless the resource still has that `ETag`,
+    and a write with `If-None-Match: *` fails with 412 if the override already exists. ETags that a compressing proxy
+    has modified, such as `W/"x"` and `"x-gzip"`, are accepted.
+
+    Responses larger than 1 KB are compressed if the caller accepts gzip.
+
+    An error is an `application/problem+json` document whose `detail` identifies the invalid field. A request that fails
+    changes nothing. Request bodies are limited to 1 MiB, and unknown fields are rejected.
 servers:
   - url: . # relative to this document, which may be below a proxy's prefix
 tags:
   - name: services
-    description: The hosts of each service, and overrides for them.
+    description: The hosts of each service, and their overrides.
   - name: programs
-    description: Endpoints that programs register by a request.
+    description: Endpoints that applications register over HTTP.
   - name: overrides
-    description: Overrides in force, the audit, and events.
+    description: Active overrides, the audit log, and events.
   - name: routes
-    description: Which service answers which host and path.
+    description: The mapping from host names and paths to services.
   - name: fleet
-    description: The members of the pool, and the connected Envoys.
+    description: The members of the gossip pool, and the connected xDS clients.
   - name: discovery
-    description: The REST requests of Envoy.
+    description: Envoy's REST discovery protocol.
   - name: server
-    description: This process.
+    description: Health, metrics and documentation of this EDS server.
 
 paths:
   /status:
     get:
       tags: [fleet]
       operationId: getStatus
-      summary: What an operator should look at first
-      description: |-
-        Problems, the worst first, and notes, which need no action. Of each kind five are named and the others counted;
-        of those that one problem causes, twenty.
-        It is no health check: liveness is `/healthz`.
+      summary: Get the problems that this EDS server sees
+      description: >-
+        Returns problems, most severe first, and notes, which need no action. The response lists up to 5 problems of
+        each kind and up to 20 consequences of each cause, and counts the rest. Do not use this as a liveness check; use
+        `/healthz`.
       responses:
         "200":
-          description: The status as this server sees it.
+          description: The status as this EDS server sees it.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Status" }
@@ -62,19 +67,21 @@ paths:
     get:
       tags: [fleet]
       operationId: getOverview
-      summary: All services at a glance
-      description: |-
-        For each service how many endpoints serve in which zone, the requests to it over the whole pool, its last half an hour
-        as a bar, and what operators have set. There is a point each 10 s; xDS clients report the requests, and EDS servers of
-        earlier releases do not tell others of theirs.
+      summary: Get an overview of all services
+      description: >-
+        For each service, returns the number of served endpoints per zone, the request counts across the fleet, the
+        availability over the last 30 minutes, and the overrides. There is one data point every 10 s. Request counts
+        come from the load reports of xDS clients, and omit the clients of EDS servers whose release does not share
+        these reports.
       parameters:
         - name: service
           in: query
-          description: Only this one, with the last hour of requests in place of ten minutes.
+          description: >-
+            Return only this service, with request counts for the last hour instead of the last 10 minutes.
           schema: { type: string }
       responses:
         "200":
-          description: The services, by name.
+          description: The services, sorted by name.
           headers:
             X-Rollcall-Unsettled: { $ref: "#/components/headers/Unsettled" }
           content:
@@ -92,13 +99,14 @@ paths:
     get:
       tags: [fleet]
       operationId: getVerdict
-      summary: What an operator should look at first, by all EDS servers
-      description: |-
-        The same as `/status`, with the problems and notes of the whole pool: any EDS server answers this alike. Causes come
-        first, each followed by what it causes. Ask this one to know whether all is well, and `/status` for what one server sees.
+      summary: Get the problems of the whole fleet
+      description: >-
+        Like `/status`, but combines the problems and notes of all EDS servers, so every EDS server gives the same
+        response. Each root cause is followed by its consequences. Use this to find out whether the fleet is healthy,
+        and `/status` for the view of one EDS server.
       responses:
         "200":
-          description: The verdict on the pool.
+          description: The status of the whole fleet.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Verdict" }
@@ -115,11 +123,13 @@ paths:
     get:
       tags: [services]
       operationId: getWhy
-      summary: Why a host is served, or is not
-      description: What the three witnesses say (the probes of this server, gossip, the xDS clients), and the rules that led to the result.
+      summary: Explain why a host is or is not served
+      description: >-
+        Returns the evidence from three sources (this EDS server's probes, gossip and the xDS clients) and the rules
+        that led to the result.
       responses:
         "200":
-          description: The reasons.
+          description: The evidence and the rules that were applied.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Why" }
@@ -136,25 +146,26 @@ paths:
       - name: server
         in: path
         required: true
-        description: The id of another EDS server, as in GET /status.
+        description: The ID of another EDS server, as listed by `GET /status`.
         schema: { type: string, format: uuid }
       - name: path
         in: path
         required: true
-        description: A path of this API with its query; it may have slashes.
+        description: A path of this API, including its query string. It may contain slashes.
         schema: { type: string }
         example: clients
     get:
       tags: [fleet]
       operationId: getFromServer
-      summary: What another EDS server shows
-      description: |-
-        What differs from server to server: status, clients, guards, history, why/… and edsservice…. The question goes over
-        gossip, so the other server's HTTP port need not be reachable. An answer of more than 3 MiB is refused with 507.
-        `ETag`, `Link`, `Retry-After` and `X-Rollcall-Unsettled` are those of that server.
+      summary: Read from another EDS server
+      description: >-
+        Forwards a request for data that differs between EDS servers: `status`, `clients`, `guards`, `history`, `why/…`
+        and `edsservice…`. The request travels over gossip, so the other server's HTTP port does not have to be
+        reachable. A response larger than 3 MiB fails with 507. The `ETag`, `Link`, `Retry-After` and
+        `X-Rollcall-Unsettled` headers come from the other server.
       responses:
         "200":
-          description: The answer of that server. Errors of it are passed on, too.
+          description: The other EDS server's response. Its error responses are forwarded too.
           content:
             application/json:
               schema: {}
@@ -164,17 +175,17 @@ paths:
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "404":
-          description: No EDS server of the pool has this id, or this part of its API is not shown to other servers.
+          description: No EDS server in the fleet has this ID, or this path cannot be forwarded.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "502":
-          description: That server did not answer.
+          description: The other EDS server did not respond.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "503":
-          description: Too many such requests are under way.
+          description: Too many forwarded requests are in progress.
           headers:
             Retry-After: { $ref: "#/components/headers/RetryAfter" }
           content:
@@ -183,12 +194,13 @@ paths:
     delete:
       tags: [fleet]
       operationId: releaseGuardAtServer
-      summary: Release a guard of another EDS server
-      description: |-
-        Only guards/{service}. It needs the role operator at this server.
+      summary: Release a guard on another EDS server
+      description: >-
+        The only supported path is `guards/{service}`. You need the operator role on the EDS server that you send the
+        request to.
       responses:
         "200":
-          description: The answer of that server. Errors of it are passed on, too.
+          description: The other EDS server's response. Its error responses are forwarded too.
           content:
             application/json:
               schema: {}
@@ -200,17 +212,17 @@ paths:
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "404":
-          description: No EDS server of the pool has this id, or this part of its API is not shown to other servers.
+          description: No EDS server in the fleet has this ID, or this path cannot be forwarded.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "502":
-          description: That server did not answer.
+          description: The other EDS server did not respond.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "503":
-          description: Too many such requests are under way.
+          description: Too many forwarded requests are in progress.
           headers:
             Retry-After: { $ref: "#/components/headers/RetryAfter" }
           content:
@@ -221,27 +233,27 @@ paths:
     get:
       tags: [services]
       operationId: listServices
-      summary: Every service
-      description: |
-        Without `limit` the answer has all services. With it, it is a page: whole services in the order of their names, up
-        to the one with which the page has that many hosts. The header `Link` then has the next page, relative to this
-        path; the last page has none. To read a changing fleet page by page, follow its events first. 10,000 hosts are 3.4 MB,
-        compressed 0.1 MB.
+      summary: List all services
+      description: >-
+        Without `limit`, returns all services. With `limit`, returns one page: whole services in name order, until the
+        page contains at least that many hosts. The `Link` header gives the URL of the next page, relative to this path,
+        and is absent on the last page. To avoid missing changes while you read the pages, subscribe to `/events` first.
+        A response with 10,000 hosts is 3.4 MB, or 0.1 MB compressed.
       parameters:
         - name: limit
           in: query
-          description: How many hosts make a page.
+          description: The number of hosts at which a page is full.
           schema: { type: integer, minimum: 1, maximum: 10000 }
         - name: after
           in: query
-          description: The page begins after the service with this name.
+          description: Start the page after the service with this name.
           schema: { type: string }
       responses:
         "200":
-          description: Service name → service.
+          description: A map from service name to service.
           headers:
             Link:
-              description: "The next page: `<edsservice?after=web&limit=1000>; rel=\"next\"`."
+              description: The URL of the next page, for example `<edsservice?after=web&limit=1000>; rel="next"`.
               schema: { type: string }
             X-Rollcall-Unsettled: { $ref: "#/components/headers/Unsettled" }
           content:
@@ -261,7 +273,7 @@ paths:
     get:
       tags: [services]
       operationId: getService
-      summary: One service
+      summary: Get a service
       responses:
         "200":
           description: The service.
@@ -281,10 +293,10 @@ paths:
     post:
       tags: [services]
       operationId: addHosts
-      summary: Serve these hosts in addition to the self-registered ones
-      description: |
-        The service does not have to exist yet. An empty list is refused, since it would add no host.
-        If a manual host has the address of a self-registered one, the manual one is served.
+      summary: Add a manual list of hosts to the registered hosts
+      description: >-
+        The service does not have to exist yet. An empty list is rejected because it would have no effect. If a manual
+        host has the same address as a registered host, the manual host is served.
       parameters:
         - $ref: "#/components/parameters/expiresIn"
         - $ref: "#/components/parameters/until"
@@ -299,7 +311,7 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Preview" }
         "201":
-          description: Kept, and served. The mode is `merge`.
+          description: The list is stored and served. The service's mode is now `merge`.
           headers:
             ETag: { $ref: "#/components/headers/ServiceTag" }
             Location:
@@ -314,8 +326,8 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "409":
           description: >-
-            A manual list already exists, of either mode: use PUT to replace it or DELETE to revoke it. Or fewer hosts than
-            `keep` would be served.
+            The service already has a manual list (use PUT to replace it or DELETE to remove it), or fewer than `keep`
+            hosts would be served.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -329,10 +341,10 @@ paths:
     put:
       tags: [services]
       operationId: pinHosts
-      summary: Serve only these hosts
-      description: |
-        Replaces a manual list of either mode, with its end and its reason: send these again to keep them.
-        `{"hosts": []}` serves no host. The self-registered hosts are still listed, with `served` false.
+      summary: Serve only a manual list of hosts
+      description: >-
+        Replaces any existing manual list, including its expiry and reason, so send those again if you want to keep
+        them. `{"hosts": []}` serves no hosts. Registered hosts are still listed, with `served` set to false.
       parameters:
         - $ref: "#/components/parameters/expiresIn"
         - $ref: "#/components/parameters/until"
@@ -346,7 +358,8 @@ paths:
       requestBody: { $ref: "#/components/requestBodies/HostList" }
       responses:
         "200":
-          description: Kept, and served. The mode is `pin`. With `dry_run`, what would change.
+          description: >-
+            The list is stored and served, and the service's mode is now `pin`. With `dry_run`, a preview of the change.
           headers:
             ETag: { $ref: "#/components/headers/ServiceTag" }
           content:
@@ -370,9 +383,10 @@ paths:
       tags: [services]
       operationId: setService
       summary: Override the settings of a service
-      description: |
-        A merge patch (RFC 7396) of the settings that clusters have where this server sends them: an absent field keeps its
-        value, null removes it, and settings without any field are revoked. `DELETE /overrides/{id}` revokes them, too.
+      description: >-
+        Applies a JSON merge patch (RFC 7396) to the settings of the clusters that rollcall sends for this service. An
+        absent field keeps its value, and null removes it. Removing the last field removes the override, as does `DELETE
+        /overrides/{id}`.
       parameters:
         - $ref: "#/components/parameters/ahead"
         - $ref: "#/components/parameters/dryRun"
@@ -389,7 +403,7 @@ paths:
           application/json: *settings
       responses:
         "200":
-          description: The service with its settings. With `dry_run`, what would change.
+          description: The service with its settings. With `dry_run`, a preview of the change.
           headers:
             ETag: { $ref: "#/components/headers/ServiceTag" }
           content:
@@ -411,8 +425,8 @@ paths:
     delete:
       tags: [services]
       operationId: deleteHosts
-      summary: Return to the self-registered hosts
-      description: Revokes the manual list. Overrides for single hosts stay in force.
+      summary: Remove the manual list of hosts
+      description: The service goes back to its registered hosts. Overrides for single hosts stay active.
       parameters:
         - $ref: "#/components/parameters/reason"
         - $ref: "#/components/parameters/dryRun"
@@ -424,12 +438,12 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Revoked" }
         "204":
-          description: The manual list was revoked.
+          description: The manual list was removed.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: No manual list exists.
+          description: The service has no manual list.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -446,7 +460,7 @@ paths:
     get:
       tags: [overrides]
       operationId: getHost
-      summary: A host, and its override under this name
+      summary: Get a host and the override for this UUID or address
       responses:
         "200": { $ref: "#/components/responses/Host" }
         "400": { $ref: "#/components/responses/BadRequest" }
@@ -459,13 +473,17 @@ paths:
     patch:
       tags: [overrides]
       operationId: decideHost
-      summary: Override one host
-      description: |
-        A merge patch (RFC 7396) of the override: an absent field keeps its value, null removes it, and an
-        override without any setting is revoked. A patch that changes nothing keeps the actor and the time. One that changes
-        what another actor's override does removes the reason, unless it gives one. An override for
-        a uuid applies to that process and ends when it has left or was dead for an hour. One for an ip:port applies to the
-        process that has the address, now or later. If a host has both, the later one counts for each field.
+      summary: Override a host
+      description: |-
+        Applies a JSON merge patch (RFC 7396) to the override. An absent field keeps its value, and null removes it.
+        Removing the last field removes the override.
+
+        A patch that changes nothing leaves the recorded actor and time unchanged. A patch that changes the effect of
+        another actor's override clears the old reason, unless it provides a new reason.
+
+        An override for a UUID applies to that process only, and is removed when the process has left or has been dead
+        for an hour. An override for an ip:port applies to whichever process has that address, now or later. If a host
+        has both, the newer override wins for each field.
       parameters:
         - $ref: "#/components/parameters/also"
         - $ref: "#/components/parameters/dryRun"
@@ -499,8 +517,10 @@ paths:
     delete:
       tags: [overrides]
       operationId: releaseHost
-      summary: Back to automatic
-      description: Revokes the overrides for the host under all its names. If-Match applies to the name in the path.
+      summary: Remove all overrides of a host
+      description: >-
+        Removes the overrides for both the host's UUID and its address. `If-Match` is compared with the override that
+        the path identifies.
       parameters:
         - $ref: "#/components/parameters/reason"
         - $ref: "#/components/parameters/also"
@@ -513,7 +533,7 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Revoked" }
         "204":
-          description: The host has no override.
+          description: The host no longer has an override.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -529,15 +549,16 @@ paths:
     patch:
       tags: [overrides]
       operationId: decideSelected
-      summary: Drain hosts of all services
-      description: |
-        One override for all hosts that meet every condition in the query, of all services: a zone, for example. Hosts that
-        join later are covered, too. An override for a host alone comes first. The body is a merge patch, as for one host; `state: drain` is all that can be set, and null revokes it.
+      summary: Drain matching hosts across all services
+      description: >-
+        Creates one override for all hosts, in any service, that match every condition in the query, such as a zone. It
+        also applies to hosts that register later. An override for a single host takes precedence. The body is a JSON
+        merge patch in which `state` can only be `drain`, or null to remove the override.
       parameters:
         - { name: zone, in: query, schema: { type: string } }
         - { name: region, in: query, schema: { type: string } }
-        - { name: ip, in: query, description: The IP address of hosts., schema: { type: string } }
-        - { name: tag, in: query, description: "A tag as NAME=VALUE; may be given several times.", schema: { type: array, items: { type: string } } }
+        - { name: ip, in: query, description: Match hosts with this IP address., schema: { type: string } }
+        - { name: tag, in: query, description: "Match hosts with this tag, written as NAME=VALUE. May be repeated.", schema: { type: array, items: { type: string } } }
         - $ref: "#/components/parameters/dryRun"
         - $ref: "#/components/parameters/keep"
         - $ref: "#/components/parameters/wait"
@@ -553,7 +574,8 @@ paths:
           application/json: *selected
       responses:
         "200":
-          description: The override, and what is left in service of the hosts. With `dry_run`, what would change.
+          description: >-
+            The override, and how many of the matching hosts are still served. With `dry_run`, a preview of the change.
           headers:
             ETag: { $ref: "#/components/headers/OverrideTag" }
           content:
@@ -578,14 +600,17 @@ paths:
     put:
       tags: [programs]
       operationId: registerHere
-      summary: Register a program at the address that the request comes from
-      description: As `PUT /register/{service}/{address}`, with the IP address of the connection and the `port` of the body.
+      summary: Register an application at the caller's IP address
+      description: >-
+        Like `PUT /register/{service}/{address}`, but takes the IP address from the connection and the port from `port`
+        in the body.
       parameters:
         - name: hold
           in: query
-          description: |
-            Whether the request stays open. Its answer has a line whenever something changes for the endpoint or the EDS servers, and an
-            empty one each 15 s. The endpoint is registered for as long, and looked at when the connection ends, as it does with the process.
+          description: >-
+            Keep the request open. The response then streams one line whenever the endpoint or the list of EDS servers
+            changes, and an empty line every 15 s. The endpoint stays registered while the request is open. When the
+            connection closes, for example because the process died, rollcall checks the endpoint immediately.
           schema: { type: boolean }
       requestBody:
         content:
@@ -594,7 +619,7 @@ paths:
             example: { port: 9000, health: /healthz }
       responses:
         "200":
-          description: What becomes of the endpoint, and when to send the request again.
+          description: Whether the endpoint is served, and when to renew the registration.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Registration" }
@@ -614,22 +639,26 @@ paths:
       - name: address
         in: path
         required: true
-        description: Where the program serves, an ip:port. It is one of the machine that sends the request, or in `--allow-address`. An operator may end the registration at any.
+        description: >-
+          The ip:port on which the application listens. The IP address must belong to the calling machine or be allowed
+          by `--allow-address`. An operator may deregister any address.
         schema: { type: string }
         example: 127.0.0.1:9000
     put:
       tags: [programs]
       operationId: register
-      summary: Register a program, renew its registration, or change it
-      description: |
-        The same request does all three. The program sends it again after `again_in_s`, to any EDS server. An endpoint whose
-        program is late is served for as long as it answers its health check; one whose port refuses is out until the next request.
+      summary: Create, renew or update a registration
+      description: >-
+        The application repeats this request after `again_in_s` seconds, to any EDS server. If a renewal is overdue, the
+        endpoint is still served while it passes its health check. If its port refuses connections, the endpoint is
+        removed until the next request.
       parameters:
         - name: hold
           in: query
-          description: |
-            Whether the request stays open. Its answer has a line whenever something changes for the endpoint or the EDS servers, and an
-            empty one each 15 s. The endpoint is registered for as long, and looked at when the connection ends, as it does with the process.
+          description: >-
+            Keep the request open. The response then streams one line whenever the endpoint or the list of EDS servers
+            changes, and an empty line every 15 s. The endpoint stays registered while the request is open. When the
+            connection closes, for example because the process died, rollcall checks the endpoint immediately.
           schema: { type: boolean }
       requestBody:
         content:
@@ -638,7 +667,7 @@ paths:
             example: { health: /healthz }
       responses:
         "200":
-          description: What becomes of the endpoint, and when to send the request again.
+          description: Whether the endpoint is served, and when to renew the registration.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Registration" }
@@ -654,22 +683,23 @@ paths:
     delete:
       tags: [programs]
       operationId: deregister
-      summary: End a registration
-      description: |
-        Clients send no new requests to the endpoint. With `wait=acked` the answer comes once none has one in flight: then the program may end.
+      summary: Deregister an application
+      description: >-
+        Clients stop sending new requests to the endpoint. With `wait=acked`, the response is delayed until no client
+        has a request in flight to the endpoint, so the application can then exit safely.
       parameters:
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/timeout"
       responses:
         "200":
-          description: With `wait`, whether no client has a request for the endpoint.
+          description: With `wait`, reports whether all requests to the endpoint have finished.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Deregistration" }
         "204":
-          description: Without `wait`. Clients are told, and finish what they have begun.
+          description: Returned without `wait`. Clients are notified, and requests in flight finish.
         "404":
-          description: Nothing is registered there for the service.
+          description: The service has no registration at this address.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -685,10 +715,11 @@ paths:
     get:
       tags: [routes]
       operationId: listRoutes
-      summary: Which service answers which host and path
+      summary: List the routes
       responses:
         "200":
-          description: The routes by host, the longest prefix first, and the claims of services that are not followed.
+          description: >-
+            The routes, sorted by host and then by longest prefix, and the route claims that were not granted.
           headers:
             X-Rollcall-Unsettled: { $ref: "#/components/headers/Unsettled" }
           content:
@@ -710,8 +741,8 @@ paths:
                       properties:
                         host: { type: string }
                         prefix: { type: string }
-                        service: { type: string, description: That claims the route. }
-                        has: { type: string, description: "The service that has the host or the path; empty if the claim is not allowed." }
+                        service: { type: string, description: The service that claims the route. }
+                        has: { type: string, description: The service that currently owns the host or path. Empty if the claim is not allowed. }
                         reason: { type: string }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
@@ -725,10 +756,11 @@ paths:
     put:
       tags: [services]
       operationId: splitService
-      summary: Share the requests of a service among groups of its hosts
-      description: |
-        The hosts are grouped by the value of one tag; within a group they share by their own weights. The weights follow
-        who joins and leaves. Replaces the split that exists, with its end and its reason: send these again to keep them.
+      summary: Split the requests of a service between groups of hosts
+      description: >-
+        Hosts are grouped by the value of one tag. Within a group, requests are distributed by the hosts' own weights.
+        rollcall recalculates the weights as hosts join and leave. This replaces any existing split, including its
+        expiry and reason, so send those again if you want to keep them.
       parameters:
         - $ref: "#/components/parameters/ahead"
         - $ref: "#/components/parameters/expiresIn"
@@ -748,7 +780,7 @@ paths:
             example: { tag: version, shares: { "2": 5 }, rest: 95 }
       responses:
         "200":
-          description: The service with its split. With `dry_run`, what would change.
+          description: The service with its split. With `dry_run`, a preview of the change.
           headers:
             ETag: { $ref: "#/components/headers/OverrideTag" }
           content:
@@ -760,7 +792,8 @@ paths:
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NotFound" }
         "409":
-          description: Weights cannot give these shares, or fewer hosts than `keep` would be served. Nothing was changed.
+          description: >-
+            The shares cannot be expressed as weights, or fewer than `keep` hosts would be served. Nothing was changed.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -775,10 +808,11 @@ paths:
     patch:
       tags: [services]
       operationId: steerRamp
-      summary: Change the course of a ramp at all EDS servers
-      description: |
-        `pause` keeps the group at its share. `go` takes the next step at once, and the ramp continues from there. `back` takes
-        all requests from the group, for good. This server does so within a second, the others when they receive it.
+      summary: Pause, advance or roll back a ramp
+      description: >-
+        `pause` keeps the group at its current share. `go` takes the next step immediately, and the ramp continues from
+        there. `back` rolls the group back to 0%, and the ramp cannot be resumed. This EDS server applies the change
+        within a second, and the other EDS servers apply it when they receive it.
       parameters:
         - $ref: "#/components/parameters/reason"
         - $ref: "#/components/parameters/actor"
@@ -808,7 +842,7 @@ paths:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "409":
-          description: The ramp was taken back, or is at its last step.
+          description: The ramp was rolled back or is already at its last step.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -822,7 +856,7 @@ paths:
     delete:
       tags: [services]
       operationId: deleteSplit
-      summary: Have all hosts share the requests by their own weights again
+      summary: Remove a split, so that hosts receive requests by their own weights
       parameters:
         - $ref: "#/components/parameters/reason"
         - $ref: "#/components/parameters/dryRun"
@@ -834,7 +868,7 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Revoked" }
         "204":
-          description: It is over.
+          description: The override was removed.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -850,16 +884,17 @@ paths:
       - name: host
         in: path
         required: true
-        description: A host name without a port; upper and lower case are the same.
+        description: A host name without a port. It is case-insensitive.
         schema: { type: string, minLength: 1 }
         example: shop.example.org
     put:
       tags: [routes]
       operationId: setRoute
-      summary: Set which services answer a host or a path
-      description: |
-        Comes before what services claim. Replaces the operators' route that exists, with its end and its reason: send these
-        again to keep them. Several services share the requests by their weights.
+      summary: Route a host or path to one or more services
+      description: >-
+        This route takes precedence over routes that services claim. It replaces any existing operator route for the
+        same host and prefix, including its expiry and reason, so send those again if you want to keep them. If you list
+        several services, they share the requests by weight.
       parameters:
         - $ref: "#/components/parameters/prefix"
         - $ref: "#/components/parameters/ahead"
@@ -879,12 +914,12 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                service: { type: string, description: Or `services`. }
+                service: { type: string, description: The service that receives the requests. Set either this field or `services`. }
                 services: { $ref: "#/components/schemas/Shares" }
             example: { services: { shop: 95, shop-next: 5 } }
       responses:
         "200":
-          description: The route. With `dry_run`, what would change.
+          description: The route. With `dry_run`, a preview of the change.
           headers:
             ETag: { $ref: "#/components/headers/OverrideTag" }
           content:
@@ -895,7 +930,8 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: A service is unknown. With `ahead=true` it need not exist yet.
+          description: >-
+            One of the services is unknown. Use `ahead=true` to route to a service that does not exist yet.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -910,8 +946,8 @@ paths:
     delete:
       tags: [routes]
       operationId: deleteRoute
-      summary: Revoke an operators' route
-      description: The claims of services count again.
+      summary: Remove an operator's route
+      description: The routes that services claim apply again.
       parameters:
         - $ref: "#/components/parameters/prefix"
         - $ref: "#/components/parameters/reason"
@@ -922,13 +958,14 @@ paths:
         - $ref: "#/components/parameters/actor"
       responses:
         "200":
-          description: With `wait`, whether that was acknowledged. With `dry_run`, what would change.
+          description: >-
+            With `wait`, reports whether clients acknowledged the change. With `dry_run`, a preview of the change.
           content:
             application/json:
               schema:
                 oneOf: [{ $ref: "#/components/schemas/Revoked" }, { $ref: "#/components/schemas/RoutePreview" }]
         "204":
-          description: It is over.
+          description: The override was removed.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -946,15 +983,17 @@ paths:
     get:
       tags: [overrides]
       operationId: listOverrides
-      summary: All overrides in force
+      summary: List the active overrides
       parameters:
         - name: service
           in: query
-          description: Only overrides for this service.
+          description: Return only the overrides of this service.
           schema: { type: string }
       responses:
         "200":
-          description: The overrides, routes first, then sorted by service and host; the manual list comes first.
+          description: >-
+            The overrides. Routes come first, and the rest are sorted by service and host, with each service's manual
+            list first.
           content:
             application/json:
               schema:
@@ -974,8 +1013,8 @@ paths:
     delete:
       tags: [overrides]
       operationId: revokeOverrides
-      summary: Revoke all overrides of a service
-      description: Those for single hosts and the manual list, all at once.
+      summary: Remove all overrides of a service
+      description: Removes the host overrides and the manual list in one transaction.
       parameters:
         - name: service
           in: query
@@ -991,12 +1030,12 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Revoked" }
         "204":
-          description: The service has no override any more.
+          description: The service no longer has any overrides.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: The service has no override.
+          description: The service has no overrides.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1011,12 +1050,12 @@ paths:
       - name: id
         in: path
         required: true
-        description: The same on every EDS server.
+        description: The ID of the override, which is the same on every EDS server.
         schema: { type: string, pattern: "^[0-9a-f]{16}$" }
     get:
       tags: [overrides]
       operationId: getOverride
-      summary: One override
+      summary: Get an override
       responses:
         "200":
           description: The override.
@@ -1033,7 +1072,7 @@ paths:
     delete:
       tags: [overrides]
       operationId: revokeOverride
-      summary: Revoke an override
+      summary: Remove an override
       parameters:
         - $ref: "#/components/parameters/reason"
         - $ref: "#/components/parameters/dryRun"
@@ -1045,7 +1084,7 @@ paths:
       responses:
         "200": { $ref: "#/components/responses/Revoked" }
         "204":
-          description: It is over.
+          description: The override was removed.
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -1060,8 +1099,10 @@ paths:
     get:
       tags: [overrides]
       operationId: listDeclared
-      summary: All overrides in force as one document
-      description: In the form of a declared state, whoever has them, without those for single processes.
+      summary: Export all active overrides as one document
+      description: >-
+        Returns the overrides of all owners and actors in the format that `PUT /declared/{owner}` accepts. Overrides for
+        a process UUID are omitted.
       responses:
         "200":
           description: The overrides.
@@ -1079,20 +1120,20 @@ paths:
       - name: owner
         in: path
         required: true
-        description: The name of a certificate or a token, as the audit has it; it may have slashes.
+        description: The name of a certificate or token, as it appears in the audit log. It may contain slashes.
         schema: { type: string, minLength: 1 }
         example: ci
     get:
       tags: [overrides]
       operationId: getDeclared
-      summary: What an owner has declared
-      description: Without what another actor has changed since.
+      summary: Get the overrides that an owner has declared
+      description: Overrides that another actor has since changed are omitted.
       responses:
         "200":
-          description: The overrides of this owner; empty where it has none.
+          description: The owner's overrides. The document is empty if there are none.
           headers:
             ETag:
-              description: Of all of them; `auto` without any.
+              description: Covers all of the owner's overrides. It is `auto` if there are none.
               schema: { type: string }
           content:
             application/json:
@@ -1105,19 +1146,21 @@ paths:
     put:
       tags: [overrides]
       operationId: declare
-      summary: Declare a state
-      description: |
-        Makes the overrides of the owner those in the body, in one transaction. Only who has that name may do so. Overrides that
-        the owner has declared before and that are no longer in the body are revoked. What others have stays: where it differs
-        from the body the request is refused with 409, unless `force=true`.
+      summary: Apply a declared set of overrides
+      description: >-
+        Replaces the owner's overrides with those in the body, in one transaction. The caller's name must match `owner`.
+        Overrides that the owner declared earlier and that are missing from the body are removed. Other actors'
+        overrides are left alone. If one of them conflicts with the body, the request fails with 409 unless you set
+        `force=true`.
       parameters:
         - name: force
           in: query
-          description: The owner takes all that the body names, whoever has changed it.
+          description: Take over every override in the body, even if another actor has changed it.
           schema: { type: boolean }
         - name: import
           in: query
-          description: The owner takes the overrides of others that are as in the body. Nothing else changes.
+          description: >-
+            Take ownership of other actors' overrides that already match the body, and change nothing else.
           schema: { type: boolean }
         - $ref: "#/components/parameters/dryRun"
         - $ref: "#/components/parameters/keep"
@@ -1135,10 +1178,10 @@ paths:
               routes: { shop.example.org/api: shop }
       responses:
         "200":
-          description: What was changed. With `dry_run`, what would change, and the conflicts.
+          description: The changes that were made. With `dry_run`, a preview of the changes and any conflicts.
           headers:
             ETag:
-              description: Of all overrides of the owner after the change; with `dry_run` before it.
+              description: Covers all of the owner's overrides after the change, or before it with `dry_run`.
               schema: { type: string }
           content:
             application/json:
@@ -1148,7 +1191,7 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "409":
-          description: Other actors have set otherwise what is declared, or too few endpoints would be left.
+          description: The body conflicts with another actor's overrides, or too few endpoints would be left.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1165,14 +1208,16 @@ paths:
       - name: owner
         in: path
         required: true
-        description: Who would declare the state.
+        description: The owner who would apply the document.
         schema: { type: string, minLength: 1 }
         example: ci
     post:
       tags: [overrides]
       operationId: diffDeclared
-      summary: What a declared state would change
-      description: The answer to `PUT /declared/{owner}` with `dry_run`, whoever asks. Nothing changes, so the role viewer is enough.
+      summary: Preview a declared set of overrides
+      description: >-
+        Returns the same response as `PUT /declared/{owner}` with `dry_run`, but the caller does not have to be the
+        owner. The viewer role is sufficient because nothing changes.
       requestBody:
         required: true
         content:
@@ -1182,10 +1227,10 @@ paths:
               services: { payments: { near: zone } }
       responses:
         "200":
-          description: What would change, and the conflicts.
+          description: A preview of the changes and any conflicts.
           headers:
             ETag:
-              description: Of all overrides of the owner.
+              description: Covers all of the owner's overrides.
               schema: { type: string }
           content:
             application/json:
@@ -1205,15 +1250,20 @@ paths:
     get:
       tags: [overrides]
       operationId: listAudit
-      summary: All changes by operators
-      description: |
-        Newest first, each with the override that it replaced. Kept for 90 days, 100,000 entries or 256 MiB. A page with long
-        lists can have fewer entries than its limit: continue with `before` until `next` is absent. It has the changes made at
-        this server, and those of other servers that this one received: of several made while it was away, the last alone.
+      summary: Read the audit log
+      description: |-
+        Returns operators' changes, newest first, each with the override that it replaced. The log keeps up to 90 days,
+        100,000 entries or 256 MiB.
+
+        A page that contains long host lists may have fewer entries than `limit`, so keep requesting pages with `before`
+        until `next` is absent.
+
+        The log contains the changes made on this EDS server and those that it received from other EDS servers. If an
+        override changed several times while this server was unreachable, only the last change is recorded.
       parameters:
         - name: since
           in: query
-          description: "A time, or an age."
+          description: Return entries from this point on, given as a timestamp or an age.
           schema: { type: string }
           example: 24h
         - name: limit
@@ -1221,11 +1271,11 @@ paths:
           schema: { type: integer, minimum: 1, maximum: 1000, default: 100 }
         - name: before
           in: query
-          description: The `next` of the previous page.
+          description: The `next` value from the previous page.
           schema: { type: string, pattern: "^[0-9a-f]{16}$" }
       responses:
         "200":
-          description: A page.
+          description: One page of the audit log.
           content:
             application/json:
               schema:
@@ -1236,7 +1286,7 @@ paths:
                   audit:
                     type: array
                     items: { $ref: "#/components/schemas/Entry" }
-                  next: { type: string, description: Absent on the last page. }
+                  next: { type: string, description: Pass this as `before` to get the next page. Absent on the last page. }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -1248,22 +1298,22 @@ paths:
     get:
       tags: [fleet]
       operationId: listHistory
-      summary: Changes of state
-      description: |
-        Changes of state of endpoints, services and guards as this server saw them, newest first, over its restarts
-        too. It keeps 4 MB of them, and 100 for each endpoint.
+      summary: List state changes
+      description: >-
+        Returns the state changes of endpoints, services and guards that this EDS server observed, newest first. The
+        history survives restarts, and is limited to 4 MB in total and 100 entries per endpoint.
       parameters:
         - name: service
           in: query
           schema: { type: string }
         - name: host
           in: query
-          description: An endpoint, by its ip:port or by the id of its process.
+          description: Return only this endpoint, identified by its ip:port or its process ID.
           schema: { type: string }
           example: 127.0.0.1:8081
         - name: since
           in: query
-          description: "A time, or an age."
+          description: Return entries from this point on, given as a timestamp or an age.
           schema: { type: string }
           example: 1h
         - name: limit
@@ -1271,7 +1321,7 @@ paths:
           schema: { type: integer, minimum: 1, maximum: 10000, default: 100 }
       responses:
         "200":
-          description: The latest changes.
+          description: The most recent state changes.
           content:
             application/json:
               schema:
@@ -1292,23 +1342,24 @@ paths:
     get:
       tags: [fleet]
       operationId: getTimeline
-      summary: What went wrong within a day, and what operators changed
-      description: |
-        Outages as this server saw them, over its restarts too. A service has one while no endpoint of it serves, and while a
-        tenth of its requests or more fail, of at least 50 within 10 s. What fails again within 30 s is the same outage.
+      summary: List the outages and operator changes of the last day
+      description: >-
+        Returns the outages that this EDS server observed, including those from before a restart. A service has an
+        outage while none of its endpoints is served, or while at least 10% of its requests fail (given at least 50
+        requests in 10 s). A failure that recurs within 30 s belongs to the same outage.
       parameters:
         - name: service
           in: query
-          description: Only this one, with changes that are about several.
+          description: Return only this service, plus changes that affect several services.
           schema: { type: string }
         - name: since
           in: query
-          description: A time, or an age. A day is the most.
+          description: The start of the period, given as a timestamp or an age. The maximum is one day.
           schema: { type: string, default: 24h }
           example: 8h
       responses:
         "200":
-          description: The outages and the changes.
+          description: The outages and the operator changes.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Timeline" }
@@ -1322,27 +1373,28 @@ paths:
     get:
       tags: [overrides]
       operationId: streamEvents
-      summary: What changes, as server-sent events
-      description: |
-        The names of the events are member, endpoint, override, client and guard; data is a JSON object, of the schema
-        MemberEvent, EndpointEvent, OverrideEvent, ClientEvent or GuardEvent: `change` and the state
-        after it, or the last state of what was removed. A change that is undone at once may be left out. A comment is sent
-        every 15 s.
+      summary: Stream changes as server-sent events
+      description: |-
+        The event names are `member`, `endpoint`, `override`, `client` and `guard`. Their data is a JSON object with the
+        schema MemberEvent, EndpointEvent, OverrideEvent, ClientEvent or GuardEvent. It contains `change` and the new
+        state, or the last state if the object was removed. A change that is reverted immediately may be omitted. A
+        keep-alive comment is sent every 15 s.
 
-        An event progress (ProgressEvent) says how many xDS clients of this server have acknowledged the last change of a
-        service. There are at most 10 a second for a service, until all clients have acknowledged it. They have no id: a
-        reader that connects first gets the latest one of each service of which a client is behind.
+        A `progress` event (ProgressEvent) reports how many of this EDS server's xDS clients have acknowledged the
+        latest change to a service. Up to 10 are sent per second and service, until all clients have acknowledged the
+        change. These events have no ID. A new subscriber first receives the latest `progress` event of each service
+        that has a lagging client.
 
-        With Last-Event-ID the stream continues after that event. If this server does not have it, because
-        it is too old (4,096 are kept) or from another server, the first event is `reset`: read the whole state again. A reader that is
-        too slow is disconnected. At most 256 readers are allowed.
+        Send `Last-Event-ID` to resume after that event. If the event is too old (the last 4,096 are kept) or came from
+        another EDS server, the stream starts with a `reset` event, and you must read the full state again. Slow
+        subscribers are disconnected. By default, at most 256 subscribers can be connected.
       parameters:
         - name: Last-Event-ID
           in: header
           schema: { type: string }
       responses:
         "200":
-          description: A stream that ends when the server stops or its reader is too slow.
+          description: A stream that ends when the EDS server stops or the subscriber falls too far behind.
           content:
             text/event-stream:
               schema: { type: string }
@@ -1352,7 +1404,7 @@ paths:
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "503":
-          description: Too many readers are connected, or the server is stopping.
+          description: Too many subscribers are connected, or the EDS server is stopping.
           headers:
             Retry-After: { $ref: "#/components/headers/RetryAfter" }
           content:
@@ -1363,15 +1415,17 @@ paths:
     get:
       tags: [fleet]
       operationId: listGuards
-      summary: Guards, and isolation
-      description: |
-        A guard keeps the silent hosts of a service in service when more than half of its hosts stopped answering within
-        30 s. It ends when they answer again, are proven dead, or after --guard-hold. A server that no endpoint answers is
-        isolated and removes none. A host that refuses connections while its process answers a challenge is always kept,
-        for as long as the process answers.
+      summary: List the active guards
+      description: |-
+        When more than half of a service's hosts stop responding within 30 s, a guard keeps them in service, because a
+        network fault is the likelier cause. The guard ends when the hosts respond again, when they are proven dead, or
+        after `--guard-hold`.
+
+        An EDS server that cannot reach any endpoint is isolated, and removes none of them. A host that refuses
+        connections is kept for as long as its process answers a UDP challenge.
       responses:
         "200":
-          description: The active guards, by service.
+          description: The active guards, sorted by service.
           content:
             application/json:
               schema:
@@ -1394,8 +1448,9 @@ paths:
     delete:
       tags: [fleet]
       operationId: confirmGuard
-      summary: Confirm that the silent hosts are dead
-      description: Ends the guard. Hosts that are silent now are not served until they answer again.
+      summary: Release a guard
+      description: >-
+        Confirms that the unresponsive hosts are dead, and ends the guard. They are not served again until they respond.
       responses:
         "204":
           description: The guard was released.
@@ -1415,11 +1470,11 @@ paths:
     get:
       tags: [fleet]
       operationId: listMembers
-      summary: The pool
-      description: All members that are or recently were in the pool, with those that are refused and why.
+      summary: List the members of the gossip pool
+      description: Returns current and recent members, including rejected members and the reason for each rejection.
       responses:
         "200":
-          description: The members, sorted by id.
+          description: The members, sorted by ID.
           content:
             application/json:
               schema:
@@ -1439,11 +1494,11 @@ paths:
     get:
       tags: [fleet]
       operationId: listKeys
-      summary: The keys that gossip is encrypted with
-      description: Asks every live member, which takes up to 5 s. A key is named by its fingerprint.
+      summary: List the gossip encryption keys
+      description: Queries every live member, which takes up to 5 s. Keys are identified by their fingerprints.
       responses:
         "200":
-          description: The keys, and how many members have each.
+          description: The keys, and how many members have each key.
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Keys" }
@@ -1456,12 +1511,12 @@ paths:
       tags: [fleet]
       operationId: addKey
       deprecated: true
-      summary: No longer supported; keys are not sent over the network
+      summary: Not supported, because keys are not sent over the network
       responses:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "410":
-          description: Add the key to the key file of each member, which rereads it.
+          description: Add the key to each member's key file instead. Members reload the file automatically.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1472,17 +1527,19 @@ paths:
       - name: fingerprint
         in: path
         required: true
-        description: The beginning of one key's fingerprint.
+        description: A prefix of the key's fingerprint that matches only one key.
         schema: { type: string, pattern: "^[0-9a-f]+$" }
       - name: without
         in: query
         required: false
-        description: The ids of members that may be locked out, separated by commas. An EDS server that answers is not allowed.
+        description: >-
+          A comma-separated list of IDs of members that may lose access to the pool. It must not include a reachable EDS
+          server.
         schema: { type: string }
     put:
       tags: [fleet]
       operationId: useKey
-      summary: Encrypt with this key on all members; all must have it
+      summary: Make all members encrypt with this key, which they must already have
       responses:
         "200":
           description: The keys after the change.
@@ -1493,12 +1550,12 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: No key has such a fingerprint.
+          description: No key has this fingerprint.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "409":
-          description: It would lock a member out; nothing was changed.
+          description: A member would lose access to the pool. Nothing was changed.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1508,7 +1565,7 @@ paths:
     delete:
       tags: [fleet]
       operationId: removeKey
-      summary: Remove a key, with which no member may encrypt, from all members
+      summary: Remove a key from all members, provided that none encrypts with it
       responses:
         "200":
           description: The keys after the change.
@@ -1519,12 +1576,12 @@ paths:
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: No key has such a fingerprint.
+          description: No key has this fingerprint.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "409":
-          description: It would lock a member out; nothing was changed.
+          description: A member would lose access to the pool. Nothing was changed.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1538,8 +1595,8 @@ paths:
       operationId: invite
       summary: Invite a machine to join
       description: >-
-        Returns a token, which the machine shows to this server (`rollcall join`). It counts once, for an hour, unless the request says
-        otherwise.
+        Returns a token that the machine presents to this EDS server with `rollcall join`. By default the token can be
+        used once and is valid for one hour.
       requestBody:
         content:
           application/json:
@@ -1565,10 +1622,10 @@ paths:
     get:
       tags: [fleet]
       operationId: listMachines
-      summary: The machines that have joined by an invitation
+      summary: List the machines that joined with an invitation
       responses:
         "200":
-          description: The machines, by name. All EDS servers have the same ones.
+          description: The machines, sorted by name. The list is the same on all EDS servers.
           content:
             application/json:
               schema:
@@ -1588,18 +1645,19 @@ paths:
       - name: machine
         in: path
         required: true
-        description: The machine's name, or the beginning of its key.
+        description: The machine's name, or a prefix of its key.
         schema: { type: string }
     delete:
       tags: [fleet]
       operationId: revokeMachine
-      summary: Refuse a machine's certificate from now on, and end its connections
+      summary: Revoke a machine's certificate and close its connections
       description: >-
-        If the machine has the pool's gossip keys, a new one is made. The other members receive it within a minute; then it has to be used,
-        and the old ones have to be removed, as `rollcall machines revoke` does.
+        If the machine had the gossip keys, a new key is generated, and the other members receive it within a minute.
+        You must then switch to the new key and remove the old keys. `rollcall machines revoke` performs all of these
+        steps.
       responses:
         "200":
-          description: The machine, and the new key.
+          description: The revoked machine and the new gossip key.
           content:
             application/json:
               schema:
@@ -1608,17 +1666,17 @@ paths:
                 required: [machine]
                 properties:
                   machine: { $ref: "#/components/schemas/Machine" }
-                  key: { type: string, description: Fingerprint of the new gossip key. }
+                  key: { type: string, description: The fingerprint of the new gossip key. }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404":
-          description: No such machine has joined, or none can join.
+          description: No such machine has joined, or this EDS server does not support joining.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
         "409":
-          description: Several machines have this name. The answer has their keys.
+          description: Several machines have this name. The response lists their keys.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1629,20 +1687,22 @@ paths:
     post:
       tags: [fleet]
       operationId: join
-      summary: Join the fleet with the token of an invitation
-      description: The body and the answer are those of `rollcall join`, and may change with it. The token is the only credential.
+      summary: Join the fleet with an invitation token
+      description: >-
+        The request and response formats are internal to `rollcall join` and may change with it. The token is the only
+        credential.
       security: []
       requestBody: { content: { application/json: { schema: { type: object } } } }
       responses:
         "200":
-          description: A certificate, and what else the role may have.
+          description: A certificate, and the keys and settings that the machine's role is entitled to.
           content:
             application/json:
               schema: { type: object }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403":
-          description: The token or the certificate does not count; `detail` says why.
+          description: The token or certificate is not valid. `detail` gives the reason.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1655,20 +1715,20 @@ paths:
     post:
       tags: [fleet]
       operationId: renew
-      summary: Renew the certificate and the keys of a machine that has joined
-      description: The same for a machine that shows its certificate.
+      summary: Renew the certificate and keys of a joined machine
+      description: Like `POST /join`, but the machine authenticates with its current certificate.
       security: []
       requestBody: { content: { application/json: { schema: { type: object } } } }
       responses:
         "200":
-          description: A certificate, and what else the role may have.
+          description: A certificate, and the keys and settings that the machine's role is entitled to.
           content:
             application/json:
               schema: { type: object }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403":
-          description: The token or the certificate does not count; `detail` says why.
+          description: The token or certificate is not valid. `detail` gives the reason.
           content:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
@@ -1682,18 +1742,19 @@ paths:
     get:
       tags: [fleet]
       operationId: listClients
-      summary: Every xDS client
-      description: |
-        One entry for each Envoy: its gRPC streams with the same node id and peer address together, or a node that polls over
-        REST. A node is removed after three missed polls, and not before 60 s.
+      summary: List the xDS clients
+      description: >-
+        Returns one entry per client. gRPC streams with the same node ID and peer address count as one client, and so
+        does a node that polls over REST. A polling node is removed after it misses three polls, but no sooner than 60
+        s.
       parameters:
         - name: node
           in: query
-          description: Only those with this node id.
+          description: Return only clients with this node ID.
           schema: { type: string }
         - name: service
           in: query
-          description: Only those that ask for this service.
+          description: Return only clients that subscribe to this service.
           schema: { type: string }
       responses:
         "200":
@@ -1718,10 +1779,11 @@ paths:
     put:
       tags: [fleet]
       operationId: reportCertificates
-      summary: Report what is wrong with the certificates that an Envoy shows to its callers
+      summary: Report problems with an Envoy's HTTPS certificates
       description: >-
-        `rollcall envoy run --tls-dir` sends it, every 10 s while there are problems. They are among those of `GET /status` for 35 s, or
-        until the next report of the same address, node and listener. Texts are cut at 400 bytes. Viewers may send it.
+        `rollcall envoy run --tls-dir` sends this report every 10 s while there are problems. `GET /status` includes
+        them for 35 s, or until the next report from the same address, node and listener. Texts are truncated to 400
+        bytes. The viewer role is sufficient.
       requestBody:
         content:
           application/json:
@@ -1736,11 +1798,11 @@ paths:
                   items:
                     type: object
                     properties:
-                      name: { type: string, description: "What it is about, such as a file." }
+                      name: { type: string, description: "The subject of the problem, such as a file name." }
                       text: { type: string }
             example: { node: envoy, listener: "0.0.0.0:443", problems: [] }
       responses:
-        "204": { description: The report is taken. }
+        "204": { description: The report was accepted. }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -1754,10 +1816,12 @@ paths:
     post:
       tags: [discovery]
       operationId: discoverV3
-      summary: The assignments of the requested services
-      description: |-
-        A request for one service from a client that has the current version is answered when the assignment changes, or
-        with 304 after half of `x-envoy-expected-rq-timeout-ms`, 5 s at most; without that header at once.
+      summary: Get the endpoint assignments of the requested services
+      description: >-
+        If a client requests one service and already has its current version, the request is a long poll. It returns
+        when the assignment changes, or with 304 one second before the timeout in `x-envoy-expected-rq-timeout-ms`
+        (after half of the timeout if that is under 2 s), and after 5 s at most. Without that header, it returns
+        immediately.
       requestBody: { $ref: "#/components/requestBodies/DiscoveryRequest" }
       responses:
         "200": { $ref: "#/components/responses/Discovery" }
@@ -1775,7 +1839,7 @@ paths:
     post:
       tags: [discovery]
       operationId: discoverV2
-      summary: The same, with the type URLs of Envoy's v2 API
+      summary: Get endpoint assignments with the type URLs of Envoy's v2 API
       requestBody: { $ref: "#/components/requestBodies/DiscoveryRequest" }
       responses:
         "200": { $ref: "#/components/responses/Discovery" }
@@ -1793,12 +1857,12 @@ paths:
     get:
       tags: [discovery]
       operationId: discoverV1
-      summary: The hosts of one service, in the form of Envoy's v1 API
+      summary: Get the hosts of a service in the format of Envoy's v1 API
       parameters:
         - $ref: "#/components/parameters/service"
       responses:
         "200":
-          description: The hosts that are served; none for an unknown service.
+          description: The served hosts. The list is empty for an unknown service.
           content:
             application/json:
               schema:
@@ -1834,10 +1898,10 @@ paths:
     get:
       tags: [server]
       operationId: healthz
-      summary: Is it alive
+      summary: Check liveness
       responses:
         "200":
-          description: It is.
+          description: The EDS server is running.
           content:
             text/plain:
               schema: { type: string, example: ok }
@@ -1848,10 +1912,10 @@ paths:
     get:
       tags: [server]
       operationId: readyz
-      summary: Has gossip settled
+      summary: Check readiness
       responses:
         "200":
-          description: It has.
+          description: Gossip has settled, so the EDS server knows the fleet and answers clients.
           content:
             text/plain:
               schema: { type: string, example: ready }
@@ -1863,13 +1927,13 @@ paths:
     get:
       tags: [server]
       operationId: prometheusTargets
-      summary: All endpoints, as targets of Prometheus' HTTP service discovery
-      description: |
-        One group for each endpoint, also for those that are out of service: `__meta_rollcall_served` says which are not.
-        Prometheus keeps its last list when the answer is not 200.
+      summary: List all endpoints for Prometheus HTTP service discovery
+      description: >-
+        Returns one target group per endpoint, including endpoints that are out of service. The label
+        `__meta_rollcall_served` tells them apart. Prometheus keeps its previous list if the status is not 200.
       responses:
         "200":
-          description: The targets; none is an empty list.
+          description: The targets, or an empty list if there are none.
           content:
             application/json:
               schema:
@@ -1892,10 +1956,10 @@ paths:
     get:
       tags: [server]
       operationId: metrics
-      summary: Metrics for Prometheus
+      summary: Get Prometheus metrics
       responses:
         "200":
-          description: Prometheus' text format.
+          description: The metrics in the Prometheus text format.
           content:
             text/plain:
               schema: { type: string }
@@ -1908,10 +1972,10 @@ paths:
     get:
       tags: [server]
       operationId: openapi
-      summary: This document
+      summary: Get this document
       responses:
         "200":
-          description: OpenAPI 3.
+          description: The OpenAPI 3 document.
           content:
             application/yaml:
               schema: {}
@@ -1931,35 +1995,39 @@ components:
       name: service
       in: path
       required: true
-      description: The service's name, which is Envoy's EDS resource name; 1 to 200 bytes without a slash.
+      description: >-
+        The name of the service, which is also its EDS resource name in Envoy. It is 1 to 200 bytes long and contains no
+        slash.
       schema: { type: string, minLength: 1, maxLength: 200, pattern: "^[^/ ]+$" }
       example: myservice
     host:
       name: host
       in: path
       required: true
-      description: A member's uuid, or an ip:port such as 10.0.0.7:8081 or [2001:db8::1]:80.
+      description: A member's UUID, or an ip:port such as 10.0.0.7:8081 or [2001:db8::1]:80.
       schema: { type: string }
       example: 127.0.0.1:8081
     expiresIn:
       name: expires_in
       in: query
-      description: The duration after which the override ends; without it the override has no end.
+      description: The duration after which the override expires. By default it never expires.
       schema: { $ref: "#/components/schemas/Duration" }
     until:
       name: until
       in: query
-      description: The time at which it ends, instead of `expires_in`. The `until` of an answer can be sent back unchanged.
+      description: >-
+        The time at which the override expires, as an alternative to `expires_in`. You can send back the `until` value
+        from a response unchanged.
       schema: { type: string, format: date-time }
     reason:
       name: reason
       in: query
-      description: The reason, shown to other operators and in the audit.
+      description: The reason for the change, shown to other operators and in the audit log.
       schema: { $ref: "#/components/schemas/Reason" }
     prefix:
       name: prefix
       in: query
-      description: The part of the host's paths, in whole segments; all of them without it.
+      description: A path prefix, matched by whole segments. By default the route covers all paths.
       schema: { type: string }
       example: /api
     ahead:
@@ -1970,37 +2038,42 @@ components:
     dryRun:
       name: dry_run
       in: query
-      description: Change nothing, and answer with 200 and a Preview of what the write would change.
+      description: Change nothing, and return 200 with a preview of what the write would change.
       schema: { type: boolean }
     also:
       name: also
       in: query
-      description: Further hosts of the service, separated by commas, that a dry run changes alike. Without dry_run=true it is refused.
+      description: >-
+        A comma-separated list of additional hosts of the service to which the preview applies the same change. Requires
+        `dry_run=true`.
       schema: { type: string }
       example: 10.0.0.8:8081,10.0.0.9:8081
     keep:
       name: keep
       in: query
       description: >-
-        Refuse the write with 409 when fewer hosts of the service than this would be served after it, by what this server
-        knows; decided in the transaction that stores it.
+        Reject the write with 409 if it would leave fewer than this many hosts of the service served. The check uses
+        this EDS server's view, and runs in the same transaction as the write.
       schema: { type: integer, minimum: 0 }
     wait:
       name: wait
       in: query
       description: >-
-        Answer once every client of every EDS server has acknowledged the change, or after `timeout`: `acked` says which.
-        The write stays in any case. Then no Envoy sends new requests to a host that was removed; those in flight finish.
+        Delay the response until every client of every EDS server has acknowledged the change, or until `timeout`. The
+        `acked` field tells you which happened, and the change is kept either way. Once it is acknowledged, no Envoy
+        sends new requests to a removed host. Requests in flight finish.
       schema: { type: string, enum: [acked] }
     timeout:
       name: timeout
       in: query
-      description: How long `wait` lasts, such as 30s, at most 10m; 10s without it.
+      description: The time limit for `wait`, such as 30s. The default is 10s and the maximum is 10m.
       schema: { type: string }
     ifMatch:
       name: If-Match
       in: header
-      description: The value of ETag, `"auto"` for no override, or `*` for anything that exists.
+      description: >-
+        Apply the write only if the resource has this ETag. Use `"auto"` to require that no override exists, or `*` to
+        require that one does.
       schema: { type: string }
     actor:
       name: X-Rollcall-Actor
@@ -2010,16 +2083,18 @@ components:
 
   headers:
     ServiceTag:
-      description: Strong; of all overrides of the service, or `"auto"` without any. The same on every EDS server that has the same overrides.
+      description: >-
+        A strong ETag that covers all overrides of the service, or `"auto"` if there are none. It is identical on all
+        EDS servers that have the same overrides.
       schema: { type: string }
     OverrideTag:
-      description: Strong; of the override, or `"auto"` without one.
+      description: A strong ETag of the override, or `"auto"` if there is none.
       schema: { type: string }
     Unsettled:
-      description: Present while gossip has not settled, so the list may be incomplete.
+      description: Present until gossip has settled after a start. The list may be incomplete until then.
       schema: { type: string, enum: ["true"] }
     RetryAfter:
-      description: Seconds.
+      description: The number of seconds to wait before retrying.
       schema: { type: integer }
 
   requestBodies:
@@ -2038,7 +2113,7 @@ components:
                   load_balancing_weight: 50
     DiscoveryRequest:
       required: true
-      description: A DiscoveryRequest in protobuf's JSON form.
+      description: A DiscoveryRequest in the protobuf JSON encoding.
       content:
         application/json:
           schema:
@@ -2046,7 +2121,8 @@ components:
             properties:
               version_info:
                 type: string
-                description: The version of the last answer; 304 if it is still current.
+                description: >-
+                  The version from the previous response. The status is 304 if that version is still current.
               node: { type: object }
               resource_names:
                 type: array
@@ -2059,23 +2135,22 @@ components:
 
   responses:
     NoMachines:
-      description: "This server has no CA of its own, so that no machine can join: see `--ip`."
+      description: Machines cannot join, because this EDS server has no certificate authority of its own. See `--ip`.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     BadRequest:
-      description: The request is invalid; `detail` names the field.
+      description: The request is invalid. `detail` identifies the field.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     NotFound:
-      description: The service has no hosts. It may have overrides for hosts that have not joined yet.
+      description: The service has no hosts. It may still have overrides for hosts that have not registered yet.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Unauthorized:
-      description: |
-        The request has no token and no client certificate, or an unknown token.
+      description: The request has neither a token nor a client certificate, or its token is unknown.
       headers:
         WWW-Authenticate:
           schema: { type: string }
@@ -2083,31 +2158,36 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Forbidden:
-      description: |
-        The role does not allow it: changes need an operator, reading needs a viewer, and an Envoy reads the services of its policy.
-        Requests from pages of other sites are refused, too.
+      description: >-
+        The caller's role does not allow the request. Writes require the operator role, reads require the viewer role,
+        and an Envoy can read only the services that its policy lists. Cross-site requests from a browser are also
+        rejected.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Misdirected:
-      description: The Host header has a name that is not this server's; --http-host adds names. Discovery checks it only for browsers.
+      description: >-
+        The Host header is not one of this EDS server's names. Add names with `--http-host`. Discovery routes check the
+        header only for browsers.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     TooManyRequests:
-      description: The client's IP address has sent too many requests in this second.
+      description: The caller's IP address has exceeded the limit on requests per second.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Taken:
-      description: Another one has registered the address and renews it, or this instance of the program has ended its registration.
+      description: >-
+        Another caller has registered this address and is still renewing it, or this `instance` of the application has
+        already deregistered.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     TooLarge:
-      description: The body is longer than 1 MiB.
+      description: The request body is larger than 1 MiB.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
@@ -2117,29 +2197,34 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Failed:
-      description: The server could not store the override; see its log.
+      description: The EDS server could not store the override. Its log has the reason.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Stale:
-      description: If-Match does not match, since another request changed the override, or If-None-Match does. Nothing was changed.
+      description: >-
+        The precondition in `If-Match` or `If-None-Match` failed, because another request changed the override. Nothing
+        was changed.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Full:
-      description: The limit of 10,000 overrides in force is reached, or for a route nine tenths of it.
+      description: >-
+        The limit on active overrides (10,000 by default) has been reached. New routes are rejected at 90% of the limit.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Host:
-      description: The host under this name. `endpoint` is absent while no process has the address; the override applies once one has.
+      description: >-
+        The host with this UUID or address. `endpoint` is absent while no process has the address. The override takes
+        effect when a process registers it.
       headers:
         ETag: { $ref: "#/components/headers/OverrideTag" }
       content:
         application/json:
           schema: { $ref: "#/components/schemas/NamedHost" }
     PatchedHost:
-      description: The host as the override has it. With `dry_run`, what would change.
+      description: The host with the override applied. With `dry_run`, a preview of the change.
       headers:
         ETag: { $ref: "#/components/headers/OverrideTag" }
       content:
@@ -2147,12 +2232,14 @@ components:
           schema:
             oneOf: [{ $ref: "#/components/schemas/NamedHost" }, { $ref: "#/components/schemas/Preview" }]
     Preview:
-      description: With `dry_run`, what the write would change. Nothing was changed.
+      description: With `dry_run`, a preview of the change. Nothing was changed.
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Preview" }
     Revoked:
-      description: With `wait`, what is left of the service, and whether that was acknowledged. With `dry_run`, what would change.
+      description: >-
+        With `wait`, how many hosts are now served and whether clients acknowledged the change. With `dry_run`, a
+        preview of the change.
       content:
         application/json:
           schema:
@@ -2162,31 +2249,31 @@ components:
               - $ref: "#/components/schemas/RoutePreview"
               - $ref: "#/components/schemas/SelectionPreview"
     TooFew:
-      description: Fewer hosts than `keep` would be served. Nothing was changed.
+      description: Fewer than `keep` hosts would be served. Nothing was changed.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     HostNotFound:
-      description: The host does not exist, or has no override.
+      description: The host does not exist or has no override.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     OverrideNotFound:
-      description: No override in force has this id.
+      description: No active override has this ID.
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     NotSettled:
-      description: Gossip has not settled, so the answer is unknown.
+      description: Gossip has not settled yet, so the EDS server cannot give a reliable response.
       headers:
         Retry-After:
-          description: Seconds.
+          description: The number of seconds to wait before retrying.
           schema: { type: integer }
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem" }
     Discovery:
-      description: A DiscoveryResponse in protobuf's JSON form.
+      description: A DiscoveryResponse in the protobuf JSON encoding.
       content:
         application/json:
           schema:
@@ -2194,83 +2281,84 @@ components:
             additionalProperties: false
             required: [version_info, type_url, resources]
             properties:
-              version_info: { type: string, description: Changes only when the content does. }
+              version_info: { type: string, description: "The version, which changes only when the content changes." }
               type_url: { type: string }
               resources:
                 type: array
-                description: One ClusterLoadAssignment for each name; without endpoints if none is served.
+                description: One ClusterLoadAssignment per requested name. It has no endpoints if none is served.
                 items: { type: object }
     NotModified:
-      description: The client has the current version.
+      description: The client already has the current version.
 
   schemas:
     RegistrationRequest:
       type: object
       additionalProperties: false
       properties:
-        port: { type: integer, minimum: 1, maximum: 65535, description: Where the path has no address. }
-        health: { type: string, default: tcp, description: "A path such as /healthz that answers with 200, `tcp`, or `none`: then silence alone ends it." }
-        interval: { type: string, description: "Between two checks, such as 2s." }
-        timeout: { type: string, description: "Of one check, such as 500ms." }
+        port: { type: integer, minimum: 1, maximum: 65535, description: The application's port. Use it when the path does not include an address. }
+        health: { type: string, default: tcp, description: "The health check, which is a path that returns 200 (such as /healthz), `tcp` or `none`. With `none`, rollcall relies on the renewals, and removes the endpoint when they stop." }
+        interval: { type: string, description: "The interval between health checks, such as 2s." }
+        timeout: { type: string, description: "The timeout of one health check, such as 500ms." }
         weight: { type: integer, minimum: 1, maximum: 65535, default: 1 }
         zone: { type: string }
         region: { type: string }
         canary: { type: boolean }
         tags: { type: object, additionalProperties: { type: string } }
-        routes: { type: array, items: { type: string }, description: "Hosts and paths that the service answers, such as shop.example.org/api." }
-        protocol: { type: string, enum: [h2], description: HTTP/1.1 without it. }
-        instance: { type: string, maxLength: 200, description: "Any text that is new at each start of the program: a renewal that is still under way then does not undo its end." }
+        routes: { type: array, items: { type: string }, description: "The hosts and paths that the service claims, such as shop.example.org/api." }
+        protocol: { type: string, enum: [h2], description: The protocol that the application speaks. The default is HTTP/1.1. }
+        instance: { type: string, maxLength: 200, description: Any string that changes each time the application starts. It prevents a delayed renewal from undoing a deregistration. }
     Registered:
       type: object
       additionalProperties: false
-      description: Who has registered it by a request; absent for others.
+      description: Details of an HTTP registration. Absent for endpoints that registered in another way.
       required: [by, server]
       properties:
-        by: { type: string, description: "The name of a token or certificate, or an IP address." }
-        renewed: { type: string, format: date-time, description: "The last time; absent where another EDS server hears it." }
-        late: { type: boolean, description: "It is not renewed in time, and served for as long as it answers." }
-        server: { type: string, format: uuid, description: The EDS server that hears it. }
+        by: { type: string, description: "Who registered the endpoint, as the name of a token or certificate, or as an IP address." }
+        renewed: { type: string, format: date-time, description: The time of the last renewal. Absent if another EDS server receives the renewals. }
+        late: { type: boolean, description: True if the renewal is overdue. The endpoint is still served while it responds. }
+        server: { type: string, format: uuid, description: The EDS server that receives the renewals. }
     Registration:
       type: object
       additionalProperties: false
       required: [served, again_in_s, expires_in_s, servers]
       properties:
         served: { type: boolean }
-        cause: { type: string, description: Why it is not served. }
+        cause: { type: string, description: The reason why the endpoint is not served. }
         acked:
           type: object
           additionalProperties: false
-          description: How many of this server's clients have acknowledged it; missing without any.
+          description: >-
+            The number of this EDS server's clients that have acknowledged the endpoint. Absent if there are no clients.
           required: [have, of]
           properties: { have: { type: integer }, of: { type: integer } }
-        again_in_s: { type: integer, description: How long after the end of this answer the program sends the request again. }
-        expires_in_s: { type: integer, description: When the registration is late without that. }
-        servers: { type: array, items: { type: string }, description: Where EDS servers take the request. }
-        earlier: { type: array, items: { type: string }, description: "EDS servers of a release that knows no registrations: their Envoys do not get the endpoint." }
+        again_in_s: { type: integer, description: The number of seconds after the end of this response at which the application should renew. }
+        expires_in_s: { type: integer, description: The number of seconds after which the registration is overdue unless it is renewed. }
+        servers: { type: array, items: { type: string }, description: The addresses of the EDS servers that accept registrations. }
+        earlier: { type: array, items: { type: string }, description: EDS servers whose release does not support HTTP registration. Their Envoys do not receive this endpoint. }
     Deregistration:
       type: object
       additionalProperties: false
       required: [acked]
       properties:
-        acked: { type: boolean, description: No client has a request for the endpoint. }
-        behind: { type: string, description: Who has. }
+        acked: { type: boolean, description: True if no client has a request in flight to the endpoint. }
+        behind: { type: string, description: The clients that may still have requests in flight. }
     Invite:
       type: object
       additionalProperties: false
       properties:
         role: { type: string, enum: [upstream, envoy, eds, operator], default: upstream }
-        for: { type: string, description: How long the token counts., default: 1h }
+        for: { type: string, description: How long the token is valid., default: 1h }
         uses: { type: integer, minimum: 1, maximum: 1000, default: 1 }
-        ip_address: { type: string, description: The one machine that may use it. An EDS server needs it. }
+        ip_address: { type: string, description: The IP address of the only machine that may use the token. Required when you invite an EDS server. }
 
     Invitation:
       type: object
       additionalProperties: false
       required: [id, token, server, role, uses, until]
       properties:
-        id: { type: string, description: "For logs and the audit; does not reveal the token." }
+        id: { type: string, description: Identifies the invitation in logs and the audit log without revealing the token. }
         token: { type: string }
-        server: { type: string, description: "Where to join, as ip:port: this server alone accepts the token." }
+        server: { type: string, description: "The ip:port to join. Only this EDS server accepts the token." }
         role: { type: string }
         uses: { type: integer }
         until: { type: string, format: date-time }
@@ -2281,12 +2369,12 @@ components:
       required: [name, key, role, ip_address, invitation, joined, until]
       properties:
         name: { type: string }
-        key: { type: string, description: Checksum of its public key. }
+        key: { type: string, description: The checksum of the machine's public key. }
         role: { type: string }
-        ip_address: { type: string, description: From which it came last. }
-        invitation: { type: string, description: "Its id, and who made it." }
+        ip_address: { type: string, description: The IP address from which the machine last connected. }
+        invitation: { type: string, description: "The ID of the invitation that the machine used, and who created it." }
         joined: { type: string, format: date-time }
-        until: { type: string, format: date-time, description: "When its certificate ends, unless the machine renews it." }
+        until: { type: string, format: date-time, description: When the machine's certificate expires unless it is renewed. }
         revoked: { type: string, format: date-time }
         revoked_by: { type: string }
 
@@ -2295,7 +2383,7 @@ components:
       additionalProperties: false
       required: [members, keys]
       properties:
-        members: { type: integer, description: Live members of the pool. }
+        members: { type: integer, description: The number of live members in the gossip pool. }
         keys:
           type: array
           items:
@@ -2304,15 +2392,15 @@ components:
             required: [fingerprint, members, primary]
             properties:
               fingerprint: { type: string }
-              members: { type: integer, description: How many accept the key. }
-              primary: { type: integer, description: How many encrypt with it. }
+              members: { type: integer, description: The number of members that accept this key. }
+              primary: { type: integer, description: The number of members that encrypt with this key. }
         silent:
           type: array
-          description: Members that did not answer.
+          description: Members that did not respond.
           items: { type: string }
         problems:
           type: array
-          description: Members that did not change their keys, or only until they restart.
+          description: Members that did not change their keys, or that will lose the change when they restart.
           items:
             type: object
             additionalProperties: false
@@ -2329,7 +2417,7 @@ components:
             required: [member, keys]
             properties:
               member: { type: string }
-              keys: { type: array, description: "Fingerprints; the member encrypts with the first.", items: { type: string } }
+              keys: { type: array, description: The fingerprints of the member's keys. It encrypts with the first key., items: { type: string } }
 
     Change:
       type: string
@@ -2337,7 +2425,7 @@ components:
 
     MemberEvent:
       type: object
-      description: Data of the event `member`, of a process in the pool.
+      description: The data of a `member` event, which describes a process in the gossip pool.
       additionalProperties: false
       required: [change, id, liveness]
       properties:
@@ -2347,19 +2435,20 @@ components:
           type: string
           enum: [upstream, eds]
         service: { type: string }
-        address: { type: string, description: Where it serves. }
+        address: { type: string, description: The address on which the member serves requests. }
         liveness:
           type: string
           enum: [alive, left, dead]
         late:
           type: boolean
-          description: A program that has registered by a request has not come in time. It is served for as long as it answers.
+          description: >-
+            True if the renewal of an HTTP registration is overdue. The endpoint is still served while it responds.
         state: { $ref: "#/components/schemas/State" }
-        quarantine: { type: string, description: Why it is refused. }
+        quarantine: { type: string, description: The reason why the member is rejected. }
 
     EndpointEvent:
       type: object
-      description: Data of the event `endpoint`, of a host of a service.
+      description: The data of an `endpoint` event, which describes a host of a service.
       additionalProperties: false
       required: [change, service, ip_address, port, state, served, load_balancing_weight]
       properties:
@@ -2367,16 +2456,16 @@ components:
         service: { type: string }
         ip_address: { $ref: "#/components/schemas/IPAddress" }
         port: { $ref: "#/components/schemas/Port" }
-        id: { type: string, format: uuid, description: The member that registered itself; a manual host has none. }
+        id: { type: string, format: uuid, description: The ID of the member that registered the host. Absent for a manual host. }
         state: { $ref: "#/components/schemas/HostState" }
         served: { type: boolean }
         held: { type: boolean }
         load_balancing_weight: { type: integer, minimum: 1, maximum: 65535 }
-        override: { type: string, description: The id of the override for it. }
+        override: { type: string, description: The ID of the host's override. }
 
     OverrideEvent:
       type: object
-      description: Data of the event `override`, of an override.
+      description: The data of an `override` event.
       additionalProperties: false
       required: [change, id, service]
       properties:
@@ -2384,8 +2473,8 @@ components:
           type: string
           enum: [added, changed, removed, expired]
         id: { type: string }
-        service: { type: string, description: Empty for a route and hosts of all services. }
-        host: { type: string, description: "A uuid or ip:port, `settings` or `split`; absent for a list, a route and hosts of all services." }
+        service: { type: string, description: "The service. Empty for a route, and for an override that matches hosts across all services." }
+        host: { type: string, description: "A UUID, an ip:port, `settings` or `split`. Absent for a manual list, a route, and an override that matches hosts across all services." }
         selector: { $ref: "#/components/schemas/Selector" }
         mode:
           type: string
@@ -2399,7 +2488,7 @@ components:
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 1m0s }
         aperture: { type: string, example: "1000" }
-        route: { type: string, description: "HOST[/PREFIX]" }
+        route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
         actor: { type: string }
@@ -2408,7 +2497,7 @@ components:
 
     ClientEvent:
       type: object
-      description: Data of the event `client`, of an xDS client that connected, left, or rejected a response.
+      description: The data of a `client` event, sent when an xDS client connects, disconnects or rejects an update.
       additionalProperties: false
       required: [change, node, transport, peer]
       properties:
@@ -2416,11 +2505,13 @@ components:
         node: { type: string }
         transport: { $ref: "#/components/schemas/Transport" }
         peer: { type: string }
-        refused: { type: string, description: "The reason, when it has just rejected a response." }
+        refused: { type: string, description: "The client's reason, if it has just rejected an update." }
 
     GuardEvent:
       type: object
-      description: Data of the event `guard`, of a service's guard; without `service`, no endpoint answers this server.
+      description: >-
+        The data of a `guard` event. If `service` is absent, the event is about this EDS server being unable to reach
+        any endpoint.
       additionalProperties: false
       required: [change]
       properties:
@@ -2431,17 +2522,17 @@ components:
 
     ProgressEvent:
       type: object
-      description: Data of the event `progress`, of the last change of a service.
+      description: The data of a `progress` event, which tracks the latest change to a service.
       additionalProperties: false
       required: [service, have, of, behind]
       properties:
         service: { type: string }
-        have: { type: integer, minimum: 0, description: How many xDS clients of this server have acknowledged it. }
-        of: { type: integer, minimum: 0, description: How many ask for the service. }
+        have: { type: integer, minimum: 0, description: The number of this EDS server's xDS clients that have acknowledged the change. }
+        of: { type: integer, minimum: 0, description: The number of clients that subscribe to the service. }
         behind:
           type: array
           maxItems: 5
-          description: Node ids of the others.
+          description: The node IDs of clients that have not acknowledged the change.
           items: { type: string }
 
     HostList:
@@ -2452,7 +2543,7 @@ components:
         hosts:
           type: array
           maxItems: 10000
-          description: No address twice.
+          description: The hosts. Each address may appear only once.
           items:
             type: object
             additionalProperties: false
@@ -2469,29 +2560,29 @@ components:
       required: [service, host, served, of]
       properties:
         service: { type: string }
-        host: { type: string, description: The uuid or ip:port. }
+        host: { type: string, description: "The host's UUID or ip:port." }
         override: { $ref: "#/components/schemas/Override" }
         endpoint: { $ref: "#/components/schemas/Host" }
-        served: { type: integer, minimum: 0, description: How many addresses of the service are served. }
-        of: { type: integer, minimum: 0, description: How many it has. }
+        served: { type: integer, minimum: 0, description: The number of the service's addresses that are served. }
+        of: { type: integer, minimum: 0, description: The total number of the service's addresses. }
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
 
     AllAcked:
       type: boolean
-      description: Only with `wait`, whether every client of every EDS server has acknowledged the change.
+      description: Whether every client of every EDS server has acknowledged the change. Present only with `wait`.
     AckedBy:
       type: integer
       minimum: 0
       description: >-
-        Only with `wait`, how many clients have acknowledged the change. Where it is 0 and `acked` is true, no client is
-        connected that the change concerns.
+        The number of clients that have acknowledged the change. Present only with `wait`. If it is 0 and `acked` is
+        true, the change affects no connected client.
     Behind:
       type: array
       description: >-
-        Only with `wait` and where `acked` is false, the node ids of some clients that had not acknowledged the change, and
-        EDS servers that could not say so, with the reason.
+        The node IDs of some clients that have not acknowledged the change, and any EDS servers that could not report,
+        with the reason. Present only with `wait`, when `acked` is false.
       items: { type: string }
 
     Revoked:
@@ -2499,18 +2590,18 @@ components:
       additionalProperties: false
       required: [service, served, of, acked]
       properties:
-        service: { type: string, description: Empty for a route and hosts of all services. }
-        route: { type: string, description: "HOST[/PREFIX]" }
+        service: { type: string, description: "The service. Empty for a route, and for an override that matches hosts across all services." }
+        route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         selector: { $ref: "#/components/schemas/Selector" }
-        served: { type: integer, minimum: 0, description: "How many addresses of the service, or selected ones, are served." }
-        of: { type: integer, minimum: 0, description: How many it has. }
+        served: { type: integer, minimum: 0, description: "The number of served addresses in the service, or among the matching hosts." }
+        of: { type: integer, minimum: 0, description: The total number of the service's addresses. }
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
 
     Preview:
       type: object
-      description: What a write would change, by what this server knows.
+      description: What a write would change, according to this EDS server.
       additionalProperties: false
       required: [dry_run, service, served, of, clients, hosts]
       properties:
@@ -2518,21 +2609,21 @@ components:
         service: { type: string }
         served:
           type: object
-          description: How many addresses of the service are served.
+          description: The number of the service's addresses that are served.
           additionalProperties: false
           required: [before, after]
           properties:
             before: { type: integer, minimum: 0 }
             after: { type: integer, minimum: 0 }
-        of: { type: integer, minimum: 0, description: How many addresses it would have. }
+        of: { type: integer, minimum: 0, description: The total number of addresses that the service would have. }
         replaces: &replaces
-          description: What another operator has set for the same, and which the write ends or changes.
+          description: Another operator's override that the write would change or remove.
           allOf: [{ $ref: "#/components/schemas/Override" }]
-        clients: { type: integer, minimum: 0, description: xDS clients of this server that would receive the change. }
-        version: { type: string, description: Of the resulting assignment; absent while no client asks for the service. }
+        clients: { type: integer, minimum: 0, description: The xDS clients of this EDS server that would receive the change. }
+        version: { type: string, description: The version of the resulting assignment. Absent if no client subscribes to the service. }
         protocol: &setting
           type: object
-          description: Only if it changes.
+          description: The new value of this setting. Present only if it would change.
           additionalProperties: false
           required: [before, after]
           properties:
@@ -2546,13 +2637,14 @@ components:
         hosts:
           type: array
           description: >-
-            Those that change, sorted by address. One whose share changes only because another one does is not listed.
+            The hosts that would change, sorted by address. A host is omitted if its share changes only as a side effect
+            of another host's change.
           items:
             type: object
             additionalProperties: false
             required: [host, served, share]
             properties:
-              host: { type: string, description: An ip:port. }
+              host: { type: string, description: "The host's ip:port." }
               served:
                 type: object
                 additionalProperties: false
@@ -2562,7 +2654,8 @@ components:
                   after: { type: boolean }
               share:
                 type: object
-                description: Of the weight of all that are served, and so of the requests.
+                description: >-
+                  The host's share of the total weight of served hosts, which is also its share of the requests.
                 additionalProperties: false
                 required: [before, after]
                 properties:
@@ -2578,12 +2671,12 @@ components:
           type: string
           enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, partition, split, refused, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
         service: { type: string }
-        text: { type: string, description: A sentence for people. }
-        command: { type: string, description: The command that shows more. }
-        then: { type: string, description: "The command that changes something, once the first has shown that it is right." }
-        name: { type: string, description: "What it is about beside its service: a host, a zone, a machine, an Envoy, an EDS server." }
-        because: { type: string, description: "The problem that causes this one: its `kind`, `service` and `name`, joined by a space, without empty ones. Absent if it is a cause itself." }
-        since: { type: string, format: date-time, description: Since when it lasts. }
+        text: { type: string, description: A human-readable description. }
+        command: { type: string, description: A command that shows more detail. }
+        then: { type: string, description: A command that fixes the problem. Run it only after `command` has confirmed the diagnosis. }
+        name: { type: string, description: "The subject other than the service, such as a host, zone, machine, Envoy or EDS server." }
+        because: { type: string, description: "The problem that causes this one, written as its non-empty `kind`, `service` and `name` joined by spaces. Absent for a root cause." }
+        since: { type: string, format: date-time, description: When the condition began. }
 
     Seen:
       type: object
@@ -2592,7 +2685,7 @@ components:
       properties:
         kind: { $ref: "#/components/schemas/Finding/properties/kind" }
         service: { type: string }
-        text: { type: string, description: A sentence for people. }
+        text: { type: string, description: A human-readable description. }
         command: { $ref: "#/components/schemas/Finding/properties/command" }
         then: { $ref: "#/components/schemas/Finding/properties/then" }
         name: { $ref: "#/components/schemas/Finding/properties/name" }
@@ -2600,7 +2693,7 @@ components:
         since: { $ref: "#/components/schemas/Finding/properties/since" }
         seen_by:
           type: array
-          description: The ids of the EDS servers that see it.
+          description: The IDs of the EDS servers that report this finding.
           items: { type: string, format: uuid }
 
     Verdict:
@@ -2610,12 +2703,13 @@ components:
       properties:
         you: { $ref: "#/components/schemas/Status/properties/you" }
         server: { $ref: "#/components/schemas/Status/properties/server" }
-        version: { type: string, description: Of rollcall. }
+        version: { type: string, description: The rollcall version. }
         settled: { $ref: "#/components/schemas/Status/properties/settled" }
         isolated: { $ref: "#/components/schemas/Status/properties/isolated" }
         problems:
           type: array
-          description: Causes first, each followed by what it causes. Without any all is well.
+          description: >-
+            The problems, with each root cause followed by its consequences. The fleet is healthy if there are none.
           items: { $ref: "#/components/schemas/Seen" }
         notes:
           type: array
@@ -2631,13 +2725,13 @@ components:
           type: object
           additionalProperties: false
           required: [per_s]
-          description: Of all services, as the clients of all EDS servers report them.
+          description: The requests to all services, as reported by the clients of all EDS servers.
           properties:
-            per_s: { type: number, description: That ended each second. }
-            failed: { type: number, minimum: 0, maximum: 1, description: The share of them that failed; absent without requests. }
+            per_s: { type: number, description: Completed requests per second. }
+            failed: { type: number, minimum: 0, maximum: 1, description: The fraction of requests that failed. Absent if there were no requests. }
         unheard:
           type: array
-          description: EDS servers that did not answer, by the address at which they gossip.
+          description: The gossip addresses of EDS servers that did not respond.
           items:
             type: object
             additionalProperties: false
@@ -2651,8 +2745,8 @@ components:
       additionalProperties: false
       required: [at, every_s, services]
       properties:
-        at: { type: string, format: date-time, description: When the latest point ended. }
-        every_s: { type: integer, description: Seconds between two points., example: 10 }
+        at: { type: string, format: date-time, description: The end time of the latest data point. }
+        every_s: { type: integer, description: The number of seconds between data points., example: 10 }
         services:
           type: array
           items:
@@ -2661,9 +2755,9 @@ components:
             required: [name, served, of, zones, per_s, bar]
             properties:
               name: { type: string }
-              served: { type: integer, description: Endpoints that serve. }
-              of: { type: integer, description: "Endpoints that it has, and those that died in the last ten minutes and were not replaced." }
-              out: { type: integer, description: "Of these, those that are out of service by order: operators took them out, or they leave." }
+              served: { type: integer, description: The number of served endpoints. }
+              of: { type: integer, description: "The total number of endpoints, including those that died in the last 10 minutes and were not replaced." }
+              out: { type: integer, description: "The number of endpoints that are out of service on purpose, because an operator removed them or they are shutting down." }
               zones:
                 type: array
                 items:
@@ -2675,29 +2769,31 @@ components:
                     zone: { type: string }
                     served: { type: integer }
                     of: { type: integer }
-                    out: { type: integer, description: By order. }
-                    unproven: { type: integer, description: "Those that serve, though nothing checks them." }
-              per_s: { type: number, description: Requests that ended each second of the latest point., example: 16.2 }
-              failed: { type: number, minimum: 0, maximum: 1, description: The share of them that failed. Absent without requests. }
+                    out: { type: integer, description: The number of endpoints in the zone that are out of service on purpose. }
+                    unproven: { type: integer, description: The number of served endpoints that have no health check. }
+              per_s: { type: number, description: Completed requests per second in the latest data point., example: 16.2 }
+              failed: { type: number, minimum: 0, maximum: 1, description: The fraction of requests that failed. Absent if there were no requests. }
               done:
                 type: array
-                description: Requests that ended in each point, the latest last. Absent if there were none in the last hour.
+                description: >-
+                  The number of completed requests in each data point, oldest first. Absent if there were none in the
+                  last hour.
                 items: { type: integer, minimum: 0 }
               failures:
                 type: array
-                description: Of these requests, those that were answered with 5xx or found no connection.
+                description: The number of requests in each data point that got a 5xx response or failed to connect.
                 items: { type: integer, minimum: 0 }
               bar:
                 type: string
                 description: >-
-                  The last 30 minutes, a letter for 30 s, the latest last: `u` all endpoints served that should, `p` a part of them,
-                  `d` none, `o` none by order (operators took them out, or all have left as they should), `-` unknown. The worst
-                  moment counts.
+                  Availability over the last 30 minutes, oldest first, with one character for the worst state in each 30
+                  s. `u` means that all expected endpoints were served, `p` some, and `d` none. `o` means that none was
+                  served on purpose (operators removed them, or all shut down normally), and `-` means unknown.
                 pattern: "^[-uopd]{60}$"
               set:
                 type: array
                 maxItems: 3
-                description: What operators have set, in a few words each.
+                description: A short description of each override.
                 items: { type: string }
                 example: ["drain 10.0.0.7:8081", split version]
 
@@ -2711,7 +2807,7 @@ components:
           additionalProperties: false
           required: [name, role]
           properties:
-            name: { type: string, description: "Who asks; empty if no identity is required and `X-Rollcall-Actor` is not set." }
+            name: { type: string, description: The caller's name. Empty if authentication is off and `X-Rollcall-Actor` is not set. }
             role: { type: string, enum: [viewer, operator] }
         server:
           type: object
@@ -2719,10 +2815,10 @@ components:
           required: [id, address]
           properties:
             id: { type: string, format: uuid }
-            address: { type: string, description: Of this API. }
-        version: { type: string, description: Of rollcall. }
-        settled: { type: boolean, description: False while this server may not know the whole fleet. }
-        isolated: { type: boolean, description: No endpoint answers this server. }
+            address: { type: string, description: The address of this API. }
+        version: { type: string, description: The rollcall version. }
+        settled: { type: boolean, description: False while this EDS server may not yet know the whole fleet. }
+        isolated: { type: boolean, description: True if this EDS server cannot reach any endpoint. }
         problems:
           type: array
           items: { $ref: "#/components/schemas/Finding" }
@@ -2731,25 +2827,25 @@ components:
           items: { $ref: "#/components/schemas/Finding" }
         servers:
           type: array
-          description: The other EDS servers of the pool.
+          description: The other EDS servers in the fleet.
           items:
             type: object
             additionalProperties: false
             required: [id, address, reached, agrees, clock_offset_ms]
             properties:
               id: { type: string, format: uuid }
-              address: { type: string, description: Where it gossips. }
-              api: { type: string, description: "Where programs reach its API, as ip:port. Absent if they cannot." }
+              address: { type: string, description: The server's gossip address. }
+              api: { type: string, description: "The ip:port at which applications can reach the server's API. Absent if they cannot." }
               reached: { type: boolean }
-              agrees: { type: boolean, description: Its Envoys receive the same endpoints. }
-              clock_offset_ms: { type: integer, description: "Of its clock to this server's, within half a round trip." }
+              agrees: { type: boolean, description: True if the server sends its clients the same endpoints as this server. }
+              clock_offset_ms: { type: integer, description: "The offset of the server's clock from this server's clock, accurate to half a round trip." }
         services:
           type: object
           additionalProperties: false
           required: [known, without_endpoints, guarded]
           properties:
             known: { type: integer }
-            without_endpoints: { type: integer, description: Services without a host in service. }
+            without_endpoints: { type: integer, description: The number of services that have no served host. }
             guarded: { type: integer }
         endpoints:
           type: object
@@ -2758,15 +2854,15 @@ components:
           properties:
             served: { type: integer }
             known: { type: integer }
-            lost: { type: integer, description: "endpoints that went down within the last hour, of services that have others" }
+            lost: { type: integer, description: "The number of endpoints that went down in the last hour, in services that still have other endpoints." }
         clients:
           type: object
           additionalProperties: false
           required: [connected, behind, refusing]
-          description: xDS clients, each with all of its streams as one.
+          description: The xDS clients. A client with several streams counts once.
           properties:
             connected: { type: integer }
-            behind: { type: integer, description: Those that have not acknowledged an update for 2 s. }
+            behind: { type: integer, description: The number of clients that have left an update unacknowledged for 2 s. }
             refusing: { type: integer }
         refused_members: { type: integer }
         overrides:
@@ -2775,11 +2871,11 @@ components:
           required: [in_force, ending_soon, without_end]
           properties:
             in_force: { type: integer }
-            ending_soon: { type: integer, description: Within an hour. }
+            ending_soon: { type: integer, description: The number of overrides that expire within an hour. }
             without_end: { type: integer }
         asked_only:
           type: array
-          description: Services that clients ask for and that never had a member; 1,000 at most.
+          description: Services that clients subscribe to but that never had a member. At most 1,000 are included.
           items: { type: string }
 
     Why:
@@ -2789,21 +2885,21 @@ components:
       properties:
         service: { type: string }
         host: { type: string, example: "10.0.0.7:8081" }
-        id: { type: string, format: uuid, description: The member; a manual host without one has none. }
+        id: { type: string, format: uuid, description: The member's ID. Absent for a manual host that has no member. }
         tags: { $ref: "#/components/schemas/Tags" }
         served: { type: boolean }
-        state: { type: string, description: "As in a Host, or refused: its member may have no host." }
+        state: { type: string, description: "The host's state (see HostState), or `refused` if its member is not allowed to register an endpoint." }
         cause: { type: string }
         probe:
           type: object
           additionalProperties: false
           required: [verdict, detail]
-          description: What the probes of this server say; absent while it does not probe the host.
+          description: The result of this EDS server's probes. Absent if it does not probe the host.
           properties:
             verdict: { type: string, enum: [unknown, good, failing, replaced, refused, dead, hanging, silent, contradicted] }
-            since: { type: string, format: date-time, description: Of the verdict. }
-            at: { type: string, format: date-time, description: Of the last answer. }
-            latency_ms: { type: number, description: Of the last probe that was answered. }
+            since: { type: string, format: date-time, description: When the probe verdict last changed. }
+            at: { type: string, format: date-time, description: The time of the last response. }
+            latency_ms: { type: number, description: The latency of the last probe that got a response. }
             detail: { type: string }
         registered: { $ref: "#/components/schemas/Registered" }
         gossip:
@@ -2818,31 +2914,33 @@ components:
           type: object
           additionalProperties: false
           required: [have, of, behind]
-          description: How many xDS clients have acknowledged the current state of this host.
+          description: The number of xDS clients that have acknowledged the host's current state.
           properties:
             have: { type: integer }
             of: { type: integer }
             behind:
               type: array
-              description: Node ids of the others, 10 at most.
+              description: The node IDs of up to 10 clients that have not acknowledged the state.
               items: { type: string }
         holders:
           type: object
           additionalProperties: false
           required: [have, of, nodes]
-          description: Which xDS clients have this host in their part. Absent unless the service has an aperture.
+          description: >-
+            The xDS clients whose subset of the service includes this host. Absent unless the service has an aperture.
           properties:
             have: { type: integer }
             of: { type: integer }
             nodes:
               type: array
-              description: Node ids of those that have it, 100 at most.
+              description: The node IDs of up to 100 of these clients.
               items: { type: string }
         load: { $ref: "#/components/schemas/Load" }
         loads:
           type: array
           maxItems: 10
-          description: The requests to this host as xDS clients report them, the busiest first. Absent while none reports any.
+          description: >-
+            The requests to this host as reported by each xDS client, busiest first. Absent if no client reports any.
           items:
             allOf:
               - $ref: "#/components/schemas/Load"
@@ -2855,8 +2953,8 @@ components:
         rules:
           type: array
           description: >-
-            What decided, in order. A later rule overrules an earlier one; `near` says which requests of its zone other
-            endpoints have.
+            The rules that were applied, in order. A later rule overrides an earlier rule. The `near` rule tells you how
+            much of the traffic from the host's zone goes to other endpoints.
           items:
             type: object
             additionalProperties: false
@@ -2870,56 +2968,61 @@ components:
       additionalProperties: false
       required: [mode, served, of, clients, hosts]
       properties:
-        served: { type: integer, minimum: 0, description: How many addresses are served. }
-        of: { type: integer, minimum: 0, description: How many there are. }
+        served: { type: integer, minimum: 0, description: The number of served addresses. }
+        of: { type: integer, minimum: 0, description: The total number of addresses. }
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
         warnings:
           type: array
           description: >-
-            Only in the answer to a write, about the addresses that it lists: those that refuse connections, and with PUT
-            those that did not register themselves. 16 are looked at, for 500 ms at most.
+            Warnings about the addresses in a write, present only in the response to that write. They report addresses
+            that refuse connections and, for PUT, addresses that are not registered. Up to 16 addresses are checked, for
+            at most 500 ms.
           items: { type: string }
         mode:
           type: string
           enum: [auto, merge, pin]
-          description: auto serves the self-registered hosts, merge adds the manual ones, pin serves only the manual ones.
-        clients: { type: integer, minimum: 0, description: "How many xDS clients ask for the service, of all EDS servers." }
+          description: >-
+            `auto` serves the registered hosts, `merge` adds the manual hosts to them, and `pin` serves only the manual
+            hosts.
+        clients: { type: integer, minimum: 0, description: "The number of xDS clients that subscribe to the service, across all EDS servers." }
         last:
           type: object
           additionalProperties: false
           required: [host, state, since, cause]
-          description: While no host is served, the one that left service last.
+          description: The host that was removed most recently. Present only while no host is served.
           properties:
-            host: { type: string, description: An ip:port. }
+            host: { type: string, description: "The host's ip:port." }
             id: { type: string, format: uuid }
             state: { $ref: "#/components/schemas/HostState" }
-            since: { type: string, format: date-time, description: When it left service. }
+            since: { type: string, format: date-time, description: When the host was removed. }
             cause: { type: string }
         refused:
           type: object
           additionalProperties: false
           required: [members, reason]
-          description: Members that name this service and may have no endpoint; absent if there are none.
+          description: Members that tried to register for this service and were rejected. Absent if there are none.
           properties:
             members: { type: integer, minimum: 1 }
-            reason: { type: string, description: Why one of them is refused. }
+            reason: { type: string, description: The reason why one of these members was rejected. }
         override: { $ref: "#/components/schemas/Override" }
-        protocol: { type: string, enum: [h2], description: That its hosts speak; absent for HTTP/1.1. }
-        lb_policy: { type: string, description: That an operator set. }
-        near: { type: string, enum: [zone, region, "off"], description: That an operator set. }
+        protocol: { type: string, enum: [h2], description: The protocol that the hosts speak. Absent for HTTP/1.1. }
+        lb_policy: { type: string, description: The value that an operator set for this service. }
+        near: { type: string, enum: [zone, region, "off"], description: The value that an operator set for this service. }
         settings: { $ref: "#/components/schemas/Override" }
         split: { $ref: "#/components/schemas/SplitState" }
         guard: { $ref: "#/components/schemas/Guard" }
         load: { $ref: "#/components/schemas/ServiceLoad" }
         hosts:
           type: array
-          description: Sorted by address.
+          description: The hosts, sorted by address.
           items: { $ref: "#/components/schemas/Host" }
         lost:
           type: array
-          description: Hosts that went down without an order and are no longer listed, while nothing has taken their place; for an hour at most.
+          description: >-
+            Hosts that went down unexpectedly, are no longer listed and have not been replaced. They are reported for up
+            to an hour.
           items: { $ref: "#/components/schemas/Host" }
 
     Host:
@@ -2934,43 +3037,47 @@ components:
         id:
           type: string
           format: uuid
-          description: The member that registered itself; a manual host has none.
+          description: The ID of the member that registered the host. Absent for a manual host.
         source:
           type: string
           enum: [gossip, manual]
         state: { $ref: "#/components/schemas/HostState" }
         served:
           type: boolean
-          description: Whether the host is in the assignments for Envoy.
+          description: Whether the host is included in the assignments that clients receive.
         registered: { $ref: "#/components/schemas/Registered" }
         held:
           type: boolean
-          description: Served only because a guard keeps it in service, because its process answers although connections fail, or because the server is isolated.
+          description: >-
+            True if the host is served only because a guard keeps it, because its process responds although connections
+            fail, or because the EDS server is isolated.
         until:
           type: string
           format: date-time
-          description: When a damped host is served again if it stays healthy, or when a lying one that is out of service is tried again.
+          description: >-
+            For a `damped` host, when it will be served again if it stays healthy. For a `lying` host that was removed,
+            when it will be retried.
         since:
           type: string
           format: date-time
-          description: When its state began.
+          description: When the host entered its current state.
         started:
           type: string
           format: date-time
-          description: When the member's process started, by its own clock; a manual host has none.
+          description: When the member's process started, by its own clock. Absent for a manual host.
         cause:
           type: string
           description: >-
-            In a sentence, what the state rests on, and which override, guard or other process decides whether the host is
-            served.
+            A sentence that gives the evidence for the state, and any override, guard or other process that determines
+            whether the host is served.
           example: "drained by ann until 2026-01-02 15:04:05 UTC: disk errors"
         acked:
           type: object
           additionalProperties: false
           required: [have, of]
           description: >-
-            How many of the service's xDS clients, of all EDS servers, have acknowledged that this host is in their assignment, with the weight
-            and the tags that it has now, or that it is not.
+            The number of the service's xDS clients, across all EDS servers, that have acknowledged the host's current
+            weight and tags, or its removal.
           properties:
             have: { type: integer, minimum: 0 }
             of: { type: integer, minimum: 0 }
@@ -2980,11 +3087,11 @@ components:
     Load:
       type: object
       required: [requests_per_second, failed_per_second, in_flight]
-      description: |-
-        What the xDS clients of this server report each second, over the last 5 to 10 s. Absent while none reports.
+      description: >-
+        Request rates that this EDS server's xDS clients reported over the last 5 to 10 s. Absent if no client reports.
       properties:
-        requests_per_second: { type: number, minimum: 0, description: Requests that ended. }
-        failed_per_second: { type: number, minimum: 0, description: "Of them, those that were answered with 5xx or found no connection." }
+        requests_per_second: { type: number, minimum: 0, description: Completed requests per second. }
+        failed_per_second: { type: number, minimum: 0, description: Requests per second that got a 5xx response or failed to connect. }
         in_flight: { type: integer, minimum: 0 }
 
     ServiceLoad:
@@ -2994,10 +3101,10 @@ components:
         - type: object
           required: [clients]
           properties:
-            clients: { type: integer, minimum: 1, description: How many xDS clients report. }
+            clients: { type: integer, minimum: 1, description: The number of xDS clients that send load reports. }
             localities:
               type: array
-              description: Requests of gRPC clients, which count by locality and not by host.
+              description: Requests from gRPC clients, which report per locality instead of per host.
               items:
                 allOf:
                   - $ref: "#/components/schemas/Load"
@@ -3009,13 +3116,21 @@ components:
     HostState:
       type: string
       enum: [healthy, unhealthy, draining, left, dead, refusing, hanging, silent, damped, lying, contradicted, unprobed]
-      description: |
-        unhealthy: reported by the host itself or its answers. draining: about to leave. left: it has left. unprobed: a manual
-        host that nothing checks. dead: its ports refuse connections.
-        refusing: its port refuses connections, its process may still run. hanging: only gossip answers. silent: nothing
-        answers. damped: healthy again, but changed too often and must stay healthy for a while. lying: its
-        health check passes, and all requests of Envoys to it fail. contradicted: connections are
-        refused, or all hosts of the service are silent, while the process answers; it is kept in service.
+      description: |-
+        The state of a host, other than `healthy`, is one of the following.
+
+        - `unhealthy`: its health check fails, or it reports itself unhealthy.
+        - `draining`: it is about to leave.
+        - `left`: it has shut down normally.
+        - `unprobed`: it is a manual host without a health check.
+        - `dead`: all of its ports refuse connections.
+        - `refusing`: its service port refuses connections, but its process may still be running.
+        - `hanging`: it responds only to gossip.
+        - `silent`: it does not respond at all.
+        - `damped`: it is healthy again, but has been flapping and must stay healthy for a while.
+        - `lying`: its health check passes, but all requests from Envoys fail.
+        - `contradicted`: its process responds, although connections are refused or all hosts of the service time out.
+          It stays in service.
 
     HostPatch:
       type: object
@@ -3025,14 +3140,16 @@ components:
           type: string
           nullable: true
           enum: [drain, exclude, force, null]
-          description: |
-            drain: no new requests, those in flight finish. exclude: never served. force: always served, even if gossip,
-            probes or damping are against it.
+          description: >-
+            `drain` stops new requests and lets requests in flight finish. `exclude` never serves the host. `force`
+            always serves the host, regardless of gossip, probes and flap damping.
         load_balancing_weight: { type: integer, minimum: 1, maximum: 65535, nullable: true }
         tags:
           type: object
           nullable: true
-          description: The tags to change, by the names in a host's tags; null removes one. `canary` is true or false.
+          description: >-
+            The tags to change, using the same names as a host's `tags`. Set a tag to null to remove it. `canary` is a
+            boolean.
           additionalProperties: { nullable: true }
         expires_in:
           nullable: true
@@ -3049,26 +3166,29 @@ components:
           type: string
           nullable: true
           enum: [http1, h2, null]
-          description: That the hosts speak, whatever their members say. h2 is HTTP/2 without TLS.
+          description: >-
+            The protocol to use for all hosts, regardless of what their members announce. `h2` is HTTP/2 without TLS.
         lb_policy:
           type: string
           nullable: true
           enum: [round_robin, least_request, random, ring_hash, maglev, null]
-          description: How a host is chosen for a request.
+          description: The load balancing policy.
         near:
           type: string
           nullable: true
           enum: [zone, region, "off", null]
-          description: Which hosts clients prefer that say where they run, in place of --near.
+          description: Which hosts are preferred by clients that have a locality. Overrides `--near`.
         warmup:
           type: string
           nullable: true
-          description: In how long a new host comes to its weight, from a tenth on; 1s to 1h.
+          description: The time over which a new host goes from 10% to 100% of its weight, from 1s to 1h.
           example: 60s
         aperture:
           nullable: true
           anyOf: [{ type: string }, { type: integer }]
-          description: How many hosts each xDS client has, 3 or more, or `off` for all; in place of --aperture.
+          description: >-
+            The number of hosts that each xDS client receives (at least 3), or `off` for all hosts. Overrides
+            `--aperture`.
           example: "1000"
         expires_in:
           nullable: true
@@ -3080,7 +3200,8 @@ components:
     Selector:
       type: object
       description: >-
-        Conditions that hosts of all services have to meet, all of them: `zone`, `region`, `ip`, and tags as `tag.NAME`.
+        Conditions that select hosts across all services. A host must match all of them. The keys are `zone`, `region`,
+        `ip` and `tag.NAME`.
       minProperties: 1
       additionalProperties: { type: string, minLength: 1 }
 
@@ -3091,93 +3212,96 @@ components:
       properties:
         selector: { $ref: "#/components/schemas/Selector" }
         override: { $ref: "#/components/schemas/Override" }
-        served: { type: integer, minimum: 0, description: How many of the selected addresses are served. }
-        of: { type: integer, minimum: 0, description: How many are selected. }
+        served: { type: integer, minimum: 0, description: The number of matching addresses that are served. }
+        of: { type: integer, minimum: 0, description: The total number of matching addresses. }
         acked: { $ref: "#/components/schemas/AllAcked" }
         behind: { $ref: "#/components/schemas/Behind" }
 
     SelectionPreview:
       type: object
-      description: What a write about hosts of all services would change, by what this server knows.
+      description: What a write that matches hosts across all services would change, according to this EDS server.
       additionalProperties: false
       required: [dry_run, selector, of, changes]
       properties:
         dry_run: { type: boolean, enum: [true] }
         selector: { $ref: "#/components/schemas/Selector" }
-        of: { type: integer, minimum: 0, description: How many are selected. }
+        of: { type: integer, minimum: 0, description: The total number of matching addresses. }
         changes:
           type: array
-          description: Of each service that changes, sorted by name.
+          description: The changes to each affected service, sorted by name.
           items: { $ref: "#/components/schemas/Preview" }
         replaces: *replaces
 
     Split:
       type: object
       description: >-
-        Groups of hosts by the value of one tag, with their shares of the requests in percent, which add up to 100. Hosts in
-        no group get no requests.
+        Groups hosts by the value of one tag, and gives each group a percentage of the requests. The percentages add up
+        to 100. Hosts that are in no group receive no requests.
       additionalProperties: false
       required: [tag, shares]
       properties:
-        tag: { type: string, description: "`az`, `region`, `canary` or another tag.", example: version }
+        tag: { type: string, description: "The tag to group by, which is `az`, `region`, `canary` or any other tag.", example: version }
         shares:
           type: object
-          description: By the value of the tag.
+          description: The percentage for each value of the tag.
           additionalProperties: &percent { type: number, minimum: 0, maximum: 100 }
-        rest: { type: number, minimum: 0, maximum: 100, description: The share of all other hosts. }
+        rest: { type: number, minimum: 0, maximum: 100, description: The percentage for all other hosts. }
         overflow:
           type: boolean
           description: >-
-            Whether the share of a group without a host in service goes to the others. Else clients answer these requests with
-            an error.
+            If true, the share of a group that has no served host goes to the other groups. If false, clients fail those
+            requests.
         ramp:
           type: array
           description: >-
-            Steps by which the one group in `shares` comes to its share, which is that of the last step. `rest` has what
-            remains.
+            The steps by which the single group in `shares` reaches its share, which must equal the last step. `rest`
+            receives the remainder.
           items:
             type: object
             additionalProperties: false
             required: [share]
             properties:
               share: *percent
-              for: { type: string, description: How long the step lasts; absent for the last one., example: 10m }
+              for: { type: string, description: The duration of the step. Absent for the last step., example: 10m }
         abort_on:
           type: array
           description: >-
-            For which the ramp is taken back to 0 %: the guard keeps hosts of the service, a host of the group is dead or
-            failing, a client refuses an update of the service, more requests to the group fail than `max_errors`, and twice as many
-            as to the rest.
+            The conditions that roll the ramp back to 0%. `guard` means that a guard is keeping hosts of the service.
+            `endpoint` means that a host in the group is dead or failing. `nack` means that a client rejected an update
+            of the service. `errors` means that the group's error rate exceeds `max_errors` and is twice that of the
+            other hosts.
           items: { type: string, enum: [guard, endpoint, nack, errors] }
         max_errors:
           type: number
           minimum: 0
           maximum: 100
           default: 5
-          description: Percent of the group's requests that may fail; it counts from 50 requests and 5 failures on.
+          description: >-
+            The percentage of the group's requests that may fail. A rollback also requires enough failures to rule out
+            chance.
 
     Ramp:
       type: object
-      description: How far this server has taken a ramp.
+      description: The progress of a ramp on this EDS server.
       additionalProperties: false
       required: [state, step, of]
       properties:
-        state: { type: string, enum: [running, paused, back, done], description: "back: all requests were taken from the group, for good." }
-        step: { type: integer, minimum: 0, description: From 1 on; 0 once it was taken back. }
-        of: { type: integer, description: Steps. }
-        next: { type: string, format: date-time, description: "When the next one is due, while it is running." }
-        actor: { type: string, description: "Who has paused it, continued it or taken it back; an EDS server is `rollcall`." }
+        state: { type: string, enum: [running, paused, back, done], description: The state of the ramp. `back` means that it was rolled back to 0% and cannot be resumed. }
+        step: { type: integer, minimum: 0, description: "The current step, starting at 1. It is 0 after a rollback." }
+        of: { type: integer, description: The total number of steps. }
+        next: { type: string, format: date-time, description: When the next step is due. Present only while the ramp is running. }
+        actor: { type: string, description: "Who paused, resumed or rolled back the ramp. It is `rollcall` if an EDS server did so automatically." }
         reason: { type: string }
 
     SplitState:
       type: object
-      description: How the requests of the service are shared among groups of its hosts; absent without a split.
+      description: How the service's requests are split between groups of hosts. Absent if there is no split.
       additionalProperties: false
       required: [groups]
       properties:
         override: { $ref: "#/components/schemas/Override" }
         ramp: { $ref: "#/components/schemas/Ramp" }
-        dropped: { type: number, description: "Percent of the requests that fail, since a group has no host in service." }
+        dropped: { type: number, description: The percentage of requests that fail because a group has no served host. }
         groups:
           type: array
           items:
@@ -3187,35 +3311,39 @@ components:
             properties:
               name: { type: string, example: version=2 }
               share: *percent
-              reached: { type: number, description: "Percent of the requests that it gets, by its weights." }
-              served: { type: integer, minimum: 0, description: Hosts in service. }
+              reached: { type: number, description: The percentage of requests that the group actually receives with the current weights. }
+              served: { type: integer, minimum: 0, description: The number of served hosts in the group. }
 
     Shares:
       type: object
-      description: The weight of each service. Its share of the requests is its weight out of the sum.
+      description: >-
+        The weight of each service. A service's share of the requests is its weight divided by the sum of the weights.
       additionalProperties: { type: integer, minimum: 1, maximum: 65535 }
 
     Route:
       type: object
-      description: A host, or a part of its paths, with the service that answers, or several that share the requests.
+      description: >-
+        Maps a host, or a path prefix on a host, to one service or to several services that share the requests.
       additionalProperties: false
       required: [host, prefix, source, clients]
       properties:
         host: { type: string }
-        prefix: { type: string, description: "Whole segments of the path; / for all." }
+        prefix: { type: string, description: "The path prefix, matched by whole segments. `/` matches all paths." }
         service: { type: string }
         services: { $ref: "#/components/schemas/Shares" }
         source:
           type: string
           enum: [operator, signed, policy, member, name]
           description: >-
-            By whose claim: an operator set it, the service's members signed it, --route-policy allows it, a member claimed it,
-            or the host is the service's own name.
+            Where the route comes from. An operator set it, the service's members signed it, `--route-policy` allows it,
+            a member claimed it, or the host is the name of the service.
         since: { type: string, format: date-time }
         override: { $ref: "#/components/schemas/Override" }
         clients:
           type: object
-          description: "Of the xDS clients that follow routes, of all EDS servers, how many have acknowledged this one as it is."
+          description: >-
+            The number of xDS clients, across all EDS servers, that subscribe to routes and have acknowledged the
+            current version of this route.
           additionalProperties: false
           required: [have, of]
           properties:
@@ -3227,12 +3355,12 @@ components:
 
     RoutePreview:
       type: object
-      description: What a write about a route would change, by what this server knows.
+      description: What a write to a route would change, according to this EDS server.
       additionalProperties: false
       required: [dry_run, route, services]
       properties:
         dry_run: { type: boolean, enum: [true] }
-        route: { type: string, description: "HOST[/PREFIX]" }
+        route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services:
           type: object
           additionalProperties: false
@@ -3245,14 +3373,14 @@ components:
     Override:
       type: object
       description: >-
-        An override for a host, hosts of all services, the settings or the split of a service, or a route, or with `mode` a
-        manual list of hosts.
+        An override. It applies to one host, to matching hosts across all services, to a service's settings or split, or
+        to a route. If `mode` is set, it is a manual list of hosts.
       additionalProperties: false
       required: [id, service, since]
       properties:
-        id: { type: string, description: The same on every EDS server. }
-        service: { type: string, description: Empty for a route and hosts of all services. }
-        host: { type: string, description: "A uuid or ip:port, or `settings`; absent for a list, a route and hosts of all services." }
+        id: { type: string, description: "The ID of the override, which is the same on every EDS server." }
+        service: { type: string, description: "The service. Empty for a route, and for an override that matches hosts across all services." }
+        host: { type: string, description: "A UUID, an ip:port or `settings`. Absent for a manual list, a route, and an override that matches hosts across all services." }
         selector: { $ref: "#/components/schemas/Selector" }
         mode:
           type: string
@@ -3280,19 +3408,20 @@ components:
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 1m0s }
         aperture: { type: string, example: "1000" }
-        route: { type: string, description: "HOST[/PREFIX]" }
+        route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
-        owner: { type: string, description: Who has declared it. Another actor may have changed it since. }
-        actor: { type: string, description: By whom. }
-        reason: { type: string, description: Why. }
+        owner: { type: string, description: The owner who declared the override. Another actor may have changed it since. }
+        actor: { type: string, description: Who made the change. }
+        reason: { type: string, description: The reason for the change. }
         since: { type: string, format: date-time }
-        until: { type: string, format: date-time, description: When it ends. }
+        until: { type: string, format: date-time, description: When the override expires. }
 
     DeclaredState:
       type: object
       description: >-
-        Overrides as they are in a file. A field has the name and the values that it has in the request for one override.
+        A set of overrides in the format of `rollcall apply`. Each field has the same name and values as in the request
+        for a single override.
       additionalProperties: false
       properties:
         services:
@@ -3300,11 +3429,11 @@ components:
           additionalProperties: { $ref: "#/components/schemas/DeclaredService" }
         routes:
           type: object
-          description: "By HOST[/PREFIX]: a service, or an object with `service` or `services`."
+          description: A map from HOST[/PREFIX] to a service name, or to an object with `service` or `services`.
           additionalProperties: {}
         hosts:
           type: array
-          description: Overrides for hosts of all services.
+          description: Overrides that match hosts across all services.
           items: { $ref: "#/components/schemas/DeclaredHost" }
     DeclaredService:
       type: object
@@ -3316,16 +3445,16 @@ components:
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 60s }
         aperture: { anyOf: [{ type: string }, { type: integer }], example: "1000" }
-        reason: { type: string, description: Of these settings. }
-        until: { type: string, format: date-time, description: When it ends. One that is over is left out. }
+        reason: { type: string, description: The reason for the service's settings. }
+        until: { type: string, format: date-time, description: When the override expires. An override that has already expired is skipped. }
         split:
           type: object
-          description: As in `PUT /edsservice/{service}/split`, with `reason` and `until`.
+          description: The same fields as in `PUT /edsservice/{service}/split`, plus `reason` and `until`.
         pin: { $ref: "#/components/schemas/DeclaredList" }
         merge: { $ref: "#/components/schemas/DeclaredList" }
         hosts:
           type: object
-          description: By ip:port.
+          description: A map from ip:port to the override for that host.
           additionalProperties: { $ref: "#/components/schemas/DeclaredHost" }
     DeclaredHost:
       type: object
@@ -3336,7 +3465,7 @@ components:
         load_balancing_weight: { type: integer, minimum: 1, maximum: 65535 }
         tags: { type: object, additionalProperties: true }
         reason: { type: string }
-        until: { type: string, format: date-time, description: When it ends. One that is over is left out. }
+        until: { type: string, format: date-time, description: When the override expires. An override that has already expired is skipped. }
     DeclaredList:
       type: object
       additionalProperties: false
@@ -3344,10 +3473,10 @@ components:
       properties:
         hosts:
           type: array
-          description: Each as ip:port, or as in `PUT /edsservice/{service}`.
+          description: The hosts. Each is an ip:port, or an object as in `PUT /edsservice/{service}`.
           items: {}
         reason: { type: string }
-        until: { type: string, format: date-time, description: When it ends. One that is over is left out. }
+        until: { type: string, format: date-time, description: When the override expires. An override that has already expired is skipped. }
     DeclaredPlan:
       type: object
       additionalProperties: false
@@ -3359,11 +3488,11 @@ components:
           items: { $ref: "#/components/schemas/DeclaredStep" }
         conflicts:
           type: array
-          description: What other actors have set otherwise.
+          description: Other actors' overrides that conflict with the document.
           items: { $ref: "#/components/schemas/DeclaredStep" }
-        same: { type: integer, minimum: 0, description: Overrides that are as declared. }
-        owned: { type: integer, minimum: 0, description: Overrides that the owner had before. }
-        expired: { type: integer, minimum: 0, description: Overrides that are left out since their end has passed. }
+        same: { type: integer, minimum: 0, description: The number of overrides that already match the document. }
+        owned: { type: integer, minimum: 0, description: The number of overrides that belonged to the owner before this request. }
+        expired: { type: integer, minimum: 0, description: The number of overrides that were skipped because they have already expired. }
         warnings: { type: array, items: { type: string } }
     DeclaredStep:
       type: object
@@ -3373,7 +3502,7 @@ components:
         action:
           type: string
           enum: [create, change, revoke, take]
-          description: "take: the override stays as it is, and the owner has it."
+          description: What happens to the override. `take` means that it is unchanged but now belongs to the owner.
         before: { $ref: "#/components/schemas/Override" }
         after: { $ref: "#/components/schemas/Override" }
     Applied:
@@ -3394,7 +3523,7 @@ components:
         plan: { $ref: "#/components/schemas/DeclaredPlan" }
         changes:
           type: array
-          description: Of each service that changes, sorted by name.
+          description: The changes to each affected service, sorted by name.
           items: { $ref: "#/components/schemas/Preview" }
 
     Entry:
@@ -3408,8 +3537,10 @@ components:
           type: string
           enum: [created, changed, revoked, expired, overtaken, confirmed, registration ended, key added, key used, key removed, machine invited, machine revoked, ramp paused, ramp continued, ramp taken back]
           description: >-
-            overtaken: received from another EDS server when a later override existed already. confirmed: an operator ended a
-            guard. The others are changes of gossip keys. For guards and keys, override has only the actor, and a guard's service.
+            What happened. `overtaken` means that a change arrived from another EDS server after a newer override
+            already existed. `confirmed` means that an operator released a guard. Other actions record changes to
+            overrides, registrations, gossip keys, machines and ramps. For guard and key actions, `override` contains
+            only the actor and, for a guard, the service.
         key: { type: string, description: "The fingerprint of the key that was added, used or removed." }
         override: { $ref: "#/components/schemas/Override" }
         before: { $ref: "#/components/schemas/Override" }
@@ -3420,21 +3551,22 @@ components:
       required: [at, kind, state, served, cause]
       properties:
         at: { type: string, format: date-time }
-        service: { type: string, description: Absent in a guard entry about all endpoints. }
-        host: { type: string, description: "ip:port; of an endpoint only.", example: "127.0.0.1:8081" }
-        id: { type: string, format: uuid, description: The process at that address. Absent if an operator listed the endpoint. }
+        service: { type: string, description: The service. Absent in a guard entry that concerns all endpoints. }
+        host: { type: string, description: "The endpoint's ip:port. Present only in entries about an endpoint.", example: "127.0.0.1:8081" }
+        id: { type: string, format: uuid, description: The ID of the process at that address. Absent if the endpoint comes from a manual list. }
         kind: { type: string, enum: [endpoint, service, guard] }
         state:
           type: string
           description: >-
-            After the change. An endpoint has a HostState, or is unknown once gossip has forgotten it. A service is up
-            while an endpoint of it is served, else down. A guard is active or released.
-        served: { type: boolean, description: Whether the endpoint is served after the change; otherwise whether any is. }
+            The state after the change. For an endpoint it is a HostState, or `unknown` once gossip has forgotten the
+            endpoint. A service is `up` while at least one endpoint is served, and `down` otherwise. A guard is `active`
+            or `released`.
+        served: { type: boolean, description: "For an endpoint, whether it is served after the change. For other entries, whether any endpoint is served." }
         cause: { type: string, example: its ports refuse connections }
         exposure:
           type: object
           description: >-
-            For how long xDS clients could still use an endpoint that was removed: until they acknowledged the removal.
+            How long xDS clients could still use a removed endpoint, measured until they acknowledged the removal.
           additionalProperties: false
           required: [clients, median_ms]
           properties:
@@ -3443,7 +3575,7 @@ components:
             worst:
               type: array
               maxItems: 3
-              description: The slowest, slowest first.
+              description: The slowest clients, slowest first.
               items:
                 type: object
                 additionalProperties: false
@@ -3460,7 +3592,7 @@ components:
         since: { type: string, format: date-time }
         outages:
           type: array
-          description: The latest first.
+          description: The outages, newest first.
           items:
             type: object
             additionalProperties: false
@@ -3468,37 +3600,39 @@ components:
             properties:
               service: { type: string }
               begin: { type: string, format: date-time }
-              end: { type: string, format: date-time, description: Absent while it lasts. }
+              end: { type: string, format: date-time, description: When the outage ended. Absent while it is ongoing. }
               cause: { type: string, example: "10.0.0.7:8081: its ports refuse connections" }
-              failed: { type: integer, minimum: 0, description: Requests. }
+              failed: { type: integer, minimum: 0, description: The number of failed requests. }
               estimated:
                 type: integer
                 minimum: 0
                 description: >-
-                  How many of them are an estimate, by the requests of the minute before: Envoys report none for which a service
-                  has no endpoint.
+                  How many of the failed requests are estimated from the preceding minute's traffic. An estimate is
+                  needed because Envoy does not report requests to a service that has no endpoints.
         marks:
           type: array
           maxItems: 300
-          description: Changes by operators, the latest first.
+          description: Operators' changes, newest first.
           items:
             type: object
             additionalProperties: false
             required: [at, text]
             properties:
               at: { type: string, format: date-time }
-              service: { type: string, description: Absent if it is about several. }
+              service: { type: string, description: The service. Absent if the change affects several services. }
               text: { type: string, example: drain 10.0.0.7:8081 }
               actor: { type: string }
               reason: { type: string }
 
     Duration:
       type: string
-      description: Hours, minutes and seconds as in 1h30m; it may begin with days as in 7d. At most 366d.
+      description: >-
+        A duration in hours, minutes and seconds, such as 1h30m. It may start with days, such as 7d. The maximum is
+        366d.
 
     Reason:
       type: string
-      description: One line. White space in a request becomes a space.
+      description: A single line of text. Any white space in a request is converted to a space.
       maxLength: 1000
 
     Guard:
@@ -3507,26 +3641,26 @@ components:
       required: [since, held]
       properties:
         since: { type: string, format: date-time }
-        until: { type: string, format: date-time, description: When it ends at the latest. }
-        held: { type: integer, minimum: 0, description: How many hosts are served although they are silent or contradicted. }
+        until: { type: string, format: date-time, description: The latest time at which the guard will end. }
+        held: { type: integer, minimum: 0, description: The number of hosts that are served although they are `silent` or `contradicted`. }
         contradicted:
           type: integer
           minimum: 0
-          description: How many of these have a process that answers although connections fail. Absent for 0.
+          description: The number of held hosts whose process responds although connections fail. Absent if it is 0.
 
     Tags:
       type: object
-      description: |
-        The location of the host and how to use it. Any other name is a further tag, whose value is a
-        string; canary and the further tags become `envoy.lb` metadata for subset load balancing.
+      description: >-
+        The host's location and load balancing attributes. Any other key is a custom tag with a string value. `canary`
+        and the custom tags become `envoy.lb` metadata for subset load balancing.
       properties:
         az:
           type: string
-          description: Envoy's locality.zone.
+          description: Sent to Envoy as `locality.zone`.
           example: us-central1-a
         region:
           type: string
-          description: Envoy's locality.region.
+          description: Sent to Envoy as `locality.region`.
         canary:
           type: boolean
           default: false
@@ -3541,13 +3675,13 @@ components:
     Probe:
       type: boolean
       default: false
-      description: |
-        Whether the server probes this manual host with `GET /healthz` on its port, and removes it while it is dead or
-        unhealthy. Without it the host is always served. Members configure their own probes.
+      description: >-
+        If true, the EDS server probes this manual host with `GET /healthz` on its port, and removes it while it is dead
+        or unhealthy. Otherwise the host is always served. Members configure their own probes.
 
     IPAddress:
       type: string
-      description: IPv4 or IPv6 that clients can reach; host names are not resolved.
+      description: An IPv4 or IPv6 address that clients can reach. Host names are not resolved.
       example: 127.0.0.1
 
     Port:
@@ -3572,18 +3706,20 @@ components:
         liveness:
           type: string
           enum: [alive, left, dead]
-          description: The state in gossip. A member that is left announced that it leaves, a dead one did not.
+          description: >-
+            The member's state in gossip. `left` means that it announced its departure, and `dead` means that it
+            disappeared without doing so.
         since:
           type: string
           format: date-time
-          description: When the liveness or the metadata last changed, as seen by this server.
+          description: When this EDS server last saw the member's liveness or metadata change.
         started:
           type: string
           format: date-time
-          description: By the member's own clock.
-        gossip: { type: string, description: Where it gossips, example: "127.0.0.1:7946" }
+          description: When the member started, by its own clock.
+        gossip: { type: string, description: The member's gossip address., example: "127.0.0.1:7946" }
         registered: { $ref: "#/components/schemas/Registered" }
-        quarantine: { type: string, description: Why its metadata was refused. }
+        quarantine: { type: string, description: The reason why the member's metadata was rejected. }
         service: { type: string }
         ip_address: { $ref: "#/components/schemas/IPAddress" }
         port: { $ref: "#/components/schemas/Port" }
@@ -3599,14 +3735,14 @@ components:
       additionalProperties: false
       required: [node, transport, streams, peer, connected, seen, services]
       properties:
-        node: { type: string, description: Envoy's node id; empty if it sent none. }
-        region: { type: string, description: Where it says that it runs. }
+        node: { type: string, description: The client's node ID. Empty if it sent none. }
+        region: { type: string, description: The region that the client reports. }
         zone: { type: string }
         transport: { $ref: "#/components/schemas/Transport" }
-        streams: { type: integer, minimum: 1, description: "Open gRPC streams: without ADS an Envoy has one for each cluster." }
+        streams: { type: integer, minimum: 1, description: "The number of open gRPC streams. Without ADS, an Envoy opens one stream per cluster." }
         peer: { type: string, example: "127.0.0.1:41234" }
         connected: { type: string, format: date-time }
-        seen: { type: string, format: date-time, description: "When it last sent a request, or its long poll was answered." }
+        seen: { type: string, format: date-time, description: "When the client last sent a request, or when its last long poll was answered." }
         services:
           type: array
           items:
@@ -3615,51 +3751,55 @@ components:
             required: [name, sent_version, acked_version]
             properties:
               name: { type: string }
-              sent_version: { type: string, description: The last version sent; empty for none. }
-              acked_version: { type: string, description: The last version acknowledged; empty for none. }
+              sent_version: { type: string, description: The last version sent to the client. Empty if none was sent. }
+              acked_version: { type: string, description: The last version that the client acknowledged. Empty if it has acknowledged none. }
               behind_since:
                 type: string
                 format: date-time
-                description: Since when an acknowledgement is missing; absent if none is.
+                description: Since when an acknowledgement has been outstanding. Absent if the client is up to date.
               denied:
                 type: string
-                description: Why the client has no endpoints of the service, whatever there are; absent if it may have them.
+                description: The reason why the client may not receive this service's endpoints. Absent if it may.
         resources:
           type: array
-          description: Its clusters, listeners and routes; absent if it has asked for none.
+          description: The client's clusters, listeners and routes. Absent if it subscribes to none.
           items:
             type: object
             additionalProperties: false
             required: [type, sent_version, acked_version]
             properties:
               type: { type: string, enum: [clusters, listeners, routes] }
-              sent_version: { type: string, description: The last version sent; empty for none. }
-              acked_version: { type: string, description: The last version acknowledged; empty for none. }
+              sent_version: { type: string, description: The last version sent to the client. Empty if none was sent. }
+              acked_version: { type: string, description: The last version that the client acknowledged. Empty if it has acknowledged none. }
               refused:
                 type: array
                 items: { type: string }
-                description: "Names of what it rejects as it is now: it has the older content of these, or none. \"*\" stands for a whole response."
-              reason: { type: string, description: "Why, in its own words." }
+                description: >-
+                  The names of resources whose current version the client rejects. It keeps their previous version, if
+                  it has one. "*" stands for a whole response.
+              reason: { type: string, description: The client's own error message. }
               behind_since:
                 type: string
                 format: date-time
-                description: Since when an acknowledgement is missing; absent if none is.
+                description: Since when an acknowledgement has been outstanding. Absent if the client is up to date.
         certificate_expired:
           type: string
           format: date-time
-          description: When its client certificate expired; absent while it is valid, and without one. The stream is kept.
+          description: >-
+            When the client's certificate expired. Absent if the certificate is valid or there is none. The stream stays
+            open.
         last_nack:
           type: object
           additionalProperties: false
           required: [version, detail, at]
           properties:
             version: { type: string }
-            detail: { type: string, description: Envoy's reason. }
+            detail: { type: string, description: The error message from Envoy. }
             at: { type: string, format: date-time }
 
     Problem:
       type: object
-      description: RFC 9457; a missing type means about:blank.
+      description: An error in the format of RFC 9457. A missing `type` means about:blank.
       additionalProperties: false
       required: [title, status, detail]
       properties:
@@ -3669,11 +3809,13 @@ components:
         detail: { type: string, example: "hosts[1].port is 0, give 1 to 65535" }
         errors:
           type: array
-          description: All mistakes in a body that may have several, in its order. Reading ends after 1000, which the last entry says.
+          description: >-
+            All errors in the request body, in document order. Validation stops after 1,000 errors, and the last entry
+            then says so.
           items:
             type: object
             additionalProperties: false
             required: [pointer, detail]
             properties:
-              pointer: { type: string, description: To the value (RFC 6901)., example: /services/payments/near }
+              pointer: { type: string, description: A JSON pointer (RFC 6901) to the invalid value., example: /services/payments/near }
               detail: { type: string }
