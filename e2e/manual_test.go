@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	consolePage  = "docs/console.md"
-	declaredPage = "docs/declared.md"
-	notifyPage   = "docs/notify.md"
+	consolePage    = "docs/console.md"
+	declaredPage   = "docs/declared.md"
+	operationsPage = "docs/operations.md"
+	notifyPage     = "docs/notify.md"
 )
 
 // manualCommands maps the commands on pages to the tests that run them. TestOperatorsPages runs all of other pages.
@@ -67,7 +68,7 @@ func TestOperatorsPages(t *testing.T) {
 	hosts := map[string]int{"myservice": 2, "payments": 2, "shop": 1, "shop-next": 1}
 	for _, flags := range []string{
 		"-p 8081", "-p 8082", "-p 0 --service shop", "-p 0 --service shop-next",
-		"-p 0 --service payments --az eu-1b", "-p 0 --service payments --az eu-1a --tag version=2,machine=web-1",
+		"-p 0 --service payments --az eu-1b", "-p 0 --service payments --az eu-1a --tag machine=web-1",
 	} {
 		terminal(t, home, "rollcall upstream "+flags)
 	}
@@ -83,23 +84,29 @@ func TestOperatorsPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	terminal(t, home, "rollcall envoy run --dynamic")
+	printed(t, operationsPage, "rollcall status").await(t, home)
 	declareFile(t, home)
-	for _, page := range []string{"docs/operations.md", "docs/api.md", declaredPage} {
-		lines := commandsOf(t, page)
-		if len(lines) < 5 {
-			t.Errorf("%s has %d commands", page, len(lines))
+	for _, page := range []string{operationsPage, "docs/api.md", declaredPage} {
+		steps := stepsOf(t, page)
+		if len(steps) < 5 {
+			t.Errorf("%s has %d commands", page, len(steps))
 		}
-		for _, line := range lines {
-			runs(t, home, line)
+		for _, step := range steps {
+			runStep(t, home, step)
 		}
 	}
 }
 
-// runs fails t unless a command of a page ends as it should.
-func runs(t *testing.T, home, line string) {
+// runStep runs a command of a page, and fails t unless its exit code or HTTP status and its output are as documented.
+func runStep(t *testing.T, home string, step pageStep) {
 	t.Helper()
-	switch {
-	case strings.HasPrefix(line, "curl -N"): // it runs until interrupted
+	var output string
+	switch line := step.command; {
+	case strings.HasPrefix(line, "rollcall upstream"): // It runs until the test ends.
+		terminal(t, home, line)
+		return
+	case strings.HasPrefix(line, "curl -N"): // It runs until it is interrupted.
 		req := must2(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+strings.Fields(line)[2], nil))(t)
 		resp := must2(http.DefaultClient.Do(req))(t)
 		defer resp.Body.Close()
@@ -110,19 +117,29 @@ func runs(t *testing.T, home, line string) {
 		want := http.StatusOK
 		if strings.HasPrefix(line, "curl -X DELETE") {
 			want = http.StatusNoContent
+		} else if step.section == "Errors" {
+			want = http.StatusBadRequest
 		}
-		if status, body := curl(t, line); status != want {
-			t.Errorf("%s\nstatus %d, want %d: %s", line, status, want, body)
+		var status int
+		if status, output = curl(t, line); status != want {
+			t.Errorf("%s\nstatus %d, want %d: %s", line, status, want, output)
 		}
 	default:
+		if strings.HasPrefix(line, "rollcall why") && step.output != nil { // The endpoint may still be registering.
+			step.output.await(t, home)
+		}
 		want := 0
 		if strings.HasPrefix(line, "rollcall diff") {
 			want = 5
 		}
-		p := terminal(t, home, line)
-		if _ = p.Wait(within(t, patience)); p.ExitCode() != want {
-			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, p.Log())
+		p := terminal(t, home, asAlice+line)
+		_ = p.Wait(within(t, patience))
+		if output = p.Log(); p.ExitCode() != want {
+			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, output)
 		}
+	}
+	if step.output != nil {
+		step.output.check(t, output)
 	}
 }
 
@@ -219,6 +236,7 @@ func TestNotifyPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	printed(t, notifyPage, "rollcall eds --notify notify.yaml --check").await(t, home)
 	if err := terminal(t, home, lines[last]).Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready); err != nil {
 		t.Error(err)
 	}

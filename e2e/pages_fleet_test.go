@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,29 +14,49 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 	t.Parallel()
 	for page, before := range map[string][]string{
 		"docs/traffic.md": nil,
-		"docs/failure.md": {"rollcall eds", "rollcall upstream"},
 		"docs/xds.md":     {"rollcall eds", "rollcall upstream --service payments"},
 		"docs/dns.md":     nil,
 		"docs/consul.md":  nil,
 	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
-			lines := commandsOf(t, page)
-			if len(lines) == 0 {
+			steps := stepsOf(t, page)
+			if len(steps) == 0 {
 				t.Fatal("it has no commands")
 			}
 			const host = "10.0.0.5"
 			m := newReadmeHosts(t, host)
 			must(t, 0, terminal(t, m.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(within(t, patience)))
 			running := make(map[string]*localfleet.Process)
-			for _, line := range slices.Concat(before, lines) {
+			for _, line := range before {
 				m.types(host, line, running)
+			}
+			for _, step := range steps {
+				if step.output != nil {
+					m.awaitStep(host, step)
+				} else {
+					m.types(host, step.command, running)
+				}
 			}
 		})
 	}
 }
 
-// types runs a line of a page. A program that runs until it is stopped takes the place of the one before, of which it may have the ports.
+// TestFailurePageListsAndReleasesAGuard runs the commands of the page while a guard is active.
+func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
+	t.Parallel()
+	steps := stepsOf(t, "docs/failure.md")
+	if len(steps) == 0 {
+		t.Fatal("the page has no commands")
+	}
+	f := startExampleFleet(t)
+	f.freezeTwoUpstreams()
+	for _, step := range steps {
+		f.awaitStep(exampleHost, step)
+	}
+}
+
+// types runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
 func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Process) {
 	m.t.Helper()
 	for _, program := range []string{"rollcall eds", "rollcall envoy run"} {
@@ -63,8 +82,6 @@ func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Pr
 		line += " --check"
 	case program == "curl":
 		line = "curl --silent --show-error --fail --max-time 5 " + args
-	case strings.HasPrefix(line, "rollcall guards release"): // here there is nothing to release
-		line = `sh -c "` + line + ` 2>&1 | grep 'no guard is active'"`
 	case program == "dig":
 		line = `sh -c "` + line + ` | grep 'ANSWER SECTION'"`
 	}

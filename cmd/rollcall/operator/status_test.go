@@ -50,16 +50,17 @@ func TestWhyNamesTheRulesInOrder(t *testing.T) {
 	}
 }
 
-// The first table of the page for operators has commands that work as they stand.
+// The commands in the troubleshooting page's table of symptoms work as printed.
 func TestCommandsForSymptomsWork(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operations.md")
+	page, err := os.ReadFile("../../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	second := member(secondID, "myservice", 8082)
 	second.Endpoint.Tags = map[string]string{"machine": "web-1"}
 	t.Setenv("ROLLCALL_SERVER", edstest.Start(t, member(firstID, "myservice", 8081), second).URL)
-	table, _, _ := strings.Cut(string(page), "### The verdict")
+	_, table, _ := strings.Cut(string(page), "\n## Symptoms\n")
+	table, _, _ = strings.Cut(table, "\n### ")
 	ran := 0
 	for line := range strings.Lines(table) {
 		cells := strings.Split(line, "|")

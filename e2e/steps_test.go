@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// asAlice is a command prefix that attributes changes to the operator who appears in the manual's output.
+const asAlice = "env ROLLCALL_ACTOR=alice "
+
+// pageStep is a command that a page prints, for tests that follow a page from top to bottom.
+type pageStep struct {
+	section string         // The nearest heading above the command.
+	command string         // The command, spelled as commandsOf returns it.
+	output  *printedOutput // Nil if the page shows no output for the command.
+}
+
+// headingOrCommands matches a heading, or an sh block with the text block that may directly follow it.
+var headingOrCommands = regexp.MustCompile("(?m)^##+ (.+)$|" +
+	"^```sh\n((?:(?:[^`\n].*)?\n)*)```(?:\n+```text\n((?:(?:[^`\n].*)?\n)*)```)?$")
+
+// stepsOf returns the commands of a page in order. An output block belongs to the last command before it.
+func stepsOf(t *testing.T, page string) []pageStep {
+	t.Helper()
+	var steps []pageStep
+	var section string
+	for _, match := range headingOrCommands.FindAllStringSubmatch(string(must2(os.ReadFile("../"+page))(t)), -1) {
+		heading, commands, output := match[1], match[2], match[3]
+		if heading != "" {
+			section = heading
+		}
+		for _, command := range commandsIn(commands) {
+			steps = append(steps, pageStep{section: section, command: command})
+		}
+		if output != "" {
+			last := &steps[len(steps)-1]
+			last.output = &printedOutput{page: page, command: last.command, text: output}
+		}
+	}
+	if want := len(commandsOf(t, page)); len(steps) != want {
+		t.Fatalf("found %d of the %d commands in %s", len(steps), want, page)
+	}
+	return steps
+}
+
+// showsFailure reports whether the page shows the command failing: with an error message, or with a problem in the
+// output of rollcall status.
+func (s pageStep) showsFailure() bool {
+	return s.output != nil && regexp.MustCompile(`(?m)^(rollcall|problem): `).MatchString(s.output.text)
+}
+
+// awaitStep runs a command on a host until its exit code and its output agree with the page. It has to retry, because
+// the fleet may not yet have noticed the event that the command is about.
+func (m *readmeHosts) awaitStep(host string, step pageStep) {
+	m.t.Helper()
+	ctx := within(m.t, patience)
+	var mismatch error
+	err := localfleet.Eventually(ctx, func(context.Context) error {
+		p := m.on(host, asAlice+step.command)
+		defer os.Remove(p.LogFile) // A failure reports the last attempt only.
+		failure := p.Wait(ctx)
+		switch {
+		case ctx.Err() != nil && mismatch != nil:
+			// The output of an attempt that was cut short would hide the real difference.
+		case (failure != nil) != step.showsFailure():
+			mismatch = fmt.Errorf("unexpected exit code %d:\n%s", p.ExitCode(), strings.TrimSpace(p.Log()))
+		case step.output != nil:
+			mismatch = step.output.compare(p.Log())
+		default:
+			mismatch = nil
+		}
+		return mismatch
+	})
+	if err != nil {
+		m.t.Fatalf("%s: %v", step.command, err)
+	}
+}

@@ -1,0 +1,121 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// exampleHost is the machine on which an exampleFleet runs.
+const exampleHost = "10.0.0.5"
+
+// exampleFleet is the fleet that the troubleshooting page describes: one EDS server, one Envoy, and three upstreams of
+// myservice.
+type exampleFleet struct {
+	*readmeHosts
+	eds, envoy *localfleet.Process
+	upstreams  map[int]*localfleet.Process // By port.
+}
+
+// startExampleFleet returns once the Envoy has acknowledged all endpoints.
+func startExampleFleet(t *testing.T) *exampleFleet {
+	t.Helper()
+	f := &exampleFleet{readmeHosts: newReadmeHosts(t, exampleHost), upstreams: make(map[int]*localfleet.Process)}
+	f.eds = f.on(exampleHost, "rollcall eds")
+	for port := 8081; port <= 8083; port++ {
+		f.upstreams[port] = f.on(exampleHost, fmt.Sprintf("rollcall upstream -p %d", port))
+	}
+	must(t, 0, f.eds.Await(within(t, patience), f.api(exampleHost).Ready))
+	f.envoy = f.on(exampleHost, "rollcall envoy run --dynamic")
+	must(t, 0, f.envoy.Await(within(t, patience), func(ctx context.Context) error {
+		hosts := f.on(exampleHost, "rollcall hosts myservice")
+		if err := hosts.Wait(ctx); err != nil {
+			return err
+		}
+		if strings.Count(strings.Join(strings.Fields(hosts.Log()), " "), " yes 1/1 ") != len(f.upstreams) {
+			return fmt.Errorf("not all endpoints are served and acknowledged:\n%s", hosts.Log())
+		}
+		return nil
+	}))
+	return f
+}
+
+func (f *exampleFleet) crashOneUpstream() { f.upstreams[8082].Kill() }
+
+func (f *exampleFleet) crashAllUpstreams() {
+	for _, upstream := range f.upstreams {
+		upstream.Kill()
+	}
+}
+
+// freezeTwoUpstreams makes most of the service time out, which activates the guard.
+func (f *exampleFleet) freezeTwoUpstreams() {
+	must(f.t, 0, f.upstreams[8082].Signal(syscall.SIGSTOP))
+	must(f.t, 0, f.upstreams[8083].Signal(syscall.SIGSTOP))
+}
+
+func (f *exampleFleet) freezeEnvoy() {
+	pid := childOf(f.t, f.envoy.PID())
+	must(f.t, 0, syscall.Kill(pid, syscall.SIGSTOP))
+	f.t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+}
+
+func (f *exampleFleet) drainOneUpstream() {
+	const drain = `rollcall drain myservice 127.0.0.1:8081 --for 1h --reason "disk errors"`
+	f.awaitStep(exampleHost, pageStep{command: drain})
+}
+
+// TestTroubleshootingPageShowsRealOutput causes the fault that each section describes, in a fleet of its own, and then
+// runs the section's commands. Sections without a fault share a healthy fleet.
+func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
+	t.Parallel()
+	faults := map[string]func(*exampleFleet){
+		"Start here":                          (*exampleFleet).crashOneUpstream,
+		"Callers get 503":                     (*exampleFleet).crashAllUpstreams,
+		"A healthy endpoint gets no requests": (*exampleFleet).drainOneUpstream,
+		"Dead endpoints still get requests":   (*exampleFleet).freezeTwoUpstreams,
+		"One Envoy behaves differently":       (*exampleFleet).freezeEnvoy,
+		"Another operator was first":          (*exampleFleet).drainOneUpstream,
+		"No answer from the EDS server":       func(f *exampleFleet) { f.eds.Kill() },
+		"A new endpoint does not appear": func(f *exampleFleet) {
+			f.on(exampleHost, "rollcall upstream -p 8084 --protocol h2")
+		},
+		"No endpoint would be served any more": func(f *exampleFleet) {
+			f.drainOneUpstream()
+			f.awaitStep(exampleHost, pageStep{command: "rollcall drain myservice 127.0.0.1:8082"})
+		},
+		"It was broken earlier": func(f *exampleFleet) {
+			f.crashOneUpstream()
+			f.drainOneUpstream()
+		},
+	}
+	scenarios := make(map[string][]pageStep)
+	for _, step := range stepsOf(t, "docs/troubleshooting.md") {
+		name := step.section
+		if faults[name] == nil {
+			name = "No fault"
+		}
+		scenarios[name] = append(scenarios[name], step)
+	}
+	for section := range faults {
+		if len(scenarios[section]) == 0 {
+			t.Errorf("the page has no commands under the heading %q", section)
+		}
+	}
+	for name, steps := range scenarios {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := startExampleFleet(t)
+			if cause := faults[name]; cause != nil {
+				cause(f)
+			}
+			for _, step := range steps {
+				f.awaitStep(exampleHost, step)
+			}
+		})
+	}
+}
