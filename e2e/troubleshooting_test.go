@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // exampleHost is the machine on which an exampleFleet runs.
@@ -73,6 +74,7 @@ func (f *exampleFleet) drainOneUpstream() {
 // runs the section's commands. Sections without a fault share a healthy fleet.
 func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "curl", "curl")
 	faults := map[string]func(*exampleFleet){
 		"Start here":                          (*exampleFleet).crashOneUpstream,
 		"Callers get 503":                     (*exampleFleet).crashAllUpstreams,
