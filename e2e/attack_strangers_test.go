@@ -55,18 +55,7 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 			}
 		})
 	}
-	time.Sleep(time.Second)
-	must(t, 0, m.Upstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
-	must2(m.Until(ctx, 3))(t) // while the attack lasts
-	most := 0.0
-	for range 20 {
-		most = max(most, must2(metricOf(ctx, m.API, rss))(t))
-		time.Sleep(50 * time.Millisecond)
-	}
-	if most > before+300<<20 {
-		t.Errorf("memory went from %.0f to %.0f bytes", before, most)
-	}
-	t.Logf("memory went from %.0f to %.0f MB", before/1e6, most/1e6)
+	// The newcomer must join while the server is at its connection limit.
 	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
 		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="connections"}`)
 		if err == nil && n == 0 {
@@ -74,5 +63,16 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 		}
 		return err
 	}))
+	must(t, 0, m.Upstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
+	must2(m.Until(ctx, 3))(t) // while the attack lasts
+	most := 0.0
+	for range 20 {
+		most = max(most, must2(metricOf(ctx, m.API, rss))(t))
+		time.Sleep(50 * time.Millisecond) // Memory is sampled over one second.
+	}
+	if most > before+300<<20 {
+		t.Errorf("memory went from %.0f to %.0f bytes", before, most)
+	}
+	t.Logf("memory went from %.0f to %.0f MB", before/1e6, most/1e6)
 	keeps(t, m, time.Second)
 }
