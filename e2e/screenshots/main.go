@@ -1,112 +1,93 @@
-// Command screenshots takes the pictures of the console that the README shows: of a real fleet in
-// which an endpoint was killed and another one drained, in a real browser. Run it from inside the
-// module: make screenshots.
+// Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet on loopback, sends
+// it a small load until the console's charts are full, and then photographs the console in a real browser.
+//
+// Run it with `make screenshots`, which takes half an hour. To try out a change, run it with `-history 30s`.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
-	within = 2 * time.Minute
-	folder = "docs/images"
+	// overhead limits the time for everything but the history: building, starting and photographing.
+	overhead = 10 * time.Minute
 
-	width, height = 1200, 620
-	maxSize       = 150 << 10 // bytes of a picture: all readers of the README load it
+	width, height = 1400, 590
+
+	// maxSize limits a picture's size in bytes, because every reader of the README downloads it.
+	maxSize = 150 << 10
 )
 
-// pictures are the screens, with a text that shows that each is complete.
+// pictures lists the console's screens, each with a text that appears once the screen is complete.
 var pictures = []struct{ name, address, shows string }{
-	{"overview", "/#/", "Requests, 10 minutes"},
+	{"overview", "/#/", "rollcall hosts payments"},
 	{"service", "/#/services/shop", "disk errors"},
 }
 
 func main() {
-	ctx, cancel := context.WithTimeout(context.Background(), within)
-	defer cancel()
-	if err := run(ctx); err != nil {
+	history := flag.Duration("history", 30*time.Minute, "how long the fleet runs before the pictures are taken")
+	out := flag.String("out", "docs/images", "directory for the pictures")
+	flag.Parse()
+	if err := run(*history, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "screenshots:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context) error {
+func run(history time.Duration, out string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, history+overhead)
+	defer cancel()
 	dir, err := os.MkdirTemp("", "rollcall-screenshots-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	fleet, err := start(ctx, dir)
-	if fleet != nil {
-		defer fleet.Kill()
-	}
+
+	fleet, err := newShopFleet(ctx, dir)
 	if err != nil {
 		return err
 	}
+	defer fleet.kill()
+	if err := fleet.start(ctx); err != nil {
+		return fmt.Errorf("start the fleet: %w", err)
+	}
+	console := "http://" + fleet.Addresses.HTTP
+	fmt.Printf("the fleet runs for %s; its console is at %s/\n", history, console)
+	if err := fleet.play(ctx, history); err != nil {
+		return fmt.Errorf("play the fleet's history: %w", err)
+	}
+	return photograph(ctx, console, out)
+}
+
+func photograph(ctx context.Context, console, out string) error {
 	page, stop, err := browser.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	if err := errors.Join(os.MkdirAll(folder, 0o750), page.Do(chromedp.EmulateViewport(width, height))); err != nil {
+	if err := errors.Join(os.MkdirAll(out, 0o750), page.Do(chromedp.EmulateViewport(width, height))); err != nil {
 		return err
 	}
 	for _, p := range pictures {
-		if err := take(ctx, page, "http://"+fleet.Addresses.HTTP+p.address, p.shows, filepath.Join(folder, p.name+".png")); err != nil {
+		if err := take(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 	}
 	return nil
-}
-
-// start runs a fleet of two services with one endpoint killed and one drained.
-func start(ctx context.Context, dir string) (*localfleet.Fleet, error) {
-	binary, err := e2e.Build(ctx, dir)
-	if err != nil {
-		return nil, err
-	}
-	addresses, err := localfleet.Fresh()
-	if err != nil {
-		return nil, err
-	}
-	f := localfleet.NewFleet(localfleet.Options{Binary: binary, Dir: dir, Addresses: addresses, Service: "shop", Pool: localfleet.OwnPool()})
-	if _, err := f.EDS(ctx); err != nil {
-		return f, err
-	}
-	var last *localfleet.Upstream
-	for _, args := range [][]string{{"--az", "us-east1-b"}, {"--az", "us-east1-b"}, {"--az", "us-east1-c"}, {"--az", "us-east1-c"}, {"--service", "payments", "--az", "us-east1-b"}, {"--service", "payments", "--az", "us-east1-c"}} {
-		port, err := localfleet.FreePort()
-		if err != nil {
-			return f, err
-		}
-		if last, err = f.Upstream(ctx, port, args...); err != nil {
-			return f, err
-		}
-	}
-	if _, err := f.Envoy(ctx, "grpc", "--service", "payments", "--node-id", "edge-1"); err != nil {
-		return f, err
-	}
-	requests := localfleet.NewClient(addresses.Listener, true)
-	context.AfterFunc(ctx, requests.Close)
-	localfleet.StartLoad(ctx, requests, 50)
-	last.Kill()
-	shop, err := f.API.Service(ctx, "shop")
-	if err != nil {
-		return f, err
-	}
-	_, err = f.API.Expect(ctx, 200, "PATCH", "/edsservice/shop/hosts/"+localfleet.Local(shop.Hosts[0].Port), `{"state":"drain","expires_in":"1h","reason":"disk errors"}`)
-	return f, err
 }
 
 func take(ctx context.Context, p *browser.Page, url, shows, file string) error {
@@ -116,12 +97,25 @@ func take(ctx context.Context, p *browser.Page, url, shows, file string) error {
 	if err := p.Shows(ctx, shows); err != nil {
 		return err
 	}
+	// The charts are loaded by a separate request, after the text.
+	if err := sleep(ctx, 3*time.Second); err != nil {
+		return err
+	}
 	png, err := chromedp.Run(p.Context(), chromedp.CaptureScreenshot())
 	if err != nil {
 		return err
 	}
 	if len(png) > maxSize {
-		return fmt.Errorf("the picture has %d bytes: want %d at most", len(png), maxSize)
+		return fmt.Errorf("the picture has %d bytes, and the limit is %d: make the window smaller", len(png), maxSize)
 	}
 	return os.WriteFile(file, png, 0o600)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
