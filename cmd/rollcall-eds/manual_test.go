@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// typedIn returns the lines of a text that begin with rollcall, also behind a prompt or a umask, without their comments.
+// typedIn returns the rollcall commands in a text, including those after a prompt or a umask, without their comments.
 func typedIn(text string) (lines []string) {
 	typed := regexp.MustCompile(`(?m)^ *(?:\$ |\(umask 077; |eval "\$\()?(rollcall .*?)(?:\)"?)?(?: +# .*)?$`)
 	for _, found := range typed.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", " "), -1) {
@@ -19,7 +19,8 @@ func typedIn(text string) (lines []string) {
 	return lines
 }
 
-// manual returns the text of all pages for users.
+// manual returns the text of all pages for users. It leaves out the command reference, which is generated from the
+// help and would therefore always agree with it.
 func manual(t *testing.T) string {
 	t.Helper()
 	pages, err := filepath.Glob("../../docs/*.md")
@@ -29,12 +30,14 @@ func manual(t *testing.T) string {
 	var all strings.Builder
 	all.WriteString(read(t, "../../README.md"))
 	for _, page := range pages {
-		all.WriteString(read(t, page))
+		if page != referencePage {
+			all.WriteString(read(t, page))
+		}
 	}
 	return all.String()
 }
 
-// typedInManual returns the commands in its code blocks.
+// typedInManual returns the rollcall commands in the manual's code blocks.
 func typedInManual(t *testing.T) []string {
 	t.Helper()
 	blocks := regexp.MustCompile("(?ms)^```(?:sh|bash|console)\n.*?^```$").FindAllString(manual(t), -1)
@@ -45,7 +48,7 @@ func typedInManual(t *testing.T) []string {
 	return lines
 }
 
-// commandOf returns the command of a line, and its arguments up to what is for the shell.
+// commandOf returns the command of a line, and its arguments up to the first redirection or pipe.
 func commandOf(line string) (*cobra.Command, []string, error) {
 	words := regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(line, -1)
 	if end := slices.IndexFunc(words, regexp.MustCompile(`^(2?>|&|\|)`).MatchString); end >= 0 {
@@ -54,7 +57,7 @@ func commandOf(line string) (*cobra.Command, []string, error) {
 	return newRoot().Find(words[1:])
 }
 
-// Who follows an alert in the night types them as they are.
+// People copy these commands during an incident, so each must parse exactly as printed.
 func TestCommandsOfTheManualExist(t *testing.T) {
 	for _, line := range typedInManual(t) {
 		c, args, err := commandOf(line)
@@ -74,7 +77,7 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 func TestCommandsInSentencesOfTheManualHaveTheirFlags(t *testing.T) {
 	flag := regexp.MustCompile(`^--([a-z-]+)`)
 	for _, found := range regexp.MustCompile("`(rollcall [a-z][^`]*)`").FindAllStringSubmatch(manual(t), -1) {
-		if strings.HasPrefix(found[1], "rollcall help") || strings.HasPrefix(found[1], "rollcall completion") { // cobra adds them later
+		if strings.HasPrefix(found[1], "rollcall help") || strings.HasPrefix(found[1], "rollcall completion") { // Cobra adds these later.
 			continue
 		}
 		c, args, err := commandOf(found[1])
