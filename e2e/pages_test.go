@@ -42,6 +42,11 @@ var pageCommands = map[string]map[string]string{
 		"rm -f ~/go/bin/rollcall ~/go/bin/rollcall-eds":    "TestStartPageRemovesEverything",
 	},
 	programsPage: {
+		"rollcall run --service shop --port 9000 --health /healthz -- " +
+			"gunicorn --workers 2 --bind 127.0.0.1:9000 app:app": "TestClientsInWebFrameworksStopWithoutAFailedRequest",
+		"rollcall run --service shop --port 9000 --health /healthz -- " +
+			"uvicorn --workers 2 --port 9000 app:app": "TestClientsInWebFrameworksStopWithoutAFailedRequest",
+
 		"rollcall run --service myservice --port 9000 --health / -- python3 -m http.server 9000": "TestProgramsPageRunsItsPrograms",
 
 		"go mod init example.org/hello":                                       "TestProgramsPageRunsItsPrograms",
@@ -87,22 +92,33 @@ func TestStartPageAddsAService(t *testing.T) {
 	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
-	set := terminal(t, home, commandsStarting(t, startPage, "rollcall route set")[0])
+	printed(t, startPage, "rollcall routes").await(t, home)
+	setRoute := commandsStarting(t, startPage, "rollcall route set")[0]
+	set := terminal(t, home, "env USER=alice "+setRoute)
 	if err := set.Wait(within(t, patience)); err != nil {
 		t.Errorf("%v:\n%s", err, set.Log())
 	}
+	printed(t, startPage, setRoute).check(t, set.Log())
 	for _, line := range commandsStarting(t, startPage, "curl") {
 		if status, body := curl(t, line); status != http.StatusOK || uuid.Validate(body) != nil {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)
 		}
 	}
-	routes := terminal(t, home, commandsStarting(t, startPage, "rollcall routes")[0])
-	if err := routes.Wait(within(t, patience)); err != nil || !strings.Contains(routes.Log(), "shop.example.org") {
-		t.Errorf("%v:\n%s", err, routes.Log())
-	}
 }
 
-// What rollcall leaves in a home folder is what the page removes.
+func TestStartPageShowsWhatInviteAndJoinPrint(t *testing.T) {
+	t.Parallel()
+	const server, web = "10.0.0.5", "10.0.0.7"
+	j := joining{newReadmeHosts(t, server, web)}
+	j.startFirstServer(server, j.line("rollcall eds --ip"))
+	invite := j.on(server, "rollcall invite")
+	must(t, 0, invite.Wait(within(t, patience)))
+	printed(t, startPage, "rollcall invite").check(t, invite.Log())
+	join := j.on(web, invite.Tail(1)+" --name web-1")
+	must(t, 0, join.Wait(within(t, patience)))
+	printed(t, startPage, "rollcall join 10.0.0.5 TOKEN").check(t, join.Log())
+}
+
 func TestStartPageRemovesEverything(t *testing.T) {
 	home := t.TempDir()
 	wellKnown(t)
@@ -120,12 +136,12 @@ func TestStartPageRemovesEverything(t *testing.T) {
 		return files
 	}
 	if before := left(); len(before) < 2 {
-		t.Errorf("there is only %s", before)
+		t.Errorf("the server and the command wrote only %s", before)
 	}
 	must(t, 0, os.WriteFile(filepath.Join(home, "lines"), []byte(strings.Join(commandsStarting(t, startPage, "rm "), "\n")), 0o600))
 	must(t, 0, terminal(t, home, "sh -e lines").Wait(within(t, patience)))
 	if after := left(); len(after) != 1 {
-		t.Errorf("it leaves %s", after)
+		t.Errorf("these files remain: %s", after)
 	}
 }
 
@@ -139,7 +155,16 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 	}))
 	eds := terminal(t, home, "rollcall eds")
 	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready))
-	for _, line := range commandsStarting(t, programsPage, "curl -X") {
+	terminal(t, home, "rollcall envoy run --dynamic")
+	lines := commandsStarting(t, programsPage, "curl -X")
+	register, deregister := lines[0], lines[1]
+	awaitResponse(t, http.StatusOK, printed(t, programsPage, register))
+	status, body := curl(t, deregister)
+	if status != http.StatusOK {
+		t.Errorf("%s\nstatus %d: %s", deregister, status, body)
+	}
+	printed(t, programsPage, deregister).check(t, body)
+	for _, line := range lines[2:] {
 		if status, body := curl(t, line); status != http.StatusOK {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)
 		}

@@ -4,13 +4,18 @@ package e2e
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,68 +25,99 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// documented are the programs that docs/programs.md has or names: what runs them, and their file.
-var documented = map[string][]string{
-	"python": {"python3", "app.py"},
+// sampleCommands start the sample applications of examples/programs.
+var sampleCommands = map[string][]string{
+	"python": {"python3", "shop.py"},
 	"node":   {"node", "shop.js"},
-	"java":   {"java", "Shop.java"},
+	"java":   {"java", "Shop"},
 	"shell":  {"sh", "shop.sh"},
 }
 
-// onProgramsPage is a fleet with two EDS servers, in which programs run as the page has them.
-type onProgramsPage struct {
+// drainConfirmed is what each sample logs when the response to its DELETE says that no request is in flight.
+const drainConfirmed = "deregistered, no requests in flight"
+
+// sampleFleet is a fleet in which the samples of docs/programs.md run.
+type sampleFleet struct {
 	*harness
 	dir    string
-	env    []string // with the EDS server that they know at first
-	expect []string // what Envoy has, sorted
+	env    []string // Includes the EDS server that the samples contact first.
+	expect []string // The endpoints that Envoy should have, sorted.
 }
 
-// write puts a program into the folder: app.py is on the page.
-func (p *onProgramsPage) write(name string) (file string) {
-	p.t.Helper()
-	var text []byte
-	if name == "app.py" {
-		text = []byte(fencedWith(p.t, programsPage, "python", "urllib"))
-	} else {
-		text = must2(os.ReadFile(filepath.Join("../examples/programs", name)))(p.t)
+// newSampleFleet copies the samples into dir and compiles those in Java.
+func newSampleFleet(h *harness, dir string, env ...string) *sampleFleet {
+	h.t.Helper()
+	copySamples(h.t, dir)
+	javac := exec.CommandContext(h.t.Context(), "javac", "-Xlint:all", "-Werror", "Rollcall.java", "Shop.java")
+	javac.Dir = dir
+	if out, err := javac.CombinedOutput(); err != nil {
+		h.t.Fatalf("javac: %v\n%s", err, out)
 	}
-	file = filepath.Join(p.dir, name)
-	must(p.t, 0, os.WriteFile(file, text, 0o600))
-	return file
+	return &sampleFleet{harness: h, dir: dir, env: env}
 }
 
-// start runs a program at an address of its own.
-func (p *onProgramsPage) start(name string, command ...string) (program *localfleet.Process, addr string) {
+// start runs an application on a free port of 127.0.0.1.
+func (p *sampleFleet) start(name string, command ...string) (program *localfleet.Process, addr string) {
 	p.t.Helper()
 	addr = localfleet.Local(must2(localfleet.FreePort())(p.t))
-	program = must2(localfleet.Start(localfleet.Command{
-		Name: name, Path: must2(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir, Env: append(p.env, "ADDRESS="+addr, "PYTHONUNBUFFERED=1"), LogFile: filepath.Join(p.dir, name+".log"),
+	return p.startAt(addr, name, command...), addr
+}
+
+func (p *sampleFleet) startAt(addr, name string, command ...string) *localfleet.Process {
+	p.t.Helper()
+	program := must2(localfleet.Start(localfleet.Command{
+		Name: name, Path: must2(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir,
+		Env:     slices.Concat(p.env, []string{"ADDRESS=" + addr, "PYTHONUNBUFFERED=1"}),
+		LogFile: filepath.Join(p.dir, name+".log"),
 	}))(p.t)
 	p.t.Cleanup(func() {
-		program.Kill()
+		killGroup(program)
 		if p.t.Failed() {
 			p.t.Logf("the last lines of %s:\n%s", name, program.Tail(10))
 		}
 	})
-	return program, addr
+	return program
 }
 
-// stop ends a program, which has to wait until no client has a request there.
-func (p *onProgramsPage) stop(program *localfleet.Process) {
+// stop sends a signal to a sample, which must exit only after rollcall has confirmed its drain.
+func (p *sampleFleet) stop(program *localfleet.Process, signal syscall.Signal) {
 	p.t.Helper()
-	must(p.t, 0, program.Signal(syscall.SIGTERM))
+	must(p.t, 0, program.Signal(signal))
+	p.awaitExit(program, drainConfirmed)
+}
+
+// awaitExit waits until an application has exited, and checks that its log contains the confirmation of a drain.
+func (p *sampleFleet) awaitExit(program *localfleet.Process, confirmation string) {
+	p.t.Helper()
 	select {
 	case <-program.Done():
 	case <-within(p.t, patience).Done():
-		p.t.Fatalf("%s does not end", program.Name)
+		p.t.Fatalf("%s does not exit", program.Name)
 	}
-	if !strings.Contains(program.Log(), `{"acked":true}`) {
-		p.t.Errorf("%s has ended without an answer:\n%s", program.Name, program.Log())
+	if !strings.Contains(program.Log(), confirmation) {
+		p.t.Errorf("%s exited without a confirmed drain:\n%s", program.Name, program.Log())
 	}
 }
 
-// has waits until Envoy has the expected endpoints.
-func (p *onProgramsPage) has() {
+// awaitRenewal waits until the endpoint is in service and renews its registration at the EDS server of this API.
+func (p *sampleFleet) awaitRenewal(api *localfleet.API, name, addr string) {
+	p.t.Helper()
+	renews := func(host client.Host) bool {
+		r := host.Registered
+		return host.Addr().String() == addr && host.Served && r != nil && !r.Late && !r.Renewed.IsZero()
+	}
+	p.eventually(name+" renews its registration at the expected server", func(ctx context.Context) error {
+		var svc client.Service
+		err := api.Get(ctx, "/edsservice/"+p.Service, &svc)
+		if err == nil && !slices.ContainsFunc(svc.Hosts, renews) {
+			err = fmt.Errorf("the server has %+v", svc.Hosts)
+		}
+		return err
+	})
+}
+
+// awaitEndpoints waits until Envoy has the expected endpoints.
+func (p *sampleFleet) awaitEndpoints() {
 	p.t.Helper()
 	p.eventually("the endpoints of Envoy", func(ctx context.Context) error {
 		got, err := p.Admin.Healthy(ctx, localfleet.Backend)
@@ -92,33 +128,35 @@ func (p *onProgramsPage) has() {
 	})
 }
 
-func (p *onProgramsPage) expects(addr string) {
+func (p *sampleFleet) expects(addr string) {
 	p.expect = append(p.expect, addr)
 	slices.Sort(p.expect)
 }
 
-// play runs all programs, has the first EDS server die, and stops them one after the other. No request may fail.
-func (p *onProgramsPage) play(eds *localfleet.Process) {
+// play starts all samples, kills the first EDS server, and stops the samples one after the other. No request may fail.
+func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 	t := p.t
 	t.Helper()
 	programs, addrs := make(map[string]*localfleet.Process), make(map[string]string)
-	for name, how := range documented {
-		programs[name], addrs[name] = p.start(name, how[0], p.write(how[1]))
+	for name, command := range sampleCommands {
+		programs[name], addrs[name] = p.start(name, command...)
 		p.expects(addrs[name])
 	}
 	old, addr := p.start("deployed", "sh", "-c", "exec python3 -m http.server --bind 127.0.0.1 ${ADDRESS#*:}")
-	deploy, restart := p.write("deploy.sh"), fmt.Sprintf("kill %d; python3 -m http.server --bind 127.0.0.1 %s & echo $! >pid", old.PID(), strings.TrimPrefix(addr, "127.0.0.1:"))
+	restart := fmt.Sprintf("kill %d; python3 -m http.server --bind 127.0.0.1 %s & echo $! >pid",
+		old.PID(), strings.TrimPrefix(addr, "127.0.0.1:"))
 	run := func(command ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(within(t, patience), "sh", append([]string{deploy}, command...)...)
+		cmd := exec.CommandContext(within(t, patience), "sh", append([]string{"deploy.sh"}, command...)...)
 		cmd.Dir, cmd.Env = p.dir, append(append(os.Environ(), p.env...), "ADDRESS="+addr)
 		must(t, 0, cmd.Run())
 	}
 	run("true")
 	p.expects(addr)
-	p.has()
+	p.awaitEndpoints()
 
-	load := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30) // Python's server has room for five that come at once
+	// The rate is low because Python's server has a backlog of only five connections.
+	load := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
 	run("sh", "-c", restart+" 2>&1")
 	t.Cleanup(func() {
 		var pid int
@@ -126,14 +164,24 @@ func (p *onProgramsPage) play(eds *localfleet.Process) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	})
 	eds.Kill()
-	time.Sleep(2 * time.Second) // those that hold a request find the other server after one
+	for name, addr := range addrs {
+		p.awaitRenewal(second, name, addr)
+	}
 	for name, program := range programs {
-		p.stop(program)
+		p.stop(program, syscall.SIGTERM)
 		p.expect = slices.DeleteFunc(p.expect, func(addr string) bool { return addr == addrs[name] })
-		p.has()
+		p.awaitEndpoints()
+	}
+	allSucceeded(t, load.Stop())
+}
+
+// allSucceeded fails the test unless requests were sent and every response has status 200.
+func allSucceeded(t *testing.T, answers localfleet.Answers) {
+	t.Helper()
+	if len(answers) == 0 {
+		t.Error("no request was sent")
 	}
 	failed := 0
-	answers := load.Stop()
 	for _, a := range answers {
 		if a.Status != http.StatusOK {
 			if failed++; failed < 4 {
@@ -155,7 +203,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 		h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
 		h.envoy("grpc", "--no-retries", "--eds", second.XDS)
-		(&onProgramsPage{harness: h, dir: t.TempDir(), env: []string{"EDS=http://" + h.Addresses.HTTP}}).play(eds)
+		newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP).play(eds, localfleet.NewAPI(second.HTTP))
 	})
 	t.Run("with a token and a certificate", func(t *testing.T) {
 		t.Parallel()
@@ -174,14 +222,19 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		eds := l.eds(append(lock, "--join", second.Gossip)...)
 		must2(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
 		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
-		(&onProgramsPage{harness: l.harness, dir: l.dir, env: []string{
-			"EDS=https://" + l.Addresses.HTTP, "TOKEN=" + token, "SSL_CERT_FILE=ca.pem", "NODE_EXTRA_CA_CERTS=ca.pem", "CURL_CA_BUNDLE=ca.pem",
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(l.ca.PEM)
+		secondAPI := localfleet.NewAPI(second.HTTP)
+		secondAPI.Secure(&tls.Config{RootCAs: roots}, l.token)
+		newSampleFleet(l.harness, l.dir,
+			"EDS=https://"+l.Addresses.HTTP, "TOKEN="+token,
+			"SSL_CERT_FILE=ca.pem", "NODE_EXTRA_CA_CERTS=ca.pem", "CURL_CA_BUNDLE=ca.pem",
 			"JDK_JAVA_OPTIONS=-Djavax.net.ssl.trustStore=ca.p12 -Djavax.net.ssl.trustStorePassword=changeit",
-		}}).play(eds)
+		).play(eds, secondAPI)
 	})
 }
 
-// A machine that has lost its power closes no connection.
+// A stopped process stands in for a machine that has lost power, because neither closes its connections.
 func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
@@ -190,32 +243,59 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	eds := h.eds("--join", second.Gossip)
 	must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
-	p := &onProgramsPage{harness: h, dir: t.TempDir(), env: []string{"EDS=http://" + h.Addresses.HTTP}}
+	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	programs := make(map[string]*localfleet.Process) // by address
-	for name, how := range documented {
-		program, addr := p.start(name, how[0], p.write(how[1]))
+	for name, command := range sampleCommands {
+		program, addr := p.start(name, command...)
 		programs[addr] = program
 	}
-	heardBy := func(api *localfleet.API, addr string) func(context.Context) error {
-		return func(ctx context.Context) error {
-			var svc client.Service
-			err := api.Get(ctx, "/edsservice/"+h.Service, &svc)
-			if err == nil && !slices.ContainsFunc(svc.Hosts, func(host client.Host) bool {
-				return host.Addr().String() == addr && host.Served && host.Registered != nil && !host.Registered.Late && !host.Registered.Renewed.IsZero()
-			}) {
-				err = fmt.Errorf("it has %+v", svc.Hosts)
-			}
-			return err
-		}
-	}
 	for addr, program := range programs {
-		h.eventually(program.Name+" speaks to the first server", heardBy(h.API, addr))
+		p.awaitRenewal(h.API, program.Name, addr)
 	}
 	must(t, 0, eds.Signal(syscall.SIGSTOP))
 	for addr, program := range programs {
-		h.eventually(program.Name+" finds the second server", heardBy(localfleet.NewAPI(second.HTTP), addr))
+		p.awaitRenewal(localfleet.NewAPI(second.HTTP), program.Name, addr)
 	}
 	for _, program := range programs {
-		p.stop(program)
+		p.stop(program, syscall.SIGTERM)
+	}
+}
+
+func TestClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.Service = "shop"
+	h.eds()
+	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
+	for name, command := range sampleCommands {
+		addr := fmt.Sprintf("[::1]:%d", must2(localfleet.FreePort())(t))
+		// Tests that run as a background job inherit an ignored SIGINT, which Java and the shell would keep ignoring.
+		program := p.startAt(addr, name, slices.Concat([]string{"env", "--default-signal=INT"}, command)...)
+		p.awaitRenewal(h.API, name, addr)
+		must(t, 0, syscall.Kill(-program.PID(), syscall.SIGINT)) // Ctrl-C signals the whole process group.
+		p.awaitExit(program, drainConfirmed)
+	}
+}
+
+func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
+	t.Parallel()
+	type registration struct{ Health, Instance string }
+	var received sync.Map // The latest registration of each address.
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var body registration
+		if err := json.NewDecoder(r.Body).Decode(&body); err == nil {
+			received.Store(strings.TrimPrefix(r.URL.Path, "/register/shop/"), body)
+		}
+		http.Error(w, "this server only records requests", http.StatusServiceUnavailable)
+	}))
+	t.Cleanup(server.Close)
+	p := newSampleFleet(newHarness(t), t.TempDir(), "EDS="+server.URL)
+	for name, command := range sampleCommands {
+		program, addr := p.start(name, command...)
+		logs(t, program, "this server only records requests") // A sample must show the server's explanation.
+		value, _ := received.Load(addr)
+		if body, _ := value.(registration); !strings.HasPrefix(body.Health, "/") || body.Instance == "" {
+			t.Errorf("%s sent %+v", name, body)
+		}
 	}
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The Go server of the page, and a program that rollcall run starts, answer through Envoy, and are removed when they are stopped.
+// The page's Go server and its application under rollcall run both get requests through Envoy, and both are removed
+// when they stop.
 func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	wellKnown(t)
 	home := t.TempDir()
@@ -31,7 +32,8 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	}
 	terminal(t, home, "rollcall eds")
 	proxy := terminal(t, home, "rollcall envoy run")
-	app := terminal(t, home, commandsStarting(t, programsPage, "rollcall run")[0])
+	runLine := commandsStarting(t, programsPage, "rollcall run --service myservice")[0]
+	app := terminal(t, home, runLine)
 	own := goTerminal(t, folder, commandsStarting(t, programsPage, "go run")[0])
 	for _, want := range []string{"hello from python\n", "hello\n"} {
 		if err := proxy.Await(within(t, 3*patience), throughEnvoy(http.StatusOK, want)); err != nil { // compiling takes a while
@@ -39,15 +41,23 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 		}
 	}
 	logs(t, own, "endpoint in service envoys=1 ")
+	runLog := printed(t, programsPage, runLine).ignoring(`pid=\d+`)
+	must(t, 0, app.Await(within(t, patience), func(context.Context) error { return runLog.compare(app.Log()) }))
 	must(t, 0, syscall.Kill(-own.PID(), syscall.SIGINT)) // Ctrl-C
 	_ = own.Wait(within(t, patience))                    // go run reports an interrupt as a failure
 	if log := own.Log(); !strings.Contains(log, "drained") || strings.Contains(log, "ERROR") {
-		t.Errorf("it has not stopped as it should:\n%s", log)
+		t.Errorf("the Go server did not drain cleanly:\n%s", log)
 	}
 	_ = app.Stop(within(t, patience)) // its exit code is the program's
 	if err := proxy.Await(within(t, patience), throughEnvoy(http.StatusServiceUnavailable, "no healthy upstream")); err != nil {
 		t.Error(err)
 	}
+}
+
+// copySamples copies the files of examples/programs into dir.
+func copySamples(t *testing.T, dir string) {
+	t.Helper()
+	must(t, 0, os.CopyFS(dir, os.DirFS("../examples/programs")))
 }
 
 // goTerminal is a terminal that uses the compiler's caches of the user who runs the tests.

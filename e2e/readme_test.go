@@ -14,30 +14,30 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// readmeCommands maps each command in README.md to the test that runs it. A comment at the end is
-// not part of the command; a line that ends with a backslash continues in the next one.
+// readmeCommands maps each command in README.md, as commandsOf returns it, to the test that runs it.
 var readmeCommands = map[string]string{
-	"git clone https://github.com/rollcall-fleet/rollcall": "TestReadmePageClonesTheRepository",
-	"cd rollcall": "TestReadmePageClonesTheRepository",
-	"make demo":   "TestDemoStaysUpUntilInterrupted",
-	"make test":   "TestMain",
-	"go install github.com/rollcall-fleet/rollcall/cmd/...@latest": "TestLongReadmePageInstallsWithGo",
+	"make demo":                         "TestDemoStaysUpUntilInterrupted",
+	"make test":                         "TestMain",
+	"go install ./cmd/...":              "TestLongReadmePageInstallsWithGo",
 	"make release":                      "TestLongReleaseIsReproducibleAndCanBeInstalled",
 	"dpkg -i dist/rollcall_*_amd64.deb": "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"rollcall eds":                      "TestFourTerminals",
-	"rollcall upstream -p 8081":         "TestFourTerminals",
-	"rollcall envoy run":                "TestFourTerminals",
-	"rollcall upstream -p 8082 &":       "TestReadmePageStartsAndKillsAServer",
-	"curl localhost:10000":              "TestReadmePageStartsAndKillsAServer",
-	"kill -9 $!":                        "TestReadmePageStartsAndKillsAServer",
+	"rollcall eds":                      "TestReadmeQuickStart",
+	"rollcall upstream -p 8081":         "TestReadmeQuickStart",
+	"rollcall envoy run":                "TestReadmeQuickStart",
+	"curl localhost:10000":              "TestReadmeQuickStart",
+	"rollcall upstream -p 8082 &":       "TestReadmeQuickStart",
+	"rollcall hosts myservice":          "TestReadmeQuickStart",
+	"kill -9 $!":                        "TestReadmeQuickStart",
 
-	`curl -X PATCH localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081 -H 'content-type: application/json' -d '{"state":"drain","expires_in":"1h","reason":"disk errors"}'`: "TestReadmeOverruling",
-	"curl -X DELETE localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081":                                                                                                    "TestReadmeOverruling",
+	"curl -X PATCH localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081 -H 'content-type: application/json' " +
+		`-d '{"state":"drain","expires_in":"1h","reason":"disk errors"}'`: "TestReadmeQuickStart",
+	"curl -X DELETE localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081": "TestReadmeQuickStart",
 }
 
 // fenced returns the text of a page's code blocks in a language.
@@ -54,7 +54,7 @@ func fenced(t *testing.T, page, language string) []string {
 	return blocks
 }
 
-// fencedWith returns the one code block of a page in a language that has this text.
+// fencedWith returns the only code block of a page that is in this language and contains this text.
 func fencedWith(t *testing.T, page, language, text string) string {
 	t.Helper()
 	blocks := slices.DeleteFunc(fenced(t, page, language), func(b string) bool { return !strings.Contains(b, text) })
@@ -107,18 +107,18 @@ func TestReadmeCommandsAreCovered(t *testing.T) {
 	covered(t, "README.md", commandsOf(t, "README.md"), readmeCommands)
 }
 
-// covered fails t unless each command of a page has a test by which it is run.
+// covered fails the test unless the map assigns an existing test to each command of a page, and lists no other command.
 func covered(t *testing.T, page string, lines []string, by map[string]string) {
 	t.Helper()
 	tests := must2(testNames())(t)
 	for _, line := range lines {
 		if by[line] == "" {
-			t.Errorf("%s has a command that no test is named for:\n%s", page, line)
+			t.Errorf("%s has a command that is not assigned to a test:\n%s", page, line)
 		}
 	}
 	for command, test := range by {
 		if !slices.Contains(lines, command) {
-			t.Errorf("a test is named for a command that %s has no more:\n%s", page, command)
+			t.Errorf("a test is assigned to a command that is no longer in %s:\n%s", page, command)
 		}
 		if !tests[test] {
 			t.Errorf("%s is not a test here", test)
@@ -197,56 +197,69 @@ func TestBootstrapOfGRPCProgramsIsThatOfTheirEnvironment(t *testing.T) {
 	}
 }
 
-func TestReadmeOverruling(t *testing.T) {
-	wellKnown(t)
-	home := t.TempDir()
-	eds := terminal(t, home, "rollcall eds")
-	api := localfleet.NewAPI(localfleet.WellKnown().HTTP)
-	if err := eds.Await(within(t, patience), api.Ready); err != nil {
-		t.Fatal(err)
-	}
-	want := map[string]int{"PATCH": http.StatusOK, "POST": http.StatusCreated, "PUT": http.StatusOK, "DELETE": http.StatusNoContent}
-	for _, line := range readmeStarting(t, "curl -X") {
-		method := strings.Fields(line)[2]
-		if status, body := curl(t, line); status != want[method] {
-			t.Errorf("%s\nstatus %d, want %d: %s", line, status, want[method], body)
-		}
-	}
-}
-
-// fromHere has git take this checkout for the repository on GitHub.
-func fromHere(t *testing.T) []string {
-	t.Helper()
-	return []string{"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url." + must2(filepath.Abs(".."))(t) + ".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/rollcall-fleet/rollcall"}
-}
-
-func TestReadmePageClonesTheRepository(t *testing.T) {
+func TestReadmeMakeDemoRunsTheDemo(t *testing.T) {
 	t.Parallel()
-	script := strings.Join([]string{readmeStarting(t, "git clone")[0], readmeStarting(t, "cd ")[0], readmeStarting(t, "make demo")[0] + " --dry-run"}, "\n")
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), fromHere(t)...)
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", readmeStarting(t, "make demo")[0]+" --dry-run")
+	cmd.Dir = ".."
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "rollcall demo") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// The server that is started beside another one gets requests, and none after kill -9.
-func TestReadmePageStartsAndKillsAServer(t *testing.T) {
+// awaitResponse repeats the curl command of a page until the response has this status and the body that the page shows.
+func awaitResponse(t *testing.T, status int, want printedOutput) {
+	t.Helper()
+	must(t, 0, localfleet.Eventually(within(t, patience), func(context.Context) error {
+		got, body := curl(t, want.command)
+		if got != status {
+			return fmt.Errorf("%s\nstatus %d, want %d: %s", want.command, got, status, body)
+		}
+		return want.compare(body)
+	}))
+}
+
+// killGroup kills a process that is still running, along with the children that it started.
+func killGroup(p *localfleet.Process) {
+	select {
+	case <-p.Done():
+	default:
+		_ = syscall.Kill(-p.PID(), syscall.SIGKILL)
+		<-p.Done()
+	}
+}
+
+func TestReadmeQuickStart(t *testing.T) {
+	const page, request = "README.md", "curl localhost:10000"
 	a, home := wellKnown(t), t.TempDir()
-	terminal(t, home, "rollcall eds")
-	terminal(t, home, "rollcall upstream -p 8081")
-	proxy := terminal(t, home, "rollcall envoy run")
+	terminal(t, home, readmeStarting(t, "rollcall eds")[0])
+	terminal(t, home, readmeStarting(t, "rollcall upstream -p 8081")[0])
+	proxy := terminal(t, home, readmeStarting(t, "rollcall envoy run")[0])
 	client := localfleet.NewClient(a.Listener, false)
-	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
-		t.Fatal(err)
+	must(t, 0, proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
+	answered := printed(t, page, request, "-") // The sample application's id has hyphens.
+	awaitResponse(t, http.StatusOK, answered)
+
+	// Both commands must run in one shell, because the second one refers to the first by $!.
+	script := strings.Join([]string{
+		readmeStarting(t, "rollcall upstream -p 8082")[0],
+		"until [ -e proceed ]; do sleep 0.05; done",
+		readmeStarting(t, "kill")[0],
+	}, "\n")
+	must(t, 0, os.WriteFile(filepath.Join(home, "lines"), []byte(script), 0o600))
+	shell := terminal(t, home, "sh -e lines")
+	t.Cleanup(func() { killGroup(shell) })
+	const hosts, loadColumns = "rollcall hosts myservice", `[\d.]+ (-|0%) \d+`
+	printed(t, page, hosts, "8082  up").ignoring(loadColumns).await(t, home)
+	must(t, 0, os.WriteFile(filepath.Join(home, "proceed"), nil, 0o600))
+	must(t, 0, shell.Wait(within(t, patience)))
+	printed(t, page, hosts, "8082  down").ignoring(loadColumns).await(t, home)
+
+	if status, body := curl(t, readmeStarting(t, "curl -X PATCH")[0]); status != http.StatusOK {
+		t.Fatalf("the drain got status %d: %s", status, body)
 	}
-	const serves = `until [ "$(rollcall hosts myservice | grep -c ' up .* yes ')" = %d ]; do sleep 0.05; done`
-	script := []string{
-		readmeStarting(t, "rollcall upstream -p 8082")[0], fmt.Sprintf(serves, 2), readmeStarting(t, "curl localhost")[0] + " --fail",
-		readmeStarting(t, "kill")[0], fmt.Sprintf(serves, 1),
+	awaitResponse(t, http.StatusServiceUnavailable, printed(t, page, request, "no healthy upstream"))
+	if status, body := curl(t, readmeStarting(t, "curl -X DELETE")[0]); status != http.StatusNoContent {
+		t.Fatalf("revoking the drain got status %d: %s", status, body)
 	}
-	must(t, 0, os.WriteFile(filepath.Join(home, "lines"), []byte(strings.Join(script, "\n")), 0o600))
-	if p := terminal(t, home, "sh -e lines"); p.Wait(within(t, patience)) != nil {
-		t.Error(p.Log())
-	}
+	awaitResponse(t, http.StatusOK, answered)
 }

@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,7 +16,7 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	t.Parallel()
 	const machine = "10.0.0.7"
 	m := newReadmeHosts(t, "10.0.0.5", "10.0.0.6", machine)
-	must(t, 0, os.WriteFile(filepath.Join(m.home, "app.py"), []byte(fencedWith(t, programsPage, "python", "urllib")), 0o600))
+	copySamples(t, m.home)
 	buildClient(t, m.home, "./register")
 	eds := func(host, flags string) *localfleet.Process {
 		p := m.on(host, "rollcall eds --insecure --consul --gossip "+host+":7946"+flags)
@@ -34,7 +32,7 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 		first, other = other, first
 	}
 
-	python := m.on(machine, "env ADDRESS=10.0.0.7:9000 python3 app.py")
+	python := m.on(machine, "env ADDRESS=10.0.0.7:9000 python3 shop.py")
 	m.serves(python, m.api(other), "shop", m.addr(machine))
 
 	// It outlives the EDS server that it speaks with, and comes back to the other one.

@@ -1,10 +1,11 @@
-# What a bootstrap of your own needs to follow an EDS server: the two clusters, and
-# load_stats_config. The listener is as small as one can be.
+# A minimal bootstrap that gets endpoints from an EDS server. To connect your own Envoy, copy the
+# two clusters, load_stats_config and the node's metadata. See docs/envoy.md.
 node:
   id: envoy-1
   cluster: web
-  metadata: {rollcall: {panic_threshold: 0}} # as healthy_panic_threshold of all clusters: a drain then relies on reports alone
-  # With endpoint_metadata: [] after the 0, endpoints have no tags and no id: a change among 10,000 takes Envoy 64 ms, not 240.
+  # This tells rollcall that every cluster has healthy_panic_threshold 0, so a drain can rely on load reports.
+  # For a large service, add endpoint_metadata: [] to leave out tags and ids, which makes updates faster.
+  metadata: {rollcall: {panic_threshold: 0}}
 admin:
   address:
     socket_address: {address: 127.0.0.1, port_value: 9901}
@@ -50,8 +51,8 @@ static_resources:
           - envoy_grpc: {cluster_name: xds_cluster}
     common_lb_config:
       healthy_panic_threshold: {value: 0} # never send requests to hosts that are known to be dead
-      update_merge_window: 0s             # take each change at once
-    ignore_health_on_host_removal: true   # a host that was removed gets no request, whatever health checks say
+      update_merge_window: 0s             # apply each change at once
+    ignore_health_on_host_removal: true   # drop a removed host even if its health check passes
   - name: xds_cluster
     type: STRICT_DNS
     load_assignment:
@@ -64,8 +65,8 @@ static_resources:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
         explicit_http_config:
           http2_protocol_options:
-            connection_keepalive: {interval: 2s, timeout: 1s} # notice an EDS server that lost its power
+            connection_keepalive: {interval: 2s, timeout: 1s} # detect an EDS server that lost power
     circuit_breakers:
       thresholds:
-      - max_requests: 1000000         # one stream for each cluster: Envoy's own limit is 1,024,
-        max_pending_requests: 1000000 # and clusters beyond it never get endpoints
+      - max_requests: 1000000         # each cluster needs a stream, and Envoy's default limit is 1,024
+        max_pending_requests: 1000000

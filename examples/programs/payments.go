@@ -1,4 +1,4 @@
-// A gRPC server that registers itself: docs/programs.md.
+// Command payments is a gRPC server that registers itself with rollcall's Go library. See docs/programs.md.
 package main
 
 import (
@@ -31,14 +31,17 @@ func main() {
 		}
 	}()
 
-	// A machine that has joined has gossip.key in /etc/rollcall/machine. In a pool without a key, leave it out.
+	// On a machine that has joined a fleet, gossip.key is in /etc/rollcall/machine. If your fleet has no gossip key,
+	// leave out WithKeyFile.
 	payments, err := upstream.Register(ctx, listener, upstream.Service{Name: "payments"},
 		upstream.WithSeeds("127.0.0.1:7946"), upstream.WithKeyFile("gossip.key"), upstream.WithLogger(slog.Default()))
 	if err != nil {
 		log.Fatal(err)
 	}
 	<-ctx.Done()
-	if err := payments.Drain(context.Background()); err != nil { // no client calls it after that
+
+	// Drain before the server stops, so that clients have moved to other endpoints by then.
+	if err := payments.Drain(context.Background()); err != nil {
 		log.Print(err)
 	}
 	server.GracefulStop()

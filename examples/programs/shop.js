@@ -1,20 +1,22 @@
-const { createInterface } = require("node:readline"), { Readable } = require("node:stream");
-const { ADDRESS: address = "127.0.0.1:9000", EDS = "http://127.0.0.1:8080", TOKEN = "" } = process.env;
-const headers = { authorization: `Bearer ${TOKEN}` }, body = JSON.stringify({ instance: `${process.pid} ${Date.now()}` });
-let [scheme, ...servers] = EDS.split("://"), again = 1;
+// A web server that registers itself with rollcall.js. Run it with `ADDRESS=127.0.0.1:9000 node shop.js`.
+"use strict";
 
-async function ask(method, query) {
-  for (const server of servers) try { // until one answers
-    const call = new AbortController(), silent = setTimeout(() => call.abort(), 20_000); // a line comes each 15 s
-    const answer = await fetch(`${scheme}://${server}/register/shop/${address}?${query}`, { method, headers, body, signal: call.signal });
-    for await (const line of createInterface({ input: Readable.fromWeb(answer.body) })) {
-      if (silent.refresh(), line) ({ servers = servers, again_in_s: again = 1 } = JSON.parse(line)), console.log(line);
-    }
-    return;
-  } catch (err) { console.log(server, err.cause ?? err.message); }
+const http = require("node:http");
+const rollcall = require("./rollcall.js");
+
+const address = process.env.ADDRESS ?? "127.0.0.1:9000";
+const colon = address.lastIndexOf(":");
+const host = address.slice(0, colon).replace(/^\[|\]$/g, ""); // An IPv6 address is written in brackets.
+const port = Number(address.slice(colon + 1));
+
+// The server answers every path, including /healthz, with status 200.
+const server = http.createServer((_request, response) => response.end("hello\n"));
+server.listen(port, host, () => rollcall.start("shop", address, "/healthz"));
+
+for (const signal of ["SIGINT", "SIGTERM"]) {
+  process.once(signal, async () => {
+    await rollcall.stop(); // The server keeps answering until this resolves.
+    server.close();
+    server.closeAllConnections();
+  });
 }
-
-const stay = () => ask("PUT", "hold=true").then(() => setTimeout(stay, 1000 * again)); // open for as long as this process lives
-const [host, port] = address.split(":");
-require("node:http").createServer((_, response) => response.end("hello\n")).listen(port, host, stay);
-process.on("SIGTERM", () => ask("DELETE", "wait=acked").then(() => process.exit())); // answered once no client has a request here
