@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // startFirstServer runs a command that starts an EDS server with --ip, and waits until its own machine has joined.
@@ -59,6 +60,7 @@ func (j joining) awaitOutput(host, script, want string) {
 
 func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "curl", "curl")
 	const server, web = "10.0.0.5", "10.0.0.7"
 	j := joining{newReadmeHosts(t, server, web)}
 	j.startFirstServer(server, "rollcall eds --ip "+server)

@@ -1,6 +1,10 @@
 package e2e
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
 
 const migratingPage = "docs/migrating.md"
 
@@ -30,6 +34,8 @@ func TestMigratingCommandsAreCovered(t *testing.T) {
 
 func TestConsulNamesResolveAfterMigrating(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "dig", "bind9-dnsutils")
+	prereq.Program(t, "curl", "curl")
 	const host = "10.0.0.5"
 	j := joining{newReadmeHosts(t, host)}
 	j.on(host, commandsStarting(t, migratingPage, "rollcall eds")[0])

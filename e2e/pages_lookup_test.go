@@ -1,9 +1,14 @@
 package e2e
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
 
 func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "dig", "bind9-dnsutils")
 	const page, host = "docs/dns.md", "10.0.0.5"
 	j := joining{newReadmeHosts(t, host)}
 	j.on(host, commandsStarting(t, page, "rollcall eds")[0])
@@ -15,6 +20,7 @@ func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 
 func TestConsulPageShowsTheRealAnswers(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "curl", "curl")
 	const page, host = "docs/consul.md", "10.0.0.5"
 	j := joining{newReadmeHosts(t, host)}
 	j.on(host, commandsStarting(t, page, "rollcall eds --consul")[0])

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // The machines of the fleet that runs behind the firewall.
@@ -158,6 +160,9 @@ func (j joining) checkListeningSockets(machine string, rules []firewallRule) {
 // connection was dropped, and that the table matches the sockets that the processes listen on.
 func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "dig", "bind9-dnsutils")
+	prereq.Program(t, "curl", "curl")
+	prereq.Program(t, "openssl", "openssl")
 	j, rules := joining{newReadmeHosts(t, firewalledMachines...)}, firewallRules(t)
 	for _, machine := range firewalledMachines {
 		j.installFirewall(machine, rules[machine])

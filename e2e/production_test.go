@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 const productionPage = "docs/production.md"
@@ -49,6 +51,8 @@ func TestDownloadedEnvoyCanBeInstalled(t *testing.T) {
 
 func TestPrometheusScrapesAJoinedFleetWithAToken(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "prometheus", "prometheus")
+	prereq.Program(t, "curl", "curl")
 	const first, second, monitor = "10.0.0.5", "10.0.0.6", "10.0.0.9"
 	j := joining{newReadmeHosts(t, first, second, monitor)}
 	j.script(first, productionCommand(t, "(umask 077"))
@@ -70,6 +74,7 @@ func TestPrometheusScrapesAJoinedFleetWithAToken(t *testing.T) {
 
 func TestServiceAndMachineAreRetired(t *testing.T) {
 	t.Parallel()
+	prereq.Program(t, "curl", "curl")
 	const server, web = "10.0.0.5", "10.0.0.7"
 	j := joining{newReadmeHosts(t, server, web)}
 	j.startFirstServer(server, "rollcall eds --ip "+server+" --forget 1s")
