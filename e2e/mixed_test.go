@@ -2,14 +2,11 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -19,51 +16,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
-
-// before is the last commit whose members refuse unknown metadata fields.
-const before = "2319ba351096f9ac817c5e5007fac3f028d7c1d4"
-
-// older is rollcall at that commit, built from the history of this clone.
-var older = sync.OnceValues(func() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	// With the sources always in the same folder, the compiler's cache is used.
-	dir := filepath.Join(cache, "rollcall", "src-"+before[:12])
-	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		err = extract(before, dir)
-		if err != nil {
-			return "", err
-		}
-	}
-	cmd := exec.Command("go", "build", "-o", "rollcall", "./cmd/rollcall")
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build rollcall as of %s: %w\n%s", before, err, out)
-	}
-	return filepath.Join(dir, "rollcall"), nil
-})
-
-// extract writes the sources of a commit to dir.
-func extract(commit, dir string) error {
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
-		return err
-	}
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), "src-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(tmp)
-	script := `set -o pipefail; git -C .. archive "$1" | tar -x -C "$2"`
-	if out, err := exec.Command("bash", "-c", script, "extract", commit, tmp).CombinedOutput(); err != nil {
-		return fmt.Errorf("the tests of mixed versions build rollcall as of %s, which is not in this clone (get its history with git fetch --unshallow): %w\n%s", commit, err, out)
-	}
-	if err := os.Rename(tmp, dir); err != nil && !errors.Is(err, os.ErrExist) && !errors.Is(err, syscall.ENOTEMPTY) {
-		return err
-	}
-	return nil
-}
 
 // wrapped starts a program with rollcall run, as an upstream whose process answers.
 func (h *harness) wrapped() *localfleet.Upstream {
@@ -79,10 +31,13 @@ func (h *harness) wrapped() *localfleet.Upstream {
 
 func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
 	t.Parallel()
-	old := must2(older())(t)
+	old, release := must2(older())(t), must2(previousRelease())(t)
 	for name, tt := range map[string]struct{ servers, others string }{
 		"older upstreams and Envoys of a newer EDS server":  {binary, old},
 		"newer upstreams and Envoys of an older EDS server": {old, binary},
+
+		"released upstreams and Envoys of a current EDS server": {binary, release},
+		"current upstreams and Envoys of a released EDS server": {release, binary},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
