@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Event describes an event in a line that begins with the time at.
+// Event formats an event as one line that starts with the time at.
 func Event(at time.Time, e client.Event) string {
 	c, err := e.Changed()
 	if err != nil {
@@ -18,7 +18,7 @@ func Event(at time.Time, e client.Event) string {
 	return change(at, e.Name, c.Change, about(at, e.Name, c)...)
 }
 
-// Endpoint describes an endpoint, as it is at the time at, in a line like that of an event.
+// Endpoint formats the current state of an endpoint like an event line, with the time at.
 func Endpoint(at time.Time, service string, h client.Host) string {
 	return change(at, "endpoint", "is", service, h.Addr().String(), short(h.ID), standing(h))
 }
@@ -28,13 +28,14 @@ func change(at time.Time, kind, change string, about ...string) string {
 	return client.Printable(strings.Join(filled(told), " "))
 }
 
-// about returns the parts of the line after kind and change.
+// eventDetails returns the parts of an event line that follow the kind and the change.
 func about(now time.Time, kind string, c client.Changed) []string {
 	switch kind {
 	case "endpoint":
 		now := ""
 		if c.Change != "removed" {
-			now = standing(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}}) // an event has no cause
+			// Events do not include a cause.
+			now = standing(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
 		}
 		return []string{c.Service, c.Addr().String(), short(c.ID), now}
 	case "override":
@@ -58,7 +59,7 @@ func about(now time.Time, kind string, c client.Changed) []string {
 	return nil
 }
 
-// standing says how an endpoint is, and why or with which weight.
+// describeCondition returns an endpoint's status, followed by its weight if it is up and by the reason otherwise.
 func standing(h client.Host) string {
 	word, reason := Condition(h)
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// History writes a row for each change of state, and below it the cause. All times are in
-// the zone of now, which the header names. Services are named when there may be several.
+// History writes a row for each state change, with its cause below it. All times are in the time zone of now, which the
+// header shows. withService adds the SERVICE column.
 func History(w io.Writer, now time.Time, changes []client.StateChange, named bool) error {
 	zone, offset := now.Zone()
 	t := newTable(keep(named, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)
@@ -30,7 +30,7 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, named boo
 	return err
 }
 
-// keep leaves out the second cell unless services are named.
+// historyRow returns cells, without the second one (the service) unless withService is set.
 func keep(named bool, cells ...string) []string {
 	if named {
 		return cells
@@ -38,7 +38,8 @@ func keep(named bool, cells ...string) []string {
 	return append(cells[:1], cells[2:]...)
 }
 
-// exposure says for how long Envoys could still use an endpoint.
+// describeExposure describes how long Envoys took to acknowledge the removal of an endpoint, which is how long they
+// could still send requests to it.
 func exposure(e *client.Exposure) string {
 	switch {
 	case e == nil || e.Clients == 0:

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Keys writes a table of the pool's keys, and a line for each member with a problem.
+// Keys writes a table of the gossip keys, a table of each member's keys, and a line for each member with a problem.
 func Keys(w io.Writer, keys client.Keys) error {
 	t := newTable("FINGERPRINT", "MEMBERS", "PRIMARY")
 	of := func(n int) string { return fmt.Sprintf("%d/%d", n, keys.Members) }

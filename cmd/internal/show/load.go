@@ -9,7 +9,7 @@ import (
 
 var loadHeaders = []string{"REQ/S", "FAILED", "IN FLIGHT"}
 
-// load has the cells below loadHeaders.
+// loadCells returns the cells for the columns in loadHeaders. They are empty if l is nil.
 func load(l *client.Load) []string {
 	if l == nil {
 		return make([]string, len(loadHeaders))
@@ -17,7 +17,7 @@ func load(l *client.Load) []string {
 	return []string{figure(l.Requests), share(*l), strconv.FormatUint(l.InFlight, 10)}
 }
 
-// share is how much of the requests fail.
+// errorRate formats the percentage of requests that fail, or returns "" if there are no requests.
 func share(l client.Load) string {
 	if l.Requests == 0 {
 		return ""
@@ -25,7 +25,7 @@ func share(l client.Load) string {
 	return figure(100*l.Failed/l.Requests) + "%"
 }
 
-// figure writes a number with about three digits.
+// formatNumber formats n as a whole number if it is at least 10, and with two significant digits otherwise.
 func figure(n float64) string {
 	if n >= 10 {
 		return strconv.FormatFloat(n, 'f', 0, 64)
@@ -33,7 +33,7 @@ func figure(n float64) string {
 	return strconv.FormatFloat(n, 'g', 2, 64)
 }
 
-// requests describes a load in words.
+// describeLoad describes the request rate, the error rate and the requests in flight.
 func requests(l client.Load) string {
 	said := figure(l.Requests) + " a second"
 	if l.Failed > 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Machines writes a line for each machine that has joined.
+// Machines writes a row for each machine that has joined the fleet.
 func Machines(w io.Writer, now time.Time, machines []client.Machine) error {
 	t := newTable("NAME", "ROLE", "ADDRESS", "JOINED", "INVITATION", "CERTIFICATE ENDS", "KEY")
 	for _, m := range machines {

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Overrides writes a line for each override.
+// Overrides writes a row for each override.
 func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	t := newTable("ID", "SERVICE", "ABOUT", "OVERRIDE", "BY", "SINCE", "ENDS", "REASON")
 	for _, o := range overrides {
@@ -22,7 +22,8 @@ func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	return err
 }
 
-// by says who made an override, and whose file has another one.
+// overrideAuthor returns who set an override. If it differs from the file that its owner applied, the result also names
+// the owner.
 func by(o client.Override) string {
 	if o.Owner == "" || o.Owner == o.Actor {
 		return o.Actor
@@ -30,7 +31,7 @@ func by(o client.Override) string {
 	return o.Actor + ", not as applied by " + o.Owner
 }
 
-// host returns the endpoints, the list or the route that an override is about.
+// overrideTarget returns what an override applies to: a route, a selector, an endpoint or a manual list.
 func host(o client.Override) string {
 	switch {
 	case o.Route != "":
@@ -40,12 +41,12 @@ func host(o client.Override) string {
 	case o.Host != "":
 		return o.Host
 	case o.Mode == "":
-		return "list" // it is revoked
+		return "list" // A revoked list has no mode and no hosts.
 	}
 	return fmt.Sprintf("list of %d", len(o.Hosts))
 }
 
-// Audit writes a line for each entry, with times in the zone of now.
+// Audit writes a row for each audit log entry, with times in the time zone of now.
 func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 	t := newTable("AT", "ACTION", "SERVICE", "ABOUT", "OVERRIDE", "BEFORE", "BY", "REASON")
 	for _, e := range entries {
@@ -72,7 +73,7 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 	return err
 }
 
-// Members writes a line for each member of the pool.
+// Members writes a row for each member of the gossip pool, and for each endpoint registered over HTTP.
 func Members(w io.Writer, now time.Time, members []client.Member) error {
 	t := newTable("ID", "ROLE", "LIVENESS", "SINCE", "SERVICE", "ENDPOINT", "STATE", "GOSSIP", "WEIGHT")
 	t.spare = 2
@@ -83,11 +84,11 @@ func Members(w io.Writer, now time.Time, members []client.Member) error {
 		}
 		where, late := m.Gossip.String(), m.Registered != nil && m.Registered.Late
 		if m.Registered != nil {
-			where = "by request" // of a program that does not gossip
+			where = "by request" // The application registered over HTTP and has no gossip address.
 		}
 		lost := m.Liveness != fleet.Alive && !late
 		if lost {
-			state = "" // what it said last
+			state = "" // The last state that the member reported is stale.
 		}
 		t.row(short(m.ID.String()), string(m.Role), living(string(m.Liveness), late), age(now, m.Since), m.Service, host, state, where, weight)
 		if m.Registered != nil {
@@ -105,7 +106,8 @@ func Members(w io.Writer, now time.Time, members []client.Member) error {
 	return err
 }
 
-// living says how a member is. A program that registers by requests and is late is served for as long as it answers.
+// livenessLabel returns the liveness to display. An HTTP registration whose renewal is overdue is shown as "late",
+// because it stays in service for as long as the endpoint responds.
 func living(liveness string, late bool) string {
 	if late {
 		return "late"
@@ -113,12 +115,12 @@ func living(liveness string, late bool) string {
 	return liveness
 }
 
-// Clients writes a line for each Envoy.
+// Clients writes a row for each xDS client.
 func Clients(w io.Writer, now time.Time, clients []client.Follower) error {
 	t := newTable("NODE", "TRANSPORT", "STREAMS", "PEER", "CONNECTED", "SEEN", "SERVICES", "BEHIND", "REFUSED")
 	for _, c := range clients {
 		var names, behind []string
-		denied := make(map[string][]string) // by the reason
+		denied := make(map[string][]string) // Service names by the reason for denying them.
 		for _, s := range c.Services {
 			names = append(names, s.Name)
 			if s.Denied != "" {

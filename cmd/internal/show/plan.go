@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Plan writes what a declared state would change, and the conflicts.
+// Plan writes the steps and the conflicts of applying a file of overrides, and their effect on each service.
 func Plan(w io.Writer, p client.Preview) error {
 	t := newTable("ACTION", "SERVICE", "ABOUT", "OVERRIDE", "NOW", "BY", "REASON")
 	for _, s := range p.Plan.Steps {
@@ -35,12 +35,12 @@ func step(t *table, action string, s client.PlanStep) {
 	if o == nil {
 		o = s.Before
 	} else if then = what(*o); then == now && action == "change" {
-		now = "other details" // hosts, an end or a reason
+		now = "other details" // Only the hosts, the expiry or the reason differ.
 	}
 	t.row(action, o.Service, host(*o), then, now, by, o.Reason)
 }
 
-// changes writes how many endpoints of some services would be served.
+// writeServiceChanges writes how many endpoints each service has in service now, and would have after the change.
 func changes(w io.Writer, list []client.Preview) error {
 	if len(list) == 0 {
 		return nil
@@ -53,7 +53,7 @@ func changes(w io.Writer, list []client.Preview) error {
 	return err
 }
 
-// Outcome says in one line what a declared state changes, or has changed once it is done.
+// PlanSummary summarizes a plan in one line. It uses the past tense if done is set.
 func Outcome(p client.Plan, done bool) string {
 	counts := make(map[string]int)
 	for _, s := range p.Steps {

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Preview writes what a write would change.
+// Preview writes the result of a dry run: what the change would do.
 func Preview(w io.Writer, p client.Preview) error {
 	if len(p.Selector) > 0 {
 		return selection(w, p)
@@ -54,7 +54,7 @@ func yesNo(yes bool) string {
 	return "no"
 }
 
-// percent writes a share; one that is not 0 is never written as 0%.
+// percent formats a share between 0 and 1 as a percentage. A share above zero is never shown as 0%.
 func percent(share float64) string {
 	if p := 100 * share; p > 0 && p < 1 {
 		return "<1%"

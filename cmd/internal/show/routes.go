@@ -11,8 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Routes writes a line for each route, and below it the claims of other services that are not
-// followed.
+// Routes writes a row for each route. Conflicting claims by other services go below the row of that route.
 func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	t := newTable("HOST", "PATH", "SERVICE", "BY", "ACKED", "SINCE", "ENDS")
 	t.spare = 2
@@ -35,7 +34,8 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	if _, err := t.WriteTo(w); err != nil {
 		return err
 	}
-	for _, c := range r.Conflicts { // not allowed, or below the host or the path of another service
+	// The remaining claims have no row: they are not allowed, or lie under another service's host or path.
+	for _, c := range r.Conflicts {
 		if _, left := conflicts[c.String()]; !left {
 			continue
 		}
@@ -46,7 +46,7 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	return nil
 }
 
-// claimant says whose claim a route is.
+// routeSource describes who set or claimed a route.
 func claimant(r client.Route) string {
 	switch {
 	case r.Override != nil && r.Override.Actor != "":
@@ -62,7 +62,7 @@ func claimant(r client.Route) string {
 	}
 }
 
-// shares writes services with their weights: "a" or "a=95 b=5".
+// formatShares formats services with their weights: "a" for a single service, or "a=95 b=5".
 func shares(services map[string]uint32) string {
 	names := slices.Sorted(maps.Keys(services))
 	if len(names) < 2 {

@@ -7,20 +7,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Screen is the content of rollcall watch on a terminal.
+// Screen is what rollcall watch shows on a terminal.
 type Screen struct {
 	Server   string
 	Services map[string]client.Service
-	Events   []string // the latest last, from Event
-	Trouble  string   // why it may be out of date, or ""
+	Events   []string // Lines formatted by Event, oldest first.
+	Trouble  string   // Why the content may be out of date, or "".
 	Colours  bool
 }
 
-// shownEvents is the maximum of events below the endpoints.
+// maxShownEvents is the number of events shown below the endpoints.
 const shownEvents = 8
 
-// Lines draws s into at most height lines of width columns. Endpoints that do not fit are
-// counted.
+// Lines renders s as at most height lines of at most width columns. If the table does not fit, its last line says how
+// many lines were omitted.
 func (s Screen) Lines(now time.Time, width, height int) []string {
 	head, hosts := hosts(now, s.Services, true)
 	var table []line
@@ -30,7 +30,7 @@ func (s Screen) Lines(now time.Time, width, height int) []string {
 	table = append(table, hosts.lines(width)...)
 	events := s.Events[max(0, len(s.Events)-shownEvents):]
 
-	room := height - 2 // the heading
+	room := height - 2 // The heading and the blank line below it.
 	if len(events) > 0 {
 		room -= len(events) + 1
 	}

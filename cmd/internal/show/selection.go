@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Selected describes the override for endpoints of all services.
+// Selected writes the override for a selector, and how many of the matching endpoints are in service.
 func Selected(w io.Writer, now time.Time, s client.Selected) error {
 	are := "are"
 	if s.Of == 1 {
@@ -18,7 +18,7 @@ func Selected(w io.Writer, now time.Time, s client.Selected) error {
 	return err
 }
 
-// selection writes what a write about endpoints of all services would change.
+// writeSelectorPreview writes the result of a dry run for an override that selects endpoints across all services.
 func selection(w io.Writer, p client.Preview) error {
 	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change", p.Selector, counted(p.Of, "endpoint"), counted(len(p.Changes), "service")))); err != nil {
 		return err

@@ -15,8 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// Services writes a line for each service, with its number of overrides, and what is
-// remarkable about it below.
+// Services writes a row for each service, with its number of overrides. Anything notable goes below the row.
 func Services(w io.Writer, now time.Time, services map[string]client.Service, overrides []client.Override) error {
 	counts := make(map[string]int)
 	for _, o := range overrides {
@@ -44,8 +43,8 @@ func serviceColour(s client.Service) colour {
 	}
 }
 
-// remarks says which endpoint left a service last, why members are refused, what its guard
-// does, and which manual list and settings it has.
+// serviceRemarks describes what is notable about a service: the last endpoint to leave, rejected members, an active
+// guard, and any manual list, settings or split.
 func remarks(now time.Time, s client.Service) string {
 	var said []string
 	if l := s.Last; l != nil {
@@ -90,7 +89,8 @@ func asks(envoys int) string {
 	return fmt.Sprintf("%d Envoys ask", envoys)
 }
 
-// Guards writes a line for each active guard.
+// Guards writes a row for each active guard. A guard keeps a service's unreachable endpoints in service when too many
+// of them stop responding at once.
 func Guards(w io.Writer, now time.Time, g client.Guards) error {
 	t := newTable("SERVICE", "KEPT", "SINCE", "ENDS")
 	for _, name := range slices.Sorted(maps.Keys(g.Guards)) {
@@ -119,9 +119,9 @@ func guard(now time.Time, g *client.Guard) string {
 	}
 }
 
-// Hosts writes a line for each endpoint, the worst first, and below it why it is not up, or
-// what an operator set. named adds the column of services. A service that has remarks, or
-// no endpoint, has a line of its own in front.
+// Hosts writes a row for each endpoint, worst first. A note below the row gives any override, or the reason why the
+// endpoint is not up. withService adds the SERVICE column. A service with remarks or without endpoints also gets a line
+// above the table.
 func Hosts(w io.Writer, now time.Time, services map[string]client.Service, named bool) error {
 	head, t := hosts(now, withLost(services), named)
 	for _, l := range head {
@@ -135,7 +135,7 @@ func Hosts(w io.Writer, now time.Time, services map[string]client.Service, named
 	return err
 }
 
-// withLost returns services with the endpoints that they have lost beside the others.
+// withLostHosts returns a copy of services in which Hosts also includes the lost endpoints.
 func withLost(services map[string]client.Service) map[string]client.Service {
 	all := maps.Clone(services)
 	for name, s := range all {
@@ -145,15 +145,16 @@ func withLost(services map[string]client.Service) map[string]client.Service {
 	return all
 }
 
-// placed is an endpoint with its service.
+// hostRow is an endpoint with the values needed to sort and display it.
 type placed struct {
 	service string
 	client.Host
 	word  string
-	since time.Time // of the word
+	since time.Time // When the endpoint got this status.
 	rank  int
 }
 
+// hostsTable returns the table of endpoints for Hosts and Screen, and the lines that go above it.
 func hosts(now time.Time, services map[string]client.Service, named bool) (head []string, t *table) {
 	var all []placed
 	for _, name := range slices.Sorted(maps.Keys(services)) {
@@ -195,7 +196,7 @@ func hosts(now time.Time, services map[string]client.Service, named bool) (head 
 	return head, t
 }
 
-// begun is when an endpoint came to be what its word says; zero where the API does not have that.
+// statusSince returns when an endpoint got its displayed status, or the zero time if the API does not report that.
 func begun(s client.Service, h client.Host, word string) time.Time {
 	o := h.Override
 	switch {
@@ -203,15 +204,16 @@ func begun(s client.Service, h client.Host, word string) time.Time {
 		return o.Since
 	case word == wordOut && strings.HasPrefix(h.Cause, notListed) && s.Override != nil:
 		return s.Override.Since
-	case word == wordFailing && (h.State == "healthy" || h.State == "unprobed"): // its requests fail
+	case word == wordFailing && (h.State == "healthy" || h.State == "unprobed"):
+		// The API does not report when its requests started to fail.
 		return time.Time{}
 	default:
 		return h.Since
 	}
 }
 
-// rank orders endpoints by how much they need an operator. Of several that share an address, those that are not served
-// need none.
+// urgencyRank orders endpoints by how much they need an operator's attention, starting at 0 for the most urgent. If
+// several endpoints share an address, those that are not served need no attention.
 func rank(word string, shared bool) int {
 	switch {
 	case word == wordFailing:
@@ -225,7 +227,7 @@ func rank(word string, shared bool) int {
 	}
 }
 
-// why explains an endpoint that is not simply up.
+// hostNote returns the note below an endpoint's row, or "" for a healthy member without an override.
 func why(now time.Time, h client.Host) string {
 	o := h.Override
 	word, reason := Condition(h)
@@ -241,7 +243,7 @@ func why(now time.Time, h client.Host) string {
 	}
 }
 
-// columns are the cells of a row: that of the service and those of the load may be left out.
+// hostColumns assembles the cells of a row. The service and load columns are optional.
 func columns(named, loaded bool, service string, cells, load []string, rest ...string) []string {
 	if named {
 		cells = append([]string{service}, cells...)
@@ -263,7 +265,7 @@ func served(h client.Host) string {
 	}
 }
 
-// Override describes an override with its operator, end and reason; nil gives "".
+// Override describes an override with its operator, expiry and reason. It returns "" if o is nil.
 func Override(now time.Time, o *client.Override) string {
 	if o == nil {
 		return ""
@@ -278,7 +280,7 @@ func Override(now time.Time, o *client.Override) string {
 	return client.Printable(said)
 }
 
-// ofProcess reports whether an override is for a process, by its id, and not for an address.
+// targetsProcess reports whether an override applies to one process, identified by its UUID, instead of an address.
 func ofProcess(o client.Override) bool { return uuid.Validate(o.Host) == nil }
 
 func ends(now time.Time, o client.Override) string {
@@ -294,7 +296,7 @@ func ends(now time.Time, o client.Override) string {
 	}
 }
 
-// what summarizes an override.
+// summarizeOverride describes what an override changes, such as "drain weight 5".
 func what(o client.Override) string {
 	var parts []string
 	if o.Mode != "" {
@@ -319,7 +321,7 @@ func what(o client.Override) string {
 	return strings.Join(parts, " ")
 }
 
-// HostOverride describes the override of an endpoint, and whether the endpoint is served.
+// HostOverride writes the override of an endpoint, and whether the endpoint is in service.
 func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
 	said, served, hint := "no override", "no endpoint has this address yet", ""
 	if d.Override != nil {

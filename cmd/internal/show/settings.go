@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// settings describes the settings of a service that an override has.
+// describeSettings returns a phrase for each service setting in o.
 func settings(o client.Override) []string {
 	said := []string{o.Protocol, o.Policy}
 	if o.Near != "" {
@@ -24,7 +24,7 @@ func settings(o client.Override) []string {
 	return filled(said)
 }
 
-// settingChanges writes how a write would change the settings of a service.
+// writeSettingChanges writes a line for each service setting that the previewed change affects.
 func settingChanges(w io.Writer, p client.Preview) error {
 	return errors.Join(
 		settingChange(w, "protocol", p.Protocol),
@@ -35,7 +35,7 @@ func settingChanges(w io.Writer, p client.Preview) error {
 	)
 }
 
-// settingChange writes how a setting changes; nil stands for one that does not.
+// writeSettingChange writes the new and the current value of a setting. It writes nothing if change is nil.
 func settingChange(w io.Writer, name string, change *client.BeforeAfter[string]) error {
 	if change == nil {
 		return nil
@@ -44,7 +44,7 @@ func settingChange(w io.Writer, name string, change *client.BeforeAfter[string])
 	return err
 }
 
-// overrideOf returns the override that an event is about.
+// overrideFromEvent returns the override that an event describes.
 func overrideOf(c client.Changed) client.Override {
 	return client.Override{
 		Mode:     c.Mode,

@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// groups writes a split as the command takes it.
+// formatSplit formats a split in the syntax of rollcall split.
 func groups(s client.Split) string {
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(s.Shares)) {
@@ -33,7 +33,8 @@ func groups(s client.Split) string {
 
 func exactly(percent float64) string { return strconv.FormatFloat(percent, 'f', -1, 64) + "%" }
 
-// reached says where a split does not give what it says; "" where it does.
+// describeSplitDeviation describes where the actual shares differ from the configured ones, or returns "" if they
+// match.
 func reached(s client.Shared) string {
 	var said []string
 	for _, g := range s.Groups {
@@ -50,7 +51,7 @@ func reached(s client.Shared) string {
 	return strings.Join(said, ", ")
 }
 
-// Ramp says how far a ramp is.
+// Ramp describes the progress of a ramp, which is a split that changes one group's share in timed steps.
 func Ramp(now time.Time, r client.Ramp) string {
 	said := fmt.Sprintf("step %d of %d", r.Step, r.Of)
 	switch r.State {

@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// Why writes why an endpoint is served or not: the result, the witnesses, and the rules.
+// Why writes the output of rollcall why: the endpoint's status, the evidence from probes, gossip and clients, and the
+// rules that applied.
 func Why(w io.Writer, now time.Time, y client.Why) error {
 	word, reason := Condition(client.Host{State: y.State, Served: y.Served, Cause: y.Cause, Load: y.Load})
 	var b bytes.Buffer
@@ -67,7 +68,7 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 	return err
 }
 
-// holders says which clients have an endpoint.
+// describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
 func holders(h client.Holders) string {
 	const named = 10
 	said := fmt.Sprintf("in the parts of %d of %d Envoys", h.Have, h.Of)
@@ -80,7 +81,7 @@ func holders(h client.Holders) string {
 	return said
 }
 
-// located says where an endpoint runs, as the agent of its machine has it.
+// describeLocation returns the container and machine in which an endpoint runs, from the tags that the agent sets.
 func located(t client.Tags) string {
 	var parts []string
 	if container := t.Further[agentproto.TagContainer]; container != "" {
@@ -94,7 +95,7 @@ func located(t client.Tags) string {
 
 const registeredHeader = "REGISTERED"
 
-// registered says who has registered an endpoint by a request, and when that was renewed.
+// describeRegistration describes who registered an endpoint over HTTP, and when the registration was last renewed.
 func registered(now time.Time, r client.Registered) string {
 	said := "by " + r.By
 	switch {

@@ -1,6 +1,7 @@
-// Package show formats the answers of package client for people: tables, one line for each
-// change, and the screen of rollcall watch. The time and the size of the terminal are
-// arguments.
+// Package show formats the API responses of package client for people: as tables, as one line per event, and as the
+// screen of rollcall watch. The operator commands call it.
+//
+// The current time and the size of the terminal are passed in, so the output is deterministic.
 package show
 
 import (
@@ -16,15 +17,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Terminal is a Writer for tables on a terminal: columns that matter less are left out where
-// a table is wider, and rows may have colours.
+// Terminal marks a Writer as a terminal. Tables written to it drop their optional columns to fit Width, and are
+// coloured if Colours is set.
 type Terminal struct {
 	io.Writer
 	Width   int
 	Colours bool
 }
 
-// colour is a control sequence of ECMA-48; "" for the terminal's own.
+// colour is an ECMA-48 control sequence. The empty string means the terminal's default colour.
 type colour string
 
 const (
@@ -34,20 +35,20 @@ const (
 	reset  colour = "\x1b[m"
 )
 
-// table has rows of cells; the first row has the headers.
+// table is a text table with aligned columns. The first row holds the headers.
 type table struct {
 	rows    [][]string
-	notes   map[int]string // below the row with this index
-	colours map[int]colour // of the row with this index, and of its note
-	spare   int            // columns on the right that a narrow terminal does without
-	blank   []string       // what a new row has in the column of extra
+	notes   map[int]string // The note to print below a row, by row index.
+	colours map[int]colour // The colour of a row and its note, by row index.
+	spare   int            // How many of the rightmost columns a narrow terminal may drop.
+	blank   []string       // The placeholder that new rows get once setExtraCell has added its column.
 }
 
 func newTable(headers ...string) *table {
 	return &table{rows: [][]string{headers}, notes: make(map[int]string), colours: make(map[int]colour)}
 }
 
-// row adds a row, made printable: cells may come from the network.
+// addRow appends a row. It removes control characters, because cells may come from the network.
 func (t *table) row(cells ...string) {
 	for i, c := range cells {
 		cells[i] = client.Printable(c)
@@ -58,7 +59,8 @@ func (t *table) row(cells ...string) {
 	t.rows = append(t.rows, append(cells, t.blank...))
 }
 
-// extra adds a cell to the last row, in a spare column at the right that exists only where a row has one.
+// setExtraCell sets a cell of the last row in an optional column at the far right. The column is created on first use,
+// so it appears only if some row has a value for it.
 func (t *table) extra(header, cell string) {
 	if head := t.rows[0]; head[len(head)-1] != header {
 		for i := range t.rows {
@@ -70,10 +72,10 @@ func (t *table) extra(header, cell string) {
 	t.rows[len(t.rows)-1][len(t.rows[0])-1] = client.Printable(cell)
 }
 
-// note puts text of any length below the last row.
+// setNote puts text below the last row. Long text is wrapped.
 func (t *table) note(text string) { t.notes[len(t.rows)-1] = client.Printable(text) }
 
-// paint gives the last row a colour.
+// setColour sets the colour of the last row.
 func (t *table) paint(c colour) { t.colours[len(t.rows)-1] = c }
 
 // WriteTo writes t with its columns aligned.
@@ -100,8 +102,8 @@ func (l line) in(colours bool) string {
 	return string(l.colour) + l.text + string(reset)
 }
 
-// lines returns the rows with their notes, without spare columns that exceed a width; 0
-// stands for any.
+// lines returns the rows and their notes, dropping optional columns until the rows fit in width. A width of 0 means no
+// limit.
 func (t *table) lines(width int) (all []line) {
 	columns := 0
 	for _, cells := range t.rows {
@@ -121,14 +123,14 @@ func (t *table) lines(width int) (all []line) {
 	return all
 }
 
-// aligned returns the first columns of each row.
+// alignedRows formats the first columns cells of each row as aligned text.
 func (t *table) aligned(columns int) []string {
 	var b bytes.Buffer
 	tw := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, cells := range t.rows {
 		fmt.Fprintln(tw, strings.Join(cells[:min(columns, len(cells))], "\t"))
 	}
-	_ = tw.Flush() // a Buffer takes everything
+	_ = tw.Flush() // Writing to a bytes.Buffer cannot fail.
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
@@ -144,8 +146,7 @@ const (
 	indent    = "    "
 )
 
-// wrap breaks text between words into lines of width characters at most. A longer word has
-// a line of its own.
+// wrap breaks text at spaces into lines of at most width characters. A longer word gets a line of its own.
 func wrap(text string, width int) (lines []string) {
 	line := ""
 	for word := range strings.FieldsSeq(text) {
@@ -160,7 +161,8 @@ func wrap(text string, width int) (lines []string) {
 	return lines
 }
 
-// age formats the rounded time between now and t: 45s, 3m, 5h, 9d.
+// age formats the time between now and t, which may be in the future, rounded to one unit: 45s, 3m, 5h or 9d. It
+// returns "" if t is zero.
 func age(now, t time.Time) string {
 	const day = 24 * time.Hour
 	d := now.Sub(t).Abs()
@@ -178,5 +180,5 @@ func age(now, t time.Time) string {
 	}
 }
 
-// short returns the part of a uuid that tables show.
+// shortID returns the prefix of a UUID that tables show.
 func short(id string) string { return id[:min(len(id), 8)] }

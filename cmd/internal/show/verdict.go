@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	maxAsked  = 5 // services that are only asked for, by name
-	maxCaused = 8 // things that a problem has taken with it, by name
+	maxAsked  = 5 // How many requested but unknown services to list by name.
+	maxCaused = 8 // How many of the things affected by a problem to list by name.
 )
 
-// Verdict writes one screen. Its first line says what is wrong, and what to type.
+// Verdict writes the output of rollcall status, which fits on one screen. The first line says what is wrong and which
+// command to run.
 func Verdict(w io.Writer, v client.Verdict) error {
 	var b bytes.Buffer
 	line := func(format string, args ...any) { fmt.Fprintln(&b, client.Printable(fmt.Sprintf(format, args...))) }
@@ -72,15 +73,16 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	return err
 }
 
-// caused is a finding, and what else it has taken with it, by name.
+// findingGroup is a finding together with the findings that it causes.
 type caused struct {
 	client.Seen
+	// The names of the affected services and other objects.
 	causes  []string
-	counted []string // what the answer says of those that it does not name
+	counted []string // The texts of findings that only count further affected objects, without naming them.
 }
 
-// byCause puts findings together that have one cause. Each cause comes right before them; what a problem causes may be a note,
-// which stays by itself.
+// groupByCause merges each finding into the group of its cause, which the server lists directly before it. A finding
+// whose cause is not there, such as a note caused by a problem, forms its own group.
 func byCause(found []client.Seen) (all []caused) {
 	for _, f := range found {
 		last := len(all) - 1
@@ -99,12 +101,12 @@ func byCause(found []client.Seen) (all []caused) {
 	return all
 }
 
-// keyOf is how Because names a finding.
+// findingKey returns the string by which Finding.Because refers to f.
 func keyOf(f client.Finding) string {
 	return strings.Join(slices.DeleteFunc([]string{f.Kind, f.Service, f.Name}, func(s string) bool { return s == "" }), " ")
 }
 
-// isDown reports whether a note is about endpoints that are missing.
+// isAboutDownEndpoints reports whether a note is about endpoints that are down.
 func isDown(s client.Seen) bool {
 	return slices.Contains([]string{"part", "zone", "machine", "version"}, s.Kind)
 }
@@ -113,7 +115,7 @@ func commands(f client.Finding) []string {
 	return slices.DeleteFunc([]string{f.Command, f.Then}, func(s string) bool { return s == "" })
 }
 
-// next has the commands of a finding, for the end of a line.
+// commandSuffix formats the suggested commands of a finding for the end of a line.
 func next(f client.Finding) string {
 	if list := commands(f); len(list) > 0 {
 		return " → " + strings.Join(list, ", then ")
@@ -121,7 +123,7 @@ func next(f client.Finding) string {
 	return ""
 }
 
-// few joins the first names, and counts the others.
+// joinFirst joins the first limit names, and appends the number of the others.
 func few(names []string, most int) string {
 	said := strings.Join(names[:min(len(names), most)], ", ")
 	if more := len(names) - most; more > 0 {

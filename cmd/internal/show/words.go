@@ -8,16 +8,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// People read the state of an endpoint as one of four words, with the reason beside it. The console has the same
-// table in lib/words.js. Only rollcall why shows the API's state, which is one of a dozen.
+// The CLI shows an endpoint's status as one of these four words, followed by a reason. The console has the same mapping
+// in lib/words.js. Only rollcall why also shows the API's more detailed state.
 const (
 	wordUp      = "up"
-	wordFailing = "failing" // it gets requests, and something is wrong
+	wordFailing = "failing" // It receives traffic, but something is wrong.
 	wordDown    = "down"
-	wordOut     = "out" // an operator has taken it out, or it leaves
+	wordOut     = "out" // An operator took it out of service, or it is shutting down.
 )
 
-// meanings are the API's states in words, for where it gives no cause.
+// stateDescriptions explain the API's states. They are used when the API gives no cause.
 var meanings = map[string]string{
 	"healthy":      "it answers",
 	"unprobed":     "nothing checks it",
@@ -33,19 +33,21 @@ var meanings = map[string]string{
 	"damped":       "it came and went too often",
 }
 
-// orders are how the API's causes begin where operators keep an endpoint out, whether it answers or not.
+// operatorCausePrefixes are how the API's causes start when an operator keeps an endpoint out of service, whatever its
+// health.
 var orders = []string{"drained", "excluded", notListed}
 
-const notListed = "not in the list" // that pins a service
+const notListed = "not in the list" // The endpoint is not in the service's pinned list.
 
-// An endpoint counts as failing from this share and rate of requests, in which a single one does not matter.
+// An endpoint is shown as failing if at least this share of its requests fail, and its request rate is high enough that
+// a single error does not matter.
 const (
 	failingShare = 0.1
-	failingRate  = 5 // requests a second, of which the API has those of the last 10 s
+	failingRate  = 5 // Requests per second, which the API averages over the last 10 seconds.
 )
 
-// Condition returns the word for an endpoint, and the reason. What the API does not say, such as the cause in an event, may
-// be missing.
+// Condition returns an endpoint's displayed status (up, failing, down or out) and the reason for it. The reason may be
+// empty if h has no cause, as in an event.
 func Condition(h client.Host) (word, reason string) {
 	reason = cmp.Or(h.Cause, meanings[h.State], h.State)
 	answers := h.State == "healthy" || h.State == "unprobed"
@@ -57,8 +59,9 @@ func Condition(h client.Host) (word, reason string) {
 	case h.Served:
 		return wordUp, reason
 	case answers:
-		return wordOut, h.Cause // what it answers is not the reason
-	case h.State == "draining", h.State == "left", h.State == "unknown", // in the history, of one that no longer exists
+		return wordOut, h.Cause // Its health is not the reason.
+	// The history uses "unknown" for an endpoint that no longer exists.
+	case h.State == "draining", h.State == "left", h.State == "unknown",
 		slices.ContainsFunc(orders, func(order string) bool { return strings.HasPrefix(h.Cause, order) }):
 		return wordOut, reason
 	default:
