@@ -15,38 +15,38 @@ func Event(at time.Time, e client.Event) string {
 	if err != nil {
 		return client.Printable(fmt.Sprintf("%s %-8s %s", at.Format(time.TimeOnly), e.Name, e.Data))
 	}
-	return change(at, e.Name, c.Change, about(at, e.Name, c)...)
+	return eventLine(at, e.Name, c.Change, eventDetails(at, e.Name, c)...)
 }
 
 // Endpoint formats the current state of an endpoint like an event line, with the time at.
 func Endpoint(at time.Time, service string, h client.Host) string {
-	return change(at, "endpoint", "is", service, h.Addr().String(), short(h.ID), standing(h))
+	return eventLine(at, "endpoint", "is", service, h.Addr().String(), shortID(h.ID), describeCondition(h))
 }
 
-func change(at time.Time, kind, change string, about ...string) string {
-	told := append([]string{at.Format(time.TimeOnly), fmt.Sprintf("%-8s %-7s", kind, change)}, about...)
-	return client.Printable(strings.Join(filled(told), " "))
+func eventLine(at time.Time, kind, change string, details ...string) string {
+	parts := append([]string{at.Format(time.TimeOnly), fmt.Sprintf("%-8s %-7s", kind, change)}, details...)
+	return client.Printable(strings.Join(nonEmpty(parts), " "))
 }
 
 // eventDetails returns the parts of an event line that follow the kind and the change.
-func about(now time.Time, kind string, c client.Changed) []string {
+func eventDetails(now time.Time, kind string, c client.Changed) []string {
 	switch kind {
 	case "endpoint":
 		now := ""
 		if c.Change != "removed" {
 			// Events do not include a cause.
-			now = standing(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
+			now = describeCondition(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
 		}
-		return []string{c.Service, c.Addr().String(), short(c.ID), now}
+		return []string{c.Service, c.Addr().String(), shortID(c.ID), now}
 	case "override":
-		o := overrideOf(c)
-		said := what(o)
+		o := overrideFromEvent(c)
+		text := summarizeOverride(o)
 		if c.Change != "removed" && c.Change != "expired" {
-			said = Override(now, &o)
+			text = Override(now, &o)
 		}
-		return []string{c.Service, cmp.Or(c.Host, c.Route, c.Selector.String(), "list"), said}
+		return []string{c.Service, cmp.Or(c.Host, c.Route, c.Selector.String(), "list"), text}
 	case "member":
-		return []string{short(c.ID), c.Role, c.Service, c.Address, living(c.Liveness, c.Late), c.State, c.Quarantine}
+		return []string{shortID(c.ID), c.Role, c.Service, c.Address, livenessLabel(c.Liveness, c.Late), c.State, c.Quarantine}
 	case "client":
 		refused := ""
 		if c.Refused != "" {
@@ -60,24 +60,24 @@ func about(now time.Time, kind string, c client.Changed) []string {
 }
 
 // describeCondition returns an endpoint's status, followed by its weight if it is up and by the reason otherwise.
-func standing(h client.Host) string {
-	word, reason := Condition(h)
+func describeCondition(h client.Host) string {
+	status, reason := Condition(h)
 	switch {
-	case word == wordUp:
-		return fmt.Sprintf("%s, weight %d", word, h.Tags.Weight)
+	case status == statusUp:
+		return fmt.Sprintf("%s, weight %d", status, h.Tags.Weight)
 	case reason == "":
-		return word
+		return status
 	default:
-		return word + ": " + reason
+		return status + ": " + reason
 	}
 }
 
-func filled(words []string) []string {
-	var there []string
+func nonEmpty(words []string) []string {
+	var result []string
 	for _, w := range words {
 		if w != "" {
-			there = append(there, w)
+			result = append(result, w)
 		}
 	}
-	return there
+	return result
 }

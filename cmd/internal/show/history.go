@@ -11,28 +11,28 @@ import (
 
 // History writes a row for each state change, with its cause below it. All times are in the time zone of now, which the
 // header shows. withService adds the SERVICE column.
-func History(w io.Writer, now time.Time, changes []client.StateChange, named bool) error {
+func History(w io.Writer, now time.Time, changes []client.StateChange, withService bool) error {
 	zone, offset := now.Zone()
-	t := newTable(keep(named, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)
+	t := newTable(historyRow(withService, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)
 	for _, c := range changes {
-		about, served, state := "("+c.Kind+")", "no", c.State
+		subject, served, state := "("+c.Kind+")", "no", c.State
 		if c.Host.IsValid() {
-			about = c.Host.String()
+			subject = c.Host.String()
 			state, _ = Condition(client.Host{State: c.State, Served: c.Served, Cause: c.Cause})
 		}
 		if c.Served {
 			served = "yes"
 		}
-		t.row(keep(named, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp), c.Service, about, short(c.ID), state, served)...)
-		t.note(strings.Join(filled([]string{c.Cause, exposure(c.Exposure)}), "; "))
+		t.addRow(historyRow(withService, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp), c.Service, subject, shortID(c.ID), state, served)...)
+		t.setNote(strings.Join(nonEmpty([]string{c.Cause, describeExposure(c.Exposure)}), "; "))
 	}
 	_, err := t.WriteTo(w)
 	return err
 }
 
 // historyRow returns cells, without the second one (the service) unless withService is set.
-func keep(named bool, cells ...string) []string {
-	if named {
+func historyRow(withService bool, cells ...string) []string {
+	if withService {
 		return cells
 	}
 	return append(cells[:1], cells[2:]...)
@@ -40,19 +40,19 @@ func keep(named bool, cells ...string) []string {
 
 // describeExposure describes how long Envoys took to acknowledge the removal of an endpoint, which is how long they
 // could still send requests to it.
-func exposure(e *client.Exposure) string {
+func describeExposure(e *client.Exposure) string {
 	switch {
 	case e == nil || e.Clients == 0:
 		return ""
 	case e.Clients == 1:
 		return fmt.Sprintf("acknowledged by 1 Envoy after %d ms", e.MedianMS)
 	}
-	var said strings.Builder
-	fmt.Fprintf(&said, "acknowledged by %d Envoys, median %d ms", e.Clients, e.MedianMS)
+	var text strings.Builder
+	fmt.Fprintf(&text, "acknowledged by %d Envoys, median %d ms", e.Clients, e.MedianMS)
 	for _, slow := range e.Worst {
 		if slow.MS > e.MedianMS {
-			fmt.Fprintf(&said, ", %s after %d ms", slow.Node, slow.MS)
+			fmt.Fprintf(&text, ", %s after %d ms", slow.Node, slow.MS)
 		}
 	}
-	return said.String()
+	return text.String()
 }

@@ -11,9 +11,9 @@ import (
 // Keys writes a table of the gossip keys, a table of each member's keys, and a line for each member with a problem.
 func Keys(w io.Writer, keys client.Keys) error {
 	t := newTable("FINGERPRINT", "MEMBERS", "PRIMARY")
-	of := func(n int) string { return fmt.Sprintf("%d/%d", n, keys.Members) }
+	ofMembers := func(n int) string { return fmt.Sprintf("%d/%d", n, keys.Members) }
 	for _, k := range keys.Keys {
-		t.row(k.Fingerprint, of(k.Members), of(k.Primary))
+		t.addRow(k.Fingerprint, ofMembers(k.Members), ofMembers(k.Primary))
 	}
 	if _, err := t.WriteTo(w); err != nil {
 		return err
@@ -21,7 +21,7 @@ func Keys(w io.Writer, keys client.Keys) error {
 	if len(keys.Holders) > 0 {
 		holders := newTable("MEMBER", "KEYS (THE FIRST ENCRYPTS)")
 		for _, h := range keys.Holders {
-			holders.row(h.Member, strings.Join(h.Keys, ","))
+			holders.addRow(h.Member, strings.Join(h.Keys, ","))
 		}
 		if _, err := fmt.Fprintln(w); err != nil {
 			return err

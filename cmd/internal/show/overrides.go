@@ -16,7 +16,7 @@ import (
 func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	t := newTable("ID", "SERVICE", "ABOUT", "OVERRIDE", "BY", "SINCE", "ENDS", "REASON")
 	for _, o := range overrides {
-		t.row(o.ID, o.Service, host(o), what(o), by(o), age(now, o.Since), ends(now, o), o.Reason)
+		t.addRow(o.ID, o.Service, overrideTarget(o), summarizeOverride(o), overrideAuthor(o), age(now, o.Since), describeExpiry(now, o), o.Reason)
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -24,7 +24,7 @@ func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 
 // overrideAuthor returns who set an override. If it differs from the file that its owner applied, the result also names
 // the owner.
-func by(o client.Override) string {
+func overrideAuthor(o client.Override) string {
 	if o.Owner == "" || o.Owner == o.Actor {
 		return o.Actor
 	}
@@ -32,7 +32,7 @@ func by(o client.Override) string {
 }
 
 // overrideTarget returns what an override applies to: a route, a selector, an endpoint or a manual list.
-func host(o client.Override) string {
+func overrideTarget(o client.Override) string {
 	switch {
 	case o.Route != "":
 		return o.Route
@@ -52,22 +52,22 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 	for _, e := range entries {
 		before := ""
 		if e.Before != nil {
-			before = what(*e.Before)
+			before = summarizeOverride(*e.Before)
 		}
-		o, about, decided := e.Override, host(e.Override), what(e.Override)
+		o, target, summary := e.Override, overrideTarget(e.Override), summarizeOverride(e.Override)
 		switch e.Action {
 		case "revoked", "expired", "registration ended":
-			decided = ""
+			summary = ""
 		case "confirmed":
-			about, decided = "", ""
+			target, summary = "", ""
 		case "key added", "key used", "key removed":
-			about, decided = strings.TrimSpace("key "+e.Key), ""
+			target, summary = strings.TrimSpace("key "+e.Key), ""
 		case "machine invited":
-			about, decided = "invitation "+e.Key, ""
+			target, summary = "invitation "+e.Key, ""
 		case "machine revoked":
-			about, decided = e.Key, ""
+			target, summary = e.Key, ""
 		}
-		t.row(e.At.In(now.Location()).Format(time.DateTime), e.Action, o.Service, about, decided, before, o.Actor, o.Reason)
+		t.addRow(e.At.In(now.Location()).Format(time.DateTime), e.Action, o.Service, target, summary, before, o.Actor, o.Reason)
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -76,30 +76,30 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 // Members writes a row for each member of the gossip pool, and for each endpoint registered over HTTP.
 func Members(w io.Writer, now time.Time, members []client.Member) error {
 	t := newTable("ID", "ROLE", "LIVENESS", "SINCE", "SERVICE", "ENDPOINT", "STATE", "GOSSIP", "WEIGHT")
-	t.spare = 2
+	t.optionalColumns = 2
 	for _, m := range members {
 		host, weight, state := "", "", string(m.State)
 		if m.IPAddress.IsValid() {
 			host, weight = m.Addr().String(), fmt.Sprint(m.Tags.Weight)
 		}
-		where, late := m.Gossip.String(), m.Registered != nil && m.Registered.Late
+		gossipAddr, late := m.Gossip.String(), m.Registered != nil && m.Registered.Late
 		if m.Registered != nil {
-			where = "by request" // The application registered over HTTP and has no gossip address.
+			gossipAddr = "by request" // The application registered over HTTP and has no gossip address.
 		}
 		lost := m.Liveness != fleet.Alive && !late
 		if lost {
 			state = "" // The last state that the member reported is stale.
 		}
-		t.row(short(m.ID.String()), string(m.Role), living(string(m.Liveness), late), age(now, m.Since), m.Service, host, state, where, weight)
+		t.addRow(shortID(m.ID.String()), string(m.Role), livenessLabel(string(m.Liveness), late), age(now, m.Since), m.Service, host, state, gossipAddr, weight)
 		if m.Registered != nil {
-			t.extra(registeredHeader, registered(now, *m.Registered))
+			t.setExtraCell(registeredHeader, describeRegistration(now, *m.Registered))
 		}
 		switch {
 		case m.Quarantine != "":
-			t.note("refused: " + m.Quarantine)
-			t.paint(red)
+			t.setNote("refused: " + m.Quarantine)
+			t.setColour(red)
 		case lost:
-			t.paint(grey)
+			t.setColour(grey)
 		}
 	}
 	_, err := t.WriteTo(w)
@@ -108,7 +108,7 @@ func Members(w io.Writer, now time.Time, members []client.Member) error {
 
 // livenessLabel returns the liveness to display. An HTTP registration whose renewal is overdue is shown as "late",
 // because it stays in service for as long as the endpoint responds.
-func living(liveness string, late bool) string {
+func livenessLabel(liveness string, late bool) string {
 	if late {
 		return "late"
 	}
@@ -142,10 +142,10 @@ func Clients(w io.Writer, now time.Time, clients []client.Follower) error {
 		if !c.CertExpired.IsZero() {
 			refused = strings.TrimPrefix(refused+"; certificate expired "+age(now, c.CertExpired)+" ago", "; ")
 		}
-		for _, why := range slices.Sorted(maps.Keys(denied)) {
-			refused = strings.TrimPrefix(refused+"; no endpoints of "+strings.Join(denied[why], ",")+": "+why, "; ")
+		for _, reason := range slices.Sorted(maps.Keys(denied)) {
+			refused = strings.TrimPrefix(refused+"; no endpoints of "+strings.Join(denied[reason], ",")+": "+reason, "; ")
 		}
-		t.row(c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer, age(now, c.Connected), age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused)
+		t.addRow(c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer, age(now, c.Connected), age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused)
 	}
 	_, err := t.WriteTo(w)
 	return err

@@ -12,29 +12,29 @@ import (
 // Preview writes the result of a dry run: what the change would do.
 func Preview(w io.Writer, p client.Preview) error {
 	if len(p.Selector) > 0 {
-		return selection(w, p)
+		return writeSelectorPreview(w, p)
 	}
 	if p.Route != "" {
 		_, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s would answer, now %s",
-			p.Route, cmp.Or(shares(p.Services.After), "no service"), cmp.Or(shares(p.Services.Before), "no service"))))
+			p.Route, cmp.Or(formatShares(p.Services.After), "no service"), cmp.Or(formatShares(p.Services.Before), "no service"))))
 		return err
 	}
 	if _, err := fmt.Fprintf(w, "%s: %d of %d endpoints would be served, now %d; %s of this server would receive the change\n",
 		client.Printable(p.Service), p.Served.After, p.Of, p.Served.Before, counted(p.Clients, "client")); err != nil {
 		return err
 	}
-	if err := settingChanges(w, p); err != nil {
+	if err := writeSettingChanges(w, p); err != nil {
 		return err
 	}
 	if p.Split != nil {
-		return splitTable(w, *p.Split)
+		return writeSplitTable(w, *p.Split)
 	}
 	if len(p.Hosts) == 0 {
 		return nil
 	}
 	t := newTable("HOST", "SERVED NOW", "SERVED THEN", "SHARE NOW", "SHARE THEN")
 	for _, h := range p.Hosts {
-		t.row(h.Host, yesNo(h.Served.Before), yesNo(h.Served.After), percent(h.Share.Before), percent(h.Share.After))
+		t.addRow(h.Host, yesNo(h.Served.Before), yesNo(h.Served.After), percent(h.Share.Before), percent(h.Share.After))
 	}
 	_, err := t.WriteTo(w)
 	return err

@@ -14,20 +14,20 @@ import (
 // Routes writes a row for each route. Conflicting claims by other services go below the row of that route.
 func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	t := newTable("HOST", "PATH", "SERVICE", "BY", "ACKED", "SINCE", "ENDS")
-	t.spare = 2
+	t.optionalColumns = 2
 	conflicts := make(map[string][]string)
 	for _, c := range r.Conflicts {
 		conflicts[c.String()] = append(conflicts[c.String()], fmt.Sprintf("%s claims it, too: %s", c.Service, c.Reason))
 	}
 	for _, route := range r.Routes {
-		by, until := claimant(route), ""
+		by, until := routeSource(route), ""
 		if o := route.Override; o != nil {
-			until = ends(now, *o)
+			until = describeExpiry(now, *o)
 		}
-		t.row(route.Host, route.Prefix, shares(route.Shares()), by, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
-		if said := conflicts[route.String()]; len(said) > 0 {
-			t.note(strings.Join(said, "; "))
-			t.paint(yellow)
+		t.addRow(route.Host, route.Prefix, formatShares(route.Shares()), by, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
+		if text := conflicts[route.String()]; len(text) > 0 {
+			t.setNote(strings.Join(text, "; "))
+			t.setColour(yellow)
 		}
 		delete(conflicts, route.String())
 	}
@@ -36,7 +36,7 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	}
 	// The remaining claims have no row: they are not allowed, or lie under another service's host or path.
 	for _, c := range r.Conflicts {
-		if _, left := conflicts[c.String()]; !left {
+		if _, remaining := conflicts[c.String()]; !remaining {
 			continue
 		}
 		if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s does not get it: %s", c, c.Service, c.Reason))); err != nil {
@@ -47,7 +47,7 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 }
 
 // routeSource describes who set or claimed a route.
-func claimant(r client.Route) string {
+func routeSource(r client.Route) string {
 	switch {
 	case r.Override != nil && r.Override.Actor != "":
 		return "operator " + r.Override.Actor
@@ -63,7 +63,7 @@ func claimant(r client.Route) string {
 }
 
 // formatShares formats services with their weights: "a" for a single service, or "a=95 b=5".
-func shares(services map[string]uint32) string {
+func formatShares(services map[string]uint32) string {
 	names := slices.Sorted(maps.Keys(services))
 	if len(names) < 2 {
 		return strings.Join(names, "")

@@ -20,7 +20,7 @@ func TestClaimsThatAreNotFollowedAreBesideTheirRouteOrBelowAll(t *testing.T) {
 			{Host: "other", Prefix: "/", Service: "cart", Reason: "cart has no key"},
 		},
 	}
-	want(t, `
+	assertOutput(t, `
 HOST  PATH  SERVICE  BY              ACKED  SINCE  ENDS
 h     /     shop     member, signed  1/2    60s    -
     cart claims it, too: shop has h already

@@ -10,18 +10,18 @@ import (
 
 // Selected writes the override for a selector, and how many of the matching endpoints are in service.
 func Selected(w io.Writer, now time.Time, s client.Selected) error {
-	are := "are"
+	verb := "are"
 	if s.Of == 1 {
-		are = "is"
+		verb = "is"
 	}
-	_, err := fmt.Fprintf(w, "%s: %s\n%d of %s %s served\n", client.Printable(s.Selector.String()), Override(now, s.Override), s.Served, counted(s.Of, "such endpoint"), are)
+	_, err := fmt.Fprintf(w, "%s: %s\n%d of %s %s served\n", client.Printable(s.Selector.String()), Override(now, s.Override), s.Served, counted(s.Of, "such endpoint"), verb)
 	return err
 }
 
 // writeSelectorPreview writes the result of a dry run for an override that selects endpoints across all services.
-func selection(w io.Writer, p client.Preview) error {
+func writeSelectorPreview(w io.Writer, p client.Preview) error {
 	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change", p.Selector, counted(p.Of, "endpoint"), counted(len(p.Changes), "service")))); err != nil {
 		return err
 	}
-	return changes(w, p.Changes)
+	return writeServiceChanges(w, p.Changes)
 }

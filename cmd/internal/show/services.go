@@ -24,9 +24,9 @@ func Services(w io.Writer, now time.Time, services map[string]client.Service, ov
 	t := newTable("SERVICE", "MODE", "SERVED", "OVERRIDES")
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
-		t.row(name, s.Mode, fmt.Sprintf("%d of %d", s.Served, s.Of), fmt.Sprint(counts[name]))
-		t.note(remarks(now, s))
-		t.paint(serviceColour(s))
+		t.addRow(name, s.Mode, fmt.Sprintf("%d of %d", s.Served, s.Of), fmt.Sprint(counts[name]))
+		t.setNote(serviceRemarks(now, s))
+		t.setColour(serviceColour(s))
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -45,44 +45,44 @@ func serviceColour(s client.Service) colour {
 
 // serviceRemarks describes what is notable about a service: the last endpoint to leave, rejected members, an active
 // guard, and any manual list, settings or split.
-func remarks(now time.Time, s client.Service) string {
-	var said []string
+func serviceRemarks(now time.Time, s client.Service) string {
+	var text []string
 	if l := s.Last; l != nil {
-		word, what := Condition(client.Host{State: l.State, Cause: l.Cause})
+		status, detail := Condition(client.Host{State: l.State, Cause: l.Cause})
 		switch {
 		case l.State == "left":
-			what = fmt.Sprintf("left %s ago", age(now, l.Since))
-		case word == wordDown:
-			what = fmt.Sprintf("%s for %s: %s", word, age(now, l.Since), what)
+			detail = fmt.Sprintf("left %s ago", age(now, l.Since))
+		case status == statusDown:
+			detail = fmt.Sprintf("%s for %s: %s", status, age(now, l.Since), detail)
 		default:
-			what = word + ": " + what
+			detail = status + ": " + detail
 		}
-		said = append(said, fmt.Sprintf("last endpoint %s %s", l.Host, what))
+		text = append(text, fmt.Sprintf("last endpoint %s %s", l.Host, detail))
 	}
 	if r := s.Refused; r != nil {
-		said = append(said, fmt.Sprintf("%d refused: %s", r.Members, r.Reason))
+		text = append(text, fmt.Sprintf("%d refused: %s", r.Members, r.Reason))
 	}
 	if s.Served == 0 && s.Clients > 0 {
-		said = append(said, asks(s.Clients))
+		text = append(text, describeSubscribers(s.Clients))
 	}
 	if s.Guard != nil {
-		said = append(said, "guard "+guard(now, s.Guard))
+		text = append(text, "guard "+describeGuard(now, s.Guard))
 	}
 	for _, o := range []*client.Override{s.Override, s.Settings} {
 		if o != nil {
-			said = append(said, Override(now, o))
+			text = append(text, Override(now, o))
 		}
 	}
 	if s.Split != nil {
-		said = append(said, Override(now, s.Split.Override), reached(*s.Split))
+		text = append(text, Override(now, s.Split.Override), describeSplitDeviation(*s.Split))
 		if s.Split.Ramp != nil {
-			said = append(said, Ramp(now, *s.Split.Ramp))
+			text = append(text, Ramp(now, *s.Split.Ramp))
 		}
 	}
-	return strings.Join(filled(said), ", ")
+	return strings.Join(nonEmpty(text), ", ")
 }
 
-func asks(envoys int) string {
+func describeSubscribers(envoys int) string {
 	if envoys == 1 {
 		return "1 Envoy asks"
 	}
@@ -102,13 +102,13 @@ func Guards(w io.Writer, now time.Time, g client.Guards) error {
 		case guard.Until.IsZero():
 			ends = "when any endpoint answers this server"
 		}
-		t.row(name, fmt.Sprint(guard.Held), age(now, guard.Since), ends)
+		t.addRow(name, fmt.Sprint(guard.Held), age(now, guard.Since), ends)
 	}
 	_, err := t.WriteTo(w)
 	return err
 }
 
-func guard(now time.Time, g *client.Guard) string {
+func describeGuard(now time.Time, g *client.Guard) string {
 	switch {
 	case g == nil:
 		return ""
@@ -122,10 +122,10 @@ func guard(now time.Time, g *client.Guard) string {
 // Hosts writes a row for each endpoint, worst first. A note below the row gives any override, or the reason why the
 // endpoint is not up. withService adds the SERVICE column. A service with remarks or without endpoints also gets a line
 // above the table.
-func Hosts(w io.Writer, now time.Time, services map[string]client.Service, named bool) error {
-	head, t := hosts(now, withLost(services), named)
+func Hosts(w io.Writer, now time.Time, services map[string]client.Service, withService bool) error {
+	head, t := hostsTable(now, withLostHosts(services), withService)
 	for _, l := range head {
-		for _, part := range wrap(l, lineWidth) {
+		for _, part := range wrap(l, defaultWidth) {
 			if _, err := fmt.Fprintln(w, part); err != nil {
 				return err
 			}
@@ -136,7 +136,7 @@ func Hosts(w io.Writer, now time.Time, services map[string]client.Service, named
 }
 
 // withLostHosts returns a copy of services in which Hosts also includes the lost endpoints.
-func withLost(services map[string]client.Service) map[string]client.Service {
+func withLostHosts(services map[string]client.Service) map[string]client.Service {
 	all := maps.Clone(services)
 	for name, s := range all {
 		s.Hosts = slices.Concat(s.Hosts, s.Lost)
@@ -146,65 +146,65 @@ func withLost(services map[string]client.Service) map[string]client.Service {
 }
 
 // hostRow is an endpoint with the values needed to sort and display it.
-type placed struct {
+type hostRow struct {
 	service string
 	client.Host
-	word  string
-	since time.Time // When the endpoint got this status.
-	rank  int
+	status string
+	since  time.Time // When the endpoint got this status.
+	rank   int
 }
 
 // hostsTable returns the table of endpoints for Hosts and Screen, and the lines that go above it.
-func hosts(now time.Time, services map[string]client.Service, named bool) (head []string, t *table) {
-	var all []placed
+func hostsTable(now time.Time, services map[string]client.Service, withService bool) (head []string, t *table) {
+	var all []hostRow
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
 		for i, h := range s.Hosts {
-			listed := i > 0 && s.Hosts[i-1].Addr() == h.Addr() || i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
-			word, _ := Condition(h)
-			all = append(all, placed{name, h, word, begun(s, h, word), rank(word, listed)})
+			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() || i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
+			status, _ := Condition(h)
+			all = append(all, hostRow{name, h, status, statusSince(s, h, status), urgencyRank(status, sharesAddr)})
 		}
-		if remarks := remarks(now, s); remarks != "" || len(s.Hosts) == 0 {
-			said := fmt.Sprintf("%s %d of %d, %s", name, s.Served, s.Of, remarks)
-			head = append(head, client.Printable(strings.TrimSuffix(said, ", ")))
+		if remarks := serviceRemarks(now, s); remarks != "" || len(s.Hosts) == 0 {
+			text := fmt.Sprintf("%s %d of %d, %s", name, s.Served, s.Of, remarks)
+			head = append(head, client.Printable(strings.TrimSuffix(text, ", ")))
 		}
 	}
-	slices.SortStableFunc(all, func(a, b placed) int { return cmp.Compare(a.rank, b.rank) })
-	loaded := slices.ContainsFunc(all, func(h placed) bool { return h.Load != nil })
+	slices.SortStableFunc(all, func(a, b hostRow) int { return cmp.Compare(a.rank, b.rank) })
+	withLoad := slices.ContainsFunc(all, func(h hostRow) bool { return h.Load != nil })
 	headers := []string{"ENDPOINT", "STATE", "SINCE", "SERVED", "ACKED"}
-	located := slices.ContainsFunc(all, func(h placed) bool {
+	withMachine := slices.ContainsFunc(all, func(h hostRow) bool {
 		return h.Tags.Further[agentproto.TagMachine] != "" || h.Tags.Further[agentproto.TagContainer] != ""
 	})
-	if located {
+	if withMachine {
 		headers = append(headers, "MACHINE", "CONTAINER")
 	}
-	t = newTable(columns(named, loaded, "SERVICE", headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
-	t.spare = 4
+	t = newTable(hostColumns(withService, withLoad, "SERVICE", headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
+	t.optionalColumns = 4
 	for _, h := range all {
-		cells := []string{h.Addr().String(), h.word, age(now, h.since), served(h.Host), fmt.Sprintf("%d/%d", h.Acked.Have, h.Acked.Of)}
-		if located {
+		cells := []string{h.Addr().String(), h.status, age(now, h.since), servedLabel(h.Host), fmt.Sprintf("%d/%d", h.Acked.Have, h.Acked.Of)}
+		if withMachine {
 			cells = append(cells, h.Tags.Further[agentproto.TagMachine], h.Tags.Further[agentproto.TagContainer])
 		}
-		t.row(columns(named, loaded, h.service, cells,
-			load(h.Load), fmt.Sprint(h.Tags.Weight), short(h.ID), h.Tags.AZ, age(now, h.Started))...)
+		t.addRow(hostColumns(withService, withLoad, h.service, cells,
+			loadCells(h.Load), fmt.Sprint(h.Tags.Weight), shortID(h.ID), h.Tags.AZ, age(now, h.Started))...)
 		if h.Registered != nil {
-			t.extra(registeredHeader, registered(now, *h.Registered))
+			t.setExtraCell(registeredHeader, describeRegistration(now, *h.Registered))
 		}
-		t.note(why(now, h.Host))
-		t.paint(map[int]colour{0: red, 1: yellow, 2: grey}[h.rank])
+		t.setNote(hostNote(now, h.Host))
+		t.setColour(map[int]colour{0: red, 1: yellow, 2: grey}[h.rank])
 	}
 	return head, t
 }
 
 // statusSince returns when an endpoint got its displayed status, or the zero time if the API does not report that.
-func begun(s client.Service, h client.Host, word string) time.Time {
+func statusSince(s client.Service, h client.Host, status string) time.Time {
 	o := h.Override
 	switch {
-	case word == wordOut && o != nil && o.State != "":
+	case status == statusOut && o != nil && o.State != "":
 		return o.Since
-	case word == wordOut && strings.HasPrefix(h.Cause, notListed) && s.Override != nil:
+	case status == statusOut && strings.HasPrefix(h.Cause, causeNotInList) && s.Override != nil:
 		return s.Override.Since
-	case word == wordFailing && (h.State == "healthy" || h.State == "unprobed"):
+	case status == statusFailing && (h.State == "healthy" || h.State == "unprobed"):
 		// The API does not report when its requests started to fail.
 		return time.Time{}
 	default:
@@ -214,13 +214,13 @@ func begun(s client.Service, h client.Host, word string) time.Time {
 
 // urgencyRank orders endpoints by how much they need an operator's attention, starting at 0 for the most urgent. If
 // several endpoints share an address, those that are not served need no attention.
-func rank(word string, shared bool) int {
+func urgencyRank(status string, sharesAddr bool) int {
 	switch {
-	case word == wordFailing:
+	case status == statusFailing:
 		return 1
-	case shared || word == wordUp:
+	case sharesAddr || status == statusUp:
 		return 3
-	case word == wordOut:
+	case status == statusOut:
 		return 2
 	default:
 		return 0
@@ -228,15 +228,15 @@ func rank(word string, shared bool) int {
 }
 
 // hostNote returns the note below an endpoint's row, or "" for a healthy member without an override.
-func why(now time.Time, h client.Host) string {
+func hostNote(now time.Time, h client.Host) string {
 	o := h.Override
-	word, reason := Condition(h)
+	status, reason := Condition(h)
 	switch {
-	case o != nil && o.State == "" && word == wordUp:
+	case o != nil && o.State == "" && status == statusUp:
 		return Override(now, o)
 	case o != nil && o.State == "":
 		return reason + "; " + Override(now, o)
-	case word == wordUp && h.State == "healthy" && o == nil && h.Source == "gossip":
+	case status == statusUp && h.State == "healthy" && o == nil && h.Source == "gossip":
 		return ""
 	default:
 		return reason
@@ -244,17 +244,17 @@ func why(now time.Time, h client.Host) string {
 }
 
 // hostColumns assembles the cells of a row. The service and load columns are optional.
-func columns(named, loaded bool, service string, cells, load []string, rest ...string) []string {
-	if named {
+func hostColumns(withService, withLoad bool, service string, cells, load []string, rest ...string) []string {
+	if withService {
 		cells = append([]string{service}, cells...)
 	}
-	if loaded {
+	if withLoad {
 		cells = append(cells, load...)
 	}
 	return append(cells, rest...)
 }
 
-func served(h client.Host) string {
+func servedLabel(h client.Host) string {
 	switch {
 	case h.Held:
 		return "kept"
@@ -270,22 +270,22 @@ func Override(now time.Time, o *client.Override) string {
 	if o == nil {
 		return ""
 	}
-	said := what(*o)
+	text := summarizeOverride(*o)
 	if o.Actor != "" {
-		said += " by " + o.Actor
+		text += " by " + o.Actor
 	}
-	if said += ", " + ends(now, *o); o.Reason != "" {
-		said += ": " + o.Reason
+	if text += ", " + describeExpiry(now, *o); o.Reason != "" {
+		text += ": " + o.Reason
 	}
-	return client.Printable(said)
+	return client.Printable(text)
 }
 
 // targetsProcess reports whether an override applies to one process, identified by its UUID, instead of an address.
-func ofProcess(o client.Override) bool { return uuid.Validate(o.Host) == nil }
+func targetsProcess(o client.Override) bool { return uuid.Validate(o.Host) == nil }
 
-func ends(now time.Time, o client.Override) string {
+func describeExpiry(now time.Time, o client.Override) string {
 	switch {
-	case o.Until.IsZero() && ofProcess(o):
+	case o.Until.IsZero() && targetsProcess(o):
 		return "until its process ends"
 	case o.Until.IsZero():
 		return "until revoked"
@@ -297,7 +297,7 @@ func ends(now time.Time, o client.Override) string {
 }
 
 // summarizeOverride describes what an override changes, such as "drain weight 5".
-func what(o client.Override) string {
+func summarizeOverride(o client.Override) string {
 	var parts []string
 	if o.Mode != "" {
 		parts = append(parts, o.Mode)
@@ -305,7 +305,7 @@ func what(o client.Override) string {
 	if o.State != "" {
 		parts = append(parts, string(o.State))
 	}
-	parts = append(parts, settings(o)...)
+	parts = append(parts, describeSettings(o)...)
 	if o.Weight != 0 {
 		parts = append(parts, fmt.Sprintf("weight %d", o.Weight))
 	}
@@ -313,33 +313,33 @@ func what(o client.Override) string {
 		parts = append(parts, fmt.Sprintf("%s=%v", name, o.Tags[name]))
 	}
 	if len(o.Services) > 0 {
-		parts = append(parts, "to "+shares(o.Services))
+		parts = append(parts, "to "+formatShares(o.Services))
 	}
 	if o.Split != nil {
-		parts = append(parts, groups(*o.Split))
+		parts = append(parts, formatSplit(*o.Split))
 	}
 	return strings.Join(parts, " ")
 }
 
 // HostOverride writes the override of an endpoint, and whether the endpoint is in service.
 func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
-	said, served, hint := "no override", "no endpoint has this address yet", ""
+	text, served, hint := "no override", "no endpoint has this address yet", ""
 	if d.Override != nil {
-		said = Override(now, d.Override)
+		text = Override(now, d.Override)
 	}
 	if e := d.Endpoint; e != nil {
-		word, _ := Condition(*e)
-		served = word + ", not served"
+		status, _ := Condition(*e)
+		served = status + ", not served"
 		if e.Served {
-			served = fmt.Sprintf("%s, served with weight %d", word, e.Tags.Weight)
+			served = fmt.Sprintf("%s, served with weight %d", status, e.Tags.Weight)
 		}
 		if o := e.Override; o != nil && (d.Override == nil || o.ID != d.Override.ID) {
-			served += fmt.Sprintf(" (as %s: %s)", host(*o), Override(now, o))
+			served += fmt.Sprintf(" (as %s: %s)", overrideTarget(*o), Override(now, o))
 		}
-		if d.Override != nil && ofProcess(*d.Override) {
+		if d.Override != nil && targetsProcess(*d.Override) {
 			hint = fmt.Sprintf("the override ends with this process: name %s in its place for whatever runs there\n", e.Addr())
 		}
 	}
-	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service), client.Printable(d.Host), said, client.Printable(served), hint)
+	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service), client.Printable(d.Host), text, client.Printable(served), hint)
 	return err
 }

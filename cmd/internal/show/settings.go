@@ -10,33 +10,33 @@ import (
 )
 
 // describeSettings returns a phrase for each service setting in o.
-func settings(o client.Override) []string {
-	said := []string{o.Protocol, o.Policy}
+func describeSettings(o client.Override) []string {
+	text := []string{o.Protocol, o.Policy}
 	if o.Near != "" {
-		said = append(said, "near "+o.Near)
+		text = append(text, "near "+o.Near)
 	}
 	if o.Warmup != "" {
-		said = append(said, "warmup "+o.Warmup)
+		text = append(text, "warmup "+o.Warmup)
 	}
 	if o.Aperture != "" {
-		said = append(said, "aperture "+o.Aperture)
+		text = append(text, "aperture "+o.Aperture)
 	}
-	return filled(said)
+	return nonEmpty(text)
 }
 
 // writeSettingChanges writes a line for each service setting that the previewed change affects.
-func settingChanges(w io.Writer, p client.Preview) error {
+func writeSettingChanges(w io.Writer, p client.Preview) error {
 	return errors.Join(
-		settingChange(w, "protocol", p.Protocol),
-		settingChange(w, "lb_policy", p.Policy),
-		settingChange(w, "near", p.Near),
-		settingChange(w, "warmup", p.Warmup),
-		settingChange(w, "aperture", p.Aperture),
+		writeSettingChange(w, "protocol", p.Protocol),
+		writeSettingChange(w, "lb_policy", p.Policy),
+		writeSettingChange(w, "near", p.Near),
+		writeSettingChange(w, "warmup", p.Warmup),
+		writeSettingChange(w, "aperture", p.Aperture),
 	)
 }
 
 // writeSettingChange writes the new and the current value of a setting. It writes nothing if change is nil.
-func settingChange(w io.Writer, name string, change *client.BeforeAfter[string]) error {
+func writeSettingChange(w io.Writer, name string, change *client.BeforeAfter[string]) error {
 	if change == nil {
 		return nil
 	}
@@ -45,7 +45,7 @@ func settingChange(w io.Writer, name string, change *client.BeforeAfter[string])
 }
 
 // overrideFromEvent returns the override that an event describes.
-func overrideOf(c client.Changed) client.Override {
+func overrideFromEvent(c client.Changed) client.Override {
 	return client.Override{
 		Mode:     c.Mode,
 		State:    client.State(c.State),

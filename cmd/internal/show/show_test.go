@@ -17,7 +17,7 @@ import (
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-func seen(last byte, change func(*client.Host)) client.Host {
+func testHost(last byte, change func(*client.Host)) client.Host {
 	h := client.Host{
 		IPAddress: netip.AddrFrom4([4]byte{10, 0, 0, last}), Port: 80, Started: now.Add(-time.Hour), Cause: "it answers", ID: fmt.Sprintf("%d0c3a1b2-2222-4333-8444-555555555555", last),
 		Source: "gossip", State: "healthy", Served: true, Since: now.Add(-3 * time.Minute), Acked: client.Acked{Have: 2, Of: 3},
@@ -37,28 +37,28 @@ func drain() *client.Override {
 func services() map[string]client.Service {
 	return map[string]client.Service{
 		"web": {Mode: "auto", Served: 2, Of: 5, Clients: 3, Guard: &client.Guard{Since: now.Add(-20 * time.Second), Held: 1}, Hosts: []client.Host{
-			seen(1, func(*client.Host) {}),
-			seen(2, func(h *client.Host) {
+			testHost(1, func(*client.Host) {}),
+			testHost(2, func(h *client.Host) {
 				h.Served, h.Override, h.Cause = false, drain(), "drained by ann until 2026-01-02 04:04:05 UTC: disk errors"
 			}),
-			seen(3, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" }),
-			seen(4, func(h *client.Host) {
+			testHost(3, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" }),
+			testHost(4, func(h *client.Host) {
 				h.State, h.Held, h.Cause = "silent", true, "nothing of it answers; kept in service by the guard"
 			}),
-			seen(5, func(h *client.Host) { h.Override = &client.Override{Weight: 10, Actor: "ann"} }),
+			testHost(5, func(h *client.Host) { h.Override = &client.Override{Weight: 10, Actor: "ann"} }),
 		}},
 		"api": {Mode: "pin", Served: 1, Of: 2, Override: &client.Override{Mode: "pin", Actor: "ann", Since: now.Add(-20 * time.Minute), Until: now.Add(time.Hour), Reason: "migration"}, Hosts: []client.Host{
-			seen(1, func(h *client.Host) {
+			testHost(1, func(h *client.Host) {
 				h.ID, h.Source, h.Tags.AZ, h.State, h.Cause = "", "manual", "", "dead", "pinned by ann: migration; its ports refuse connections"
 			}),
-			seen(1, func(h *client.Host) { h.Served, h.Cause = false, "another process has its address" }),
-			seen(2, func(h *client.Host) { h.Served, h.Cause = false, "not in the list pinned by ann: migration" }),
+			testHost(1, func(h *client.Host) { h.Served, h.Cause = false, "another process has its address" }),
+			testHost(2, func(h *client.Host) { h.Served, h.Cause = false, "not in the list pinned by ann: migration" }),
 		}},
 	}
 }
 
-// want compares what draw writes.
-func want(t *testing.T, text string, draw func(w io.Writer) error) {
+// assertOutput compares what draw writes.
+func assertOutput(t *testing.T, text string, draw func(w io.Writer) error) {
 	t.Helper()
 	var b bytes.Buffer
 	if err := draw(&b); err != nil {
@@ -69,11 +69,11 @@ func want(t *testing.T, text string, draw func(w io.Writer) error) {
 	}
 }
 
-// gone are a service whose only endpoint was killed, and one whose members are refused.
-func gone() map[string]client.Service {
+// unavailableServices are a service whose only endpoint was killed, and one whose members are refused.
+func unavailableServices() map[string]client.Service {
 	return map[string]client.Service{
 		"web": {Mode: "auto", Of: 1, Clients: 1, Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "dead", Since: now.Add(-12 * time.Second), Cause: "its ports refuse connections"},
-			Hosts: []client.Host{seen(1, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" })}},
+			Hosts: []client.Host{testHost(1, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" })}},
 		"old":      {Mode: "auto", Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8102"), State: "left", Since: now.Add(-12 * time.Second)}},
 		"payments": {Mode: "auto", Refused: &client.Refused{Members: 1, Reason: "service \"payments\" belongs to the holders of its key and this member shows no signature: pass --service-key to it"}},
 	}
@@ -81,7 +81,7 @@ func gone() map[string]client.Service {
 
 func TestLastEndpointThatLeavesIsOut(t *testing.T) {
 	last := &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "draining", Since: now, Cause: "it is about to leave"}
-	want(t, `
+	assertOutput(t, `
 SERVICE  MODE  SERVED  OVERRIDES
 web      auto  0 of 1  0
     last endpoint 127.0.0.1:8101 out: it is about to leave
@@ -91,7 +91,7 @@ web      auto  0 of 1  0
 }
 
 func TestServicesAreATable(t *testing.T) {
-	want(t, `
+	assertOutput(t, `
 SERVICE  MODE  SERVED  OVERRIDES
 api      pin   1 of 2  1
     pin by ann, 60m left: migration
@@ -101,7 +101,7 @@ web      auto  2 of 5  2
 		list, waiting := client.Override{Service: "api", Mode: "pin"}, client.Override{Service: "web", Host: "10.0.0.9:80"}
 		return Services(w, now, services(), []client.Override{list, *drain(), waiting, {Service: "new"}})
 	})
-	want(t, `
+	assertOutput(t, `
 SERVICE   MODE  SERVED  OVERRIDES
 old       auto  0 of 0  0
     last endpoint 127.0.0.1:8102 left 12s ago
@@ -111,11 +111,11 @@ payments  auto  0 of 0  0
 web       auto  0 of 1  0
     last endpoint 127.0.0.1:8101 down for 12s: its ports refuse connections, 1
     Envoy asks
-`, func(w io.Writer) error { return Services(w, now, gone(), nil) })
+`, func(w io.Writer) error { return Services(w, now, unavailableServices(), nil) })
 }
 
 func TestGuardsAreATable(t *testing.T) {
-	want(t, `
+	assertOutput(t, `
 SERVICE  KEPT  SINCE  ENDS
 api      2     20s    when any endpoint answers this server
 db       3     20s    when connections succeed, or the processes no longer answer
@@ -130,7 +130,7 @@ web      3     60s    in 9m
 }
 
 func TestHostsAreListedWorstFirstWithTheCause(t *testing.T) {
-	want(t, `
+	assertOutput(t, `
 api 1 of 2, pin by ann, 60m left: migration
 web 2 of 5, guard keeps 1 for 20s
 SERVICE  ENDPOINT     STATE    SINCE  SERVED  ACKED  WEIGHT  ID        ZONE  STARTED
@@ -150,22 +150,22 @@ web      10.0.0.1:80  up       3m     yes     2/3    10      10c3a1b2  a     60m
 web      10.0.0.5:80  up       3m     yes     2/3    10      50c3a1b2  a     60m
     weight 10 by ann, until revoked
 `, func(w io.Writer) error { return Hosts(w, now, services(), true) })
-	want(t, `
+	assertOutput(t, `
 web 0 of 1, last endpoint 127.0.0.1:8101 down for 12s: its ports refuse
 connections, 1 Envoy asks
 ENDPOINT     STATE  SINCE  SERVED  ACKED  WEIGHT  ID        ZONE  STARTED
 10.0.0.1:80  down   3m     no      2/3    10      10c3a1b2  a     60m
     its ports refuse connections
 `, func(w io.Writer) error {
-		return Hosts(w, now, map[string]client.Service{"web": gone()["web"]}, false)
+		return Hosts(w, now, map[string]client.Service{"web": unavailableServices()["web"]}, false)
 	})
 }
 
 func TestTerminalOf80ColumnsHasWhatMatters(t *testing.T) {
-	wide := map[string]client.Service{"a-service-with-a-name": {Served: 1, Of: 1, Hosts: []client.Host{seen(1, func(h *client.Host) {
+	wide := map[string]client.Service{"a-service-with-a-name": {Served: 1, Of: 1, Hosts: []client.Host{testHost(1, func(h *client.Host) {
 		h.IPAddress, h.Port, h.State, h.Tags.AZ, h.Cause = netip.MustParseAddr("192.168.100.100"), 18080, "contradicted", "us-central1-a", "connections to it fail, but its process answers"
 	})}}}
-	want(t, `
+	assertOutput(t, `
 SERVICE                ENDPOINT               STATE    SINCE  SERVED  ACKED
 `+"\x1b[33m"+`a-service-with-a-name  192.168.100.100:18080  failing  3m     yes     2/3`+"\x1b[m\n"+
 		"\x1b[33m    connections to it fail, but its process answers\x1b[m\n",
@@ -179,7 +179,7 @@ func TestDecisionsAreATable(t *testing.T) {
 	tags := client.Override{ID: "a", Service: "web", Host: "h", Tags: map[string]any{"canary": true, "az": "b"}, Since: now, Until: now.Add(-time.Second)}
 	route := client.Override{ID: "b", Route: "shop/api", Services: map[string]uint32{"a": 95, "b": 5}, Since: now}
 	settings := client.Override{ID: "c", Service: "web", Host: "settings", Protocol: "h2", Policy: "random", Since: now}
-	want(t, `
+	assertOutput(t, `
 ID                SERVICE  ABOUT        OVERRIDE          BY   SINCE  ENDS           REASON
 b                 -        shop/api     to a=95 b=5       -    0s     until revoked  -
 f                 web      list of 2    pin               -    3d     until revoked  -
@@ -202,7 +202,7 @@ func TestHistoryFitsATerminal(t *testing.T) {
 			Exposure: &client.Exposure{Clients: 41, MedianMS: 3, Worst: slow}},
 		{At: now.Add(-time.Hour), Service: "web", Host: addr, ID: id, Kind: "endpoint", State: "healthy", Served: true},
 	}
-	want(t, `
+	assertOutput(t, `
 AT (CET)         SERVICE  ENDPOINT       ID        STATE  SERVED
 Jan  2 04:05:05  web      (service)      -         down   no
     10.0.0.7:8081: its ports refuse connections
@@ -213,7 +213,7 @@ Jan  2 03:04:05  web      10.0.0.7:8081  1f0c0000  up     yes
 `, func(w io.Writer) error { return History(w, at, changes, true) })
 	long := changes[1:2]
 	long[0].Cause, long[0].Exposure = "drained by ann until 2026-01-02 15:04:05 UTC: the disk of this machine reports errors", &client.Exposure{Clients: 1, MedianMS: 3}
-	want(t, `
+	assertOutput(t, `
 AT (CET)         ENDPOINT       ID        STATE  SERVED
 Jan  2 04:04:05  10.0.0.7:8081  1f0c0000  out    no
     drained by ann until 2026-01-02 15:04:05 UTC: the disk of this machine
@@ -229,7 +229,7 @@ func TestTheAuditIsATable(t *testing.T) {
 		{At: now.Add(-3 * time.Hour), Action: "key used", Override: client.Override{Actor: "bob"}, Key: "0123456789abcdef"},
 		{At: now.Add(-4 * time.Hour), Action: "confirmed", Override: client.Override{Service: "web", Actor: "ann"}},
 	}
-	want(t, `
+	assertOutput(t, `
 AT                   ACTION     SERVICE  ABOUT                 OVERRIDE        BEFORE          BY   REASON
 2026-01-02 05:04:05  revoked    web      10.0.0.2:80           -               drain weight 5  bob  -
 2026-01-02 04:04:05  created    web      10.0.0.2:80           drain weight 5  -               ann  disk errors
@@ -251,7 +251,7 @@ func TestMembersAndClientsAreTables(t *testing.T) {
 			IPAddress: gossip.Addr(), Port: 80, State: fleet.Healthy, Tags: client.Tags{Weight: 1}, Registered: &client.Registered{By: "ann", Renewed: now.Add(-39 * time.Second), Late: true}},
 		{ID: id, Liveness: fleet.Dead, Since: now, Gossip: gossip, Quarantine: "metadata is not JSON"},
 	}
-	want(t, `
+	assertOutput(t, `
 ID        ROLE      LIVENESS  SINCE  SERVICE  ENDPOINT     STATE    GOSSIP         WEIGHT  REGISTERED
 11111111  upstream  alive     2d     web      10.0.0.1:80  healthy  10.0.0.1:7946  1       -
 11111111  upstream  dead      9s     web      10.0.0.1:80  -        10.0.0.1:7946  1       -
@@ -264,7 +264,7 @@ ID        ROLE      LIVENESS  SINCE  SERVICE  ENDPOINT     STATE    GOSSIP      
 		Services: []client.Followed{{Name: "api"}, {Name: "web", BehindSince: now.Add(-7 * time.Second)}},
 		NACK:     &client.NACK{Detail: "weight is 0", At: now.Add(-4 * time.Minute)},
 	}}
-	want(t, `
+	assertOutput(t, `
 NODE  TRANSPORT  STREAMS  PEER           CONNECTED  SEEN  SERVICES  BEHIND      REFUSED
 edge  delta-ads  1        10.0.0.9:4000  5h         1s    api,web   web for 7s  4m ago: weight is 0
 `, func(w io.Writer) error { return Clients(w, now, clients) })
@@ -272,12 +272,12 @@ edge  delta-ads  1        10.0.0.9:4000  5h         1s    api,web   web for 7s  
 
 func TestAnAnswerSaysWhatIsDecidedAndWhatCameOfIt(t *testing.T) {
 	waiting := client.HostOverride{Service: "web", Host: "10.0.0.2:80", Override: drain()}
-	want(t, `
+	assertOutput(t, `
 web 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors
 no endpoint has this address yet
 `, func(w io.Writer) error { return HostOverride(w, now, waiting) })
-	there := seen(2, func(h *client.Host) { h.Served, h.Override = false, drain() })
-	want(t, `
+	there := testHost(2, func(h *client.Host) { h.Served, h.Override = false, drain() })
+	assertOutput(t, `
 web 20c3: no override
 out, not served (as 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors)
 `, func(w io.Writer) error {
@@ -287,9 +287,9 @@ out, not served (as 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors)
 
 // The next process at the address would be served.
 func TestOverrideForAProcessEndsWithIt(t *testing.T) {
-	there := seen(2, func(h *client.Host) { h.Served = false })
+	there := testHost(2, func(h *client.Host) { h.Served = false })
 	o := client.Override{Host: there.ID, State: client.Drain, Actor: "ann"}
-	want(t, `
+	assertOutput(t, `
 web 20c3: drain by ann, until its process ends
 out, not served
 the override ends with this process: name 10.0.0.2:80 in its place for whatever runs there
@@ -356,7 +356,7 @@ func TestAChangeIsALine(t *testing.T) {
 }
 
 func TestAScreenFitsItsTerminal(t *testing.T) {
-	s := Screen{Server: "http://eds", Services: services(), Trouble: "no answer"}
+	s := Screen{Server: "http://eds", Services: services(), StaleReason: "no answer"}
 	for i := range 20 {
 		s.Events = append(s.Events, fmt.Sprintf("event %d", i))
 	}

@@ -29,19 +29,19 @@ type Terminal struct {
 type colour string
 
 const (
-	red    colour = "\x1b[31m"
-	yellow colour = "\x1b[33m"
-	grey   colour = "\x1b[90m"
-	reset  colour = "\x1b[m"
+	red         colour = "\x1b[31m"
+	yellow      colour = "\x1b[33m"
+	grey        colour = "\x1b[90m"
+	resetColour colour = "\x1b[m"
 )
 
 // table is a text table with aligned columns. The first row holds the headers.
 type table struct {
-	rows    [][]string
-	notes   map[int]string // The note to print below a row, by row index.
-	colours map[int]colour // The colour of a row and its note, by row index.
-	spare   int            // How many of the rightmost columns a narrow terminal may drop.
-	blank   []string       // The placeholder that new rows get once setExtraCell has added its column.
+	rows             [][]string
+	notes            map[int]string // The note to print below a row, by row index.
+	colours          map[int]colour // The colour of a row and its note, by row index.
+	optionalColumns  int            // How many of the rightmost columns a narrow terminal may drop.
+	extraPlaceholder []string       // The placeholder that new rows get once setExtraCell has added its column.
 }
 
 func newTable(headers ...string) *table {
@@ -49,41 +49,41 @@ func newTable(headers ...string) *table {
 }
 
 // addRow appends a row. It removes control characters, because cells may come from the network.
-func (t *table) row(cells ...string) {
+func (t *table) addRow(cells ...string) {
 	for i, c := range cells {
 		cells[i] = client.Printable(c)
 		if c == "" {
 			cells[i] = "-"
 		}
 	}
-	t.rows = append(t.rows, append(cells, t.blank...))
+	t.rows = append(t.rows, append(cells, t.extraPlaceholder...))
 }
 
 // setExtraCell sets a cell of the last row in an optional column at the far right. The column is created on first use,
 // so it appears only if some row has a value for it.
-func (t *table) extra(header, cell string) {
+func (t *table) setExtraCell(header, cell string) {
 	if head := t.rows[0]; head[len(head)-1] != header {
 		for i := range t.rows {
 			t.rows[i] = append(t.rows[i], "-")
 		}
 		t.rows[0][len(head)] = header
-		t.spare, t.blank = t.spare+1, []string{"-"}
+		t.optionalColumns, t.extraPlaceholder = t.optionalColumns+1, []string{"-"}
 	}
 	t.rows[len(t.rows)-1][len(t.rows[0])-1] = client.Printable(cell)
 }
 
 // setNote puts text below the last row. Long text is wrapped.
-func (t *table) note(text string) { t.notes[len(t.rows)-1] = client.Printable(text) }
+func (t *table) setNote(text string) { t.notes[len(t.rows)-1] = client.Printable(text) }
 
 // setColour sets the colour of the last row.
-func (t *table) paint(c colour) { t.colours[len(t.rows)-1] = c }
+func (t *table) setColour(c colour) { t.colours[len(t.rows)-1] = c }
 
 // WriteTo writes t with its columns aligned.
 func (t *table) WriteTo(w io.Writer) (int64, error) {
 	terminal, _ := w.(Terminal)
 	var b bytes.Buffer
 	for _, l := range t.lines(terminal.Width) {
-		b.WriteString(l.in(terminal.Colours) + "\n")
+		b.WriteString(l.render(terminal.Colours) + "\n")
 	}
 	n, err := w.Write(b.Bytes())
 	return int64(n), err
@@ -95,11 +95,11 @@ type line struct {
 	colour colour
 }
 
-func (l line) in(colours bool) string {
+func (l line) render(colours bool) string {
 	if !colours || l.colour == "" {
 		return l.text
 	}
-	return string(l.colour) + l.text + string(reset)
+	return string(l.colour) + l.text + string(resetColour)
 }
 
 // lines returns the rows and their notes, dropping optional columns until the rows fit in width. A width of 0 means no
@@ -109,14 +109,14 @@ func (t *table) lines(width int) (all []line) {
 	for _, cells := range t.rows {
 		columns = max(columns, len(cells))
 	}
-	rows := t.aligned(columns)
-	for spare := t.spare; spare > 0 && width > 0 && widest(rows) > width; spare-- {
+	rows := t.alignedRows(columns)
+	for optional := t.optionalColumns; optional > 0 && width > 0 && maxLineWidth(rows) > width; optional-- {
 		columns--
-		rows = t.aligned(columns)
+		rows = t.alignedRows(columns)
 	}
 	for i, row := range rows {
 		all = append(all, line{row, t.colours[i]})
-		for _, part := range wrap(t.notes[i], cmp.Or(width, lineWidth)-len(indent)) {
+		for _, part := range wrap(t.notes[i], cmp.Or(width, defaultWidth)-len(indent)) {
 			all = append(all, line{indent + part, t.colours[i]})
 		}
 	}
@@ -124,7 +124,7 @@ func (t *table) lines(width int) (all []line) {
 }
 
 // alignedRows formats the first columns cells of each row as aligned text.
-func (t *table) aligned(columns int) []string {
+func (t *table) alignedRows(columns int) []string {
 	var b bytes.Buffer
 	tw := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, cells := range t.rows {
@@ -134,7 +134,7 @@ func (t *table) aligned(columns int) []string {
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
-func widest(lines []string) (width int) {
+func maxLineWidth(lines []string) (width int) {
 	for _, l := range lines {
 		width = max(width, utf8.RuneCountInString(l))
 	}
@@ -142,18 +142,18 @@ func widest(lines []string) (width int) {
 }
 
 const (
-	lineWidth = 80
-	indent    = "    "
+	defaultWidth = 80
+	indent       = "    "
 )
 
 // wrap breaks text at spaces into lines of at most width characters. A longer word gets a line of its own.
 func wrap(text string, width int) (lines []string) {
 	line := ""
-	for word := range strings.FieldsSeq(text) {
-		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
+	for status := range strings.FieldsSeq(text) {
+		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(status) > width {
 			lines, line = append(lines, line), ""
 		}
-		line = strings.TrimPrefix(line+" "+word, " ")
+		line = strings.TrimPrefix(line+" "+status, " ")
 	}
 	if line != "" {
 		lines = append(lines, line)
@@ -181,4 +181,4 @@ func age(now, t time.Time) string {
 }
 
 // shortID returns the prefix of a UUID that tables show.
-func short(id string) string { return id[:min(len(id), 8)] }
+func shortID(id string) string { return id[:min(len(id), 8)] }

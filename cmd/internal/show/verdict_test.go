@@ -7,28 +7,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-func found(kind, service, name, because, command, then string) client.Seen {
+func finding(kind, service, name, because, command, then string) client.Seen {
 	return client.Seen{Finding: client.Finding{Kind: kind, Service: service, Name: name, Because: because, Command: command, Then: then, Text: strings.TrimSpace(service+" "+name) + " is wrong"}}
 }
 
 func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
-	zone := found("zone", "", "b", "", "rollcall hosts", "")
+	zone := finding("zone", "", "b", "", "rollcall hosts", "")
 	for _, tt := range []struct {
 		name string
 		v    client.Verdict
 		want string // the lines before the counts
 	}{
 		{"all is well", client.Verdict{}, "all is well\n"},
-		{"something is down that needs no action", client.Verdict{Notes: []client.Seen{found("part", "web", "", "", "rollcall hosts web", "")}},
+		{"something is down that needs no action", client.Verdict{Notes: []client.Seen{finding("part", "web", "", "", "rollcall hosts web", "")}},
 			"no problem, but endpoints are down: see the notes\nnotes\n  web is wrong\n    → rollcall hosts web\n"},
-		{"a note of what a problem says", client.Verdict{Problems: []client.Seen{zone}, Notes: []client.Seen{found("lost", "web", "10.0.0.1:80", "zone b", "", "")}},
+		{"a note of what a problem says", client.Verdict{Problems: []client.Seen{zone}, Notes: []client.Seen{finding("lost", "web", "10.0.0.1:80", "zone b", "", "")}},
 			"problem: b is wrong → rollcall hosts\n"},
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
-			zone, found("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
+			zone, finding("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
 		}}, "problem: b is wrong → rollcall hosts\n    with it: cart\n    and 7 more services have lost a third\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
-			zone, found("part", "cart", "", "zone b", "", ""), found("failing", "cart", "", "zone b", "", ""), found("silent", "", "10.0.0.2:7946", "zone b", "", ""),
-			found("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),
+			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
+			finding("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),
 		}}, "2 problems, the first: b is wrong → rollcall hosts\n    with it: cart, 10.0.0.2:7946\n  web is wrong\n    → rollcall hosts web\n    → rollcall unpin web\n"},
 	} {
 		var b strings.Builder

@@ -11,14 +11,14 @@ import (
 // The CLI shows an endpoint's status as one of these four words, followed by a reason. The console has the same mapping
 // in lib/words.js. Only rollcall why also shows the API's more detailed state.
 const (
-	wordUp      = "up"
-	wordFailing = "failing" // It receives traffic, but something is wrong.
-	wordDown    = "down"
-	wordOut     = "out" // An operator took it out of service, or it is shutting down.
+	statusUp      = "up"
+	statusFailing = "failing" // It receives traffic, but something is wrong.
+	statusDown    = "down"
+	statusOut     = "out" // An operator took it out of service, or it is shutting down.
 )
 
 // stateDescriptions explain the API's states. They are used when the API gives no cause.
-var meanings = map[string]string{
+var stateDescriptions = map[string]string{
 	"healthy":      "it answers",
 	"unprobed":     "nothing checks it",
 	"draining":     "it is about to leave",
@@ -35,36 +35,36 @@ var meanings = map[string]string{
 
 // operatorCausePrefixes are how the API's causes start when an operator keeps an endpoint out of service, whatever its
 // health.
-var orders = []string{"drained", "excluded", notListed}
+var operatorCausePrefixes = []string{"drained", "excluded", causeNotInList}
 
-const notListed = "not in the list" // The endpoint is not in the service's pinned list.
+const causeNotInList = "not in the list" // The endpoint is not in the service's pinned list.
 
 // An endpoint is shown as failing if at least this share of its requests fail, and its request rate is high enough that
 // a single error does not matter.
 const (
-	failingShare = 0.1
-	failingRate  = 5 // Requests per second, which the API averages over the last 10 seconds.
+	minFailingShare       = 0.1
+	minFailingRequestRate = 5 // Requests per second, which the API averages over the last 10 seconds.
 )
 
 // Condition returns an endpoint's displayed status (up, failing, down or out) and the reason for it. The reason may be
 // empty if h has no cause, as in an event.
-func Condition(h client.Host) (word, reason string) {
-	reason = cmp.Or(h.Cause, meanings[h.State], h.State)
-	answers := h.State == "healthy" || h.State == "unprobed"
+func Condition(h client.Host) (status, reason string) {
+	reason = cmp.Or(h.Cause, stateDescriptions[h.State], h.State)
+	healthy := h.State == "healthy" || h.State == "unprobed"
 	switch l := h.Load; {
-	case h.Served && !answers:
-		return wordFailing, reason
-	case h.Served && l != nil && l.Requests >= failingRate && l.Failed >= failingShare*l.Requests:
-		return wordFailing, reason + ", but " + share(*l) + " of its requests fail"
+	case h.Served && !healthy:
+		return statusFailing, reason
+	case h.Served && l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests:
+		return statusFailing, reason + ", but " + errorRate(*l) + " of its requests fail"
 	case h.Served:
-		return wordUp, reason
-	case answers:
-		return wordOut, h.Cause // Its health is not the reason.
+		return statusUp, reason
+	case healthy:
+		return statusOut, h.Cause // Its health is not the reason.
 	// The history uses "unknown" for an endpoint that no longer exists.
 	case h.State == "draining", h.State == "left", h.State == "unknown",
-		slices.ContainsFunc(orders, func(order string) bool { return strings.HasPrefix(h.Cause, order) }):
-		return wordOut, reason
+		slices.ContainsFunc(operatorCausePrefixes, func(prefix string) bool { return strings.HasPrefix(h.Cause, prefix) }):
+		return statusOut, reason
 	default:
-		return wordDown, reason
+		return statusDown, reason
 	}
 }

@@ -184,7 +184,7 @@ func (d *declareFlags) printPlan(out io.Writer, doc json.RawMessage, p client.Pr
 		if err := show.Plan(w, p); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(w, show.Outcome(*p.Plan, false))
+		_, err := fmt.Fprintln(w, show.PlanSummary(*p.Plan, false))
 		return err
 	})
 }
@@ -227,7 +227,7 @@ func (d *declareFlags) apply(ctx context.Context, c *client.Client, stdin io.Rea
 	}
 	d.waitResult = resp.Waited
 	return d.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
-		_, err := fmt.Fprintln(w, show.Outcome(resp.Value.Plan, true))
+		_, err := fmt.Fprintln(w, show.PlanSummary(resp.Value.Plan, true))
 		return err
 	})
 }

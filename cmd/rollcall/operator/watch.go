@@ -231,7 +231,7 @@ func (w *watcher) runScreen(ctx context.Context, tty *os.File) error {
 
 	fmt.Fprint(tty, enterScreen)
 	defer fmt.Fprint(tty, leaveScreen)
-	s := show.Screen{Server: w.server, Colours: coloursEnabled(), Trouble: "not connected yet"}
+	s := show.Screen{Server: w.server, Colours: coloursEnabled(), StaleReason: "not connected yet"}
 	tick := time.NewTicker(redrawInterval)
 	defer tick.Stop()
 	var refreshDue <-chan time.Time
@@ -261,7 +261,7 @@ type screenUpdate struct {
 
 func (n screenUpdate) applyTo(s *show.Screen) {
 	if n.streamErr != nil {
-		s.Trouble = n.streamErr.Error()
+		s.StaleReason = n.streamErr.Error()
 	}
 	if n.line != "" {
 		s.Events = append(s.Events, n.line)
@@ -296,10 +296,10 @@ func (w *watcher) streamUpdates(ctx context.Context, updates chan<- screenUpdate
 func (w *watcher) refresh(ctx context.Context, s *show.Screen) {
 	services, err := w.fetchServices(ctx)
 	if err != nil {
-		s.Trouble = err.Error()
+		s.StaleReason = err.Error()
 		return
 	}
-	s.Services, s.Trouble = services, ""
+	s.Services, s.StaleReason = services, ""
 }
 
 // These ECMA-48 and xterm control sequences are supported by all terminals in common use.

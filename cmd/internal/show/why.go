@@ -15,26 +15,26 @@ import (
 // Why writes the output of rollcall why: the endpoint's status, the evidence from probes, gossip and clients, and the
 // rules that applied.
 func Why(w io.Writer, now time.Time, y client.Why) error {
-	word, reason := Condition(client.Host{State: y.State, Served: y.Served, Cause: y.Cause, Load: y.Load})
+	status, reason := Condition(client.Host{State: y.State, Served: y.Served, Cause: y.Cause, Load: y.Load})
 	var b bytes.Buffer
-	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", y.Service, y.Host, word, reason)))
+	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", y.Service, y.Host, status, reason)))
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	row := func(name, said string) { fmt.Fprintf(t, "  %s\t%s\n", client.Printable(name), client.Printable(said)) }
+	row := func(name, text string) { fmt.Fprintf(t, "  %s\t%s\n", client.Printable(name), client.Printable(text)) }
 	row("state", y.State)
-	if on := located(y.Tags); on != "" {
-		row("runs", on)
+	if location := describeLocation(y.Tags); location != "" {
+		row("runs", location)
 	}
 	if p := y.Probe; p != nil {
-		said := p.Detail
+		text := p.Detail
 		if !p.At.IsZero() {
-			said += fmt.Sprintf("; last answer %s ago, after %.1f ms", age(now, p.At), p.Latency)
+			text += fmt.Sprintf("; last answer %s ago, after %.1f ms", age(now, p.At), p.Latency)
 		}
-		row("probe", said)
+		row("probe", text)
 	} else {
 		row("probe", "this EDS server does not probe it")
 	}
 	if r := y.Registered; r != nil {
-		row("registered", registered(now, *r))
+		row("registered", describeRegistration(now, *r))
 	} else if g := y.Gossip; g != nil {
 		row("gossip", fmt.Sprintf("%s for %s, at %s", g.Liveness, age(now, g.Since), g.Address))
 	} else {
@@ -50,13 +50,13 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 		row("Envoys", fmt.Sprintf("%d of %d have acknowledged this%s", y.Clients.Have, y.Clients.Of, behind))
 	}
 	if h := y.Holders; h != nil {
-		row("aperture", holders(*h))
+		row("aperture", describeHolders(*h))
 	}
 	if y.Load != nil {
-		row("requests", requests(*y.Load))
+		row("requests", describeLoad(*y.Load))
 	}
 	for _, l := range y.Loads {
-		row("", fmt.Sprintf("%s: %s", l.Node, requests(l.Load)))
+		row("", fmt.Sprintf("%s: %s", l.Node, describeLoad(l.Load)))
 	}
 	for i, r := range y.Rules {
 		row(fmt.Sprintf("%d. %s", i+1, r.Rule), r.Result)
@@ -69,20 +69,20 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 }
 
 // describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
-func holders(h client.Holders) string {
-	const named = 10
-	said := fmt.Sprintf("in the parts of %d of %d Envoys", h.Have, h.Of)
+func describeHolders(h client.Holders) string {
+	const withService = 10
+	text := fmt.Sprintf("in the parts of %d of %d Envoys", h.Have, h.Of)
 	if len(h.Nodes) > 0 {
-		said += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), named)], ", ")
+		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), withService)], ", ")
 	}
-	if h.Have > named {
-		said += ", …"
+	if h.Have > withService {
+		text += ", …"
 	}
-	return said
+	return text
 }
 
 // describeLocation returns the container and machine in which an endpoint runs, from the tags that the agent sets.
-func located(t client.Tags) string {
+func describeLocation(t client.Tags) string {
 	var parts []string
 	if container := t.Further[agentproto.TagContainer]; container != "" {
 		parts = append(parts, "in container "+container)
@@ -96,16 +96,16 @@ func located(t client.Tags) string {
 const registeredHeader = "REGISTERED"
 
 // describeRegistration describes who registered an endpoint over HTTP, and when the registration was last renewed.
-func registered(now time.Time, r client.Registered) string {
-	said := "by " + r.By
+func describeRegistration(now time.Time, r client.Registered) string {
+	text := "by " + r.By
 	switch {
 	case r.Renewed.IsZero() && r.Late:
-		return said + ", not renewed"
+		return text + ", not renewed"
 	case r.Renewed.IsZero():
-		return said + ", renewed at EDS server " + short(r.Server)
+		return text + ", renewed at EDS server " + shortID(r.Server)
 	case r.Late:
-		return said + ", not renewed for " + age(now, r.Renewed)
+		return text + ", not renewed for " + age(now, r.Renewed)
 	default:
-		return said + ", renewed " + age(now, r.Renewed) + " ago"
+		return text + ", renewed " + age(now, r.Renewed) + " ago"
 	}
 }
