@@ -23,7 +23,7 @@ shop 10.0.0.1:80 is up: it answers
   runs    in container shop-1 on machine web-1
   probe   this EDS server does not probe it
   gossip  no member has this address
-  Envoys  none asks for the service
+  Envoys  none subscribes to the service
 `, func(w io.Writer) error {
 		return Why(w, now, client.Why{Service: "shop", Host: shop.Addr(), Served: true, State: "healthy", Cause: "it answers", Tags: shop.Tags})
 	})

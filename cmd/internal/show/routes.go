@@ -17,7 +17,7 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	t.optionalColumns = 2
 	conflicts := make(map[string][]string)
 	for _, c := range r.Conflicts {
-		conflicts[c.String()] = append(conflicts[c.String()], fmt.Sprintf("%s claims it, too: %s", c.Service, c.Reason))
+		conflicts[c.String()] = append(conflicts[c.String()], fmt.Sprintf("%s also claims it: %s", c.Service, c.Reason))
 	}
 	for _, route := range r.Routes {
 		by, until := routeSource(route), ""

@@ -23,7 +23,7 @@ func TestClaimsThatAreNotFollowedAreBesideTheirRouteOrBelowAll(t *testing.T) {
 	assertOutput(t, `
 HOST  PATH  SERVICE  BY              ACKED  SINCE  ENDS
 h     /     shop     member, signed  1/2    60s    -
-    cart claims it, too: shop has h already
+    cart also claims it: shop has h already
 shop  /     shop     its name        0/0    60m    -
 h/api: cart does not get it: shop has h already
 other: cart does not get it: cart has no key

@@ -84,9 +84,9 @@ func serviceRemarks(now time.Time, s client.Service) string {
 
 func describeSubscribers(envoys int) string {
 	if envoys == 1 {
-		return "1 Envoy asks"
+		return "1 Envoy subscribed"
 	}
-	return fmt.Sprintf("%d Envoys ask", envoys)
+	return fmt.Sprintf("%d Envoys subscribed", envoys)
 }
 
 // Guards writes a row for each active guard. A guard keeps a service's unreachable endpoints in service when too many
@@ -337,7 +337,8 @@ func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
 			served += fmt.Sprintf(" (as %s: %s)", overrideTarget(*o), Override(now, o))
 		}
 		if d.Override != nil && targetsProcess(*d.Override) {
-			hint = fmt.Sprintf("the override ends with this process: name %s in its place for whatever runs there\n", e.Addr())
+			hint = fmt.Sprintf("the override ends with this process: use %s instead to cover whatever runs at that "+
+				"address\n", e.Addr())
 		}
 	}
 	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service), client.Printable(d.Host), text, client.Printable(served), hint)

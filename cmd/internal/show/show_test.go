@@ -110,7 +110,7 @@ payments  auto  0 of 0  0
     member shows no signature: pass --service-key to it
 web       auto  0 of 1  0
     last endpoint 127.0.0.1:8101 down for 12s: its ports refuse connections, 1
-    Envoy asks
+    Envoy subscribed
 `, func(w io.Writer) error { return Services(w, now, unavailableServices(), nil) })
 }
 
@@ -152,7 +152,7 @@ web      10.0.0.5:80  up       3m     yes     2/3    10      50c3a1b2  a     60m
 `, func(w io.Writer) error { return Hosts(w, now, services(), true) })
 	assertOutput(t, `
 web 0 of 1, last endpoint 127.0.0.1:8101 down for 12s: its ports refuse
-connections, 1 Envoy asks
+connections, 1 Envoy subscribed
 ENDPOINT     STATE  SINCE  SERVED  ACKED  WEIGHT  ID        ZONE  STARTED
 10.0.0.1:80  down   3m     no      2/3    10      10c3a1b2  a     60m
     its ports refuse connections
@@ -292,7 +292,7 @@ func TestOverrideForAProcessEndsWithIt(t *testing.T) {
 	assertOutput(t, `
 web 20c3: drain by ann, until its process ends
 out, not served
-the override ends with this process: name 10.0.0.2:80 in its place for whatever runs there
+the override ends with this process: use 10.0.0.2:80 instead to cover whatever runs at that address
 `, func(w io.Writer) error {
 		return HostOverride(w, now, client.HostOverride{Service: "web", Host: "20c3", Override: &o, Endpoint: &there})
 	})

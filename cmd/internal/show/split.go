@@ -56,7 +56,7 @@ func Ramp(now time.Time, r client.Ramp) string {
 	text := fmt.Sprintf("step %d of %d", r.Step, r.Of)
 	switch r.State {
 	case "back":
-		text = "taken back"
+		text = "rolled back"
 	case "paused":
 		text = "paused at " + text
 	}
@@ -64,7 +64,7 @@ func Ramp(now time.Time, r client.Ramp) string {
 		text += " by " + r.Actor
 	}
 	if r.State == "running" {
-		text += ", the next in " + age(now, r.Next)
+		text += ", next step in " + age(now, r.Next)
 	}
 	if r.Reason != "" {
 		text += ": " + r.Reason
@@ -80,6 +80,7 @@ func writeSplitTable(w io.Writer, s client.Shared) error {
 	if _, err := t.WriteTo(w); err != nil || s.Dropped == 0 {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s of the requests would fail, since a group has no endpoint in service: with --overflow the others get them\n", exactPercent(s.Dropped))
+	_, err := fmt.Fprintf(w, "%s of the requests would fail, because a group has no endpoint in service: use "+
+		"--overflow to send them to the other groups\n", exactPercent(s.Dropped))
 	return err
 }

@@ -41,7 +41,7 @@ func Verdict(w io.Writer, v client.Verdict) error {
 				}
 			}
 			if len(f.affected) > 0 {
-				line("    with it: %s", joinFirst(f.affected, maxAffectedListed))
+				line("    affects: %s", joinFirst(f.affected, maxAffectedListed))
 			}
 			for _, more := range f.summaries {
 				line("    and %s", more)
@@ -60,7 +60,7 @@ func Verdict(w io.Writer, v client.Verdict) error {
 		line("requests   %s a second, %s %% fail", formatNumber(v.Requests.Each), formatNumber(100**share))
 	}
 	line("Envoys     %d, %d behind, %d refusing", v.Clients.Connected, v.Clients.Behind, v.Clients.Refusing)
-	line("overrides  %d, %d end within an hour, %d without an end", v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
+	line("overrides  %d, %d expiring within an hour, %d without expiry", v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
 	unreachable := ""
 	if n := len(v.Unheard); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)

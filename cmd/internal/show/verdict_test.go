@@ -25,11 +25,11 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 			"problem: b is wrong → rollcall hosts\n"},
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
-		}}, "problem: b is wrong → rollcall hosts\n    with it: cart\n    and 7 more services have lost a third\n"},
+		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
 			finding("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),
-		}}, "2 problems, the first: b is wrong → rollcall hosts\n    with it: cart, 10.0.0.2:7946\n  web is wrong\n    → rollcall hosts web\n    → rollcall unpin web\n"},
+		}}, "2 problems, the first: b is wrong → rollcall hosts\n    affects: cart, 10.0.0.2:7946\n  web is wrong\n    → rollcall hosts web\n    → rollcall unpin web\n"},
 	} {
 		var b strings.Builder
 		if err := Verdict(&b, tt.v); err != nil {

@@ -45,7 +45,7 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 		behind = ", behind: " + strings.Join(y.Clients.Behind, ", ")
 	}
 	if y.Clients.Of == 0 {
-		row("Envoys", "none asks for the service")
+		row("Envoys", "none subscribes to the service")
 	} else {
 		row("Envoys", fmt.Sprintf("%d of %d have acknowledged this%s", y.Clients.Have, y.Clients.Of, behind))
 	}
@@ -71,7 +71,7 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 // describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
 func describeHolders(h client.Holders) string {
 	const withService = 10
-	text := fmt.Sprintf("in the parts of %d of %d Envoys", h.Have, h.Of)
+	text := fmt.Sprintf("in the subsets of %d of %d Envoys", h.Have, h.Of)
 	if len(h.Nodes) > 0 {
 		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), withService)], ", ")
 	}
