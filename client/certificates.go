@@ -7,26 +7,27 @@ import (
 )
 
 const (
-	// CertificatesEvery is how often a CertificateReport with problems is to be repeated: the server forgets it after three times that.
+	// CertificatesEvery is how often a CertificateReport with problems must be repeated. The server forgets a report
+	// after three times this interval.
 	CertificatesEvery = 10 * time.Second
-	// MaxCertificateProblems is how many a CertificateReport may have.
+	// MaxCertificateProblems is the largest number of problems in one CertificateReport.
 	MaxCertificateProblems = 10
 )
 
-// CertificateReport says what is wrong with the certificates that an Envoy shows to its callers.
+// CertificateReport lists the problems with the TLS certificates that an Envoy presents to its callers.
 type CertificateReport struct {
 	Node     string               `json:"node"`
-	Listener string               `json:"listener"` // tells the Envoys of a machine apart
-	Problems []CertificateProblem `json:"problems"` // none: all is well again
+	Listener string               `json:"listener"` // Distinguishes the Envoys on one machine.
+	Problems []CertificateProblem `json:"problems"` // An empty list clears earlier problems.
 }
 
-// CertificateProblem is one thing that a person has to mend.
+// CertificateProblem is one problem that a person has to fix.
 type CertificateProblem struct {
-	Name string `json:"name"` // what it is about, such as a file
+	Name string `json:"name"` // What the problem concerns, such as a file.
 	Text string `json:"text"`
 }
 
-// ReportCertificates has the problems of an Envoy shown among those of the fleet.
+// ReportCertificates reports an Envoy's certificate problems, so that they appear in the fleet's status.
 func (c *Client) ReportCertificates(ctx context.Context, r CertificateReport) error {
 	_, err := c.do(ctx, request{method: http.MethodPut, path: "/clients/certificates", body: r})
 	return err

@@ -1,9 +1,15 @@
-// Package client uses the HTTP API of EDS servers: it reads the state of services, changes
-// overrides, and follows events.
+// Package client is a Go client for the HTTP API of rollcall's EDS servers. It reads the state of services, changes
+// overrides, and subscribes to events. The rollcall CLI is built on it, and you can import it in deployment tools and
+// dashboards.
 //
-// Import it in deployment tools and dashboards. Requests and answers are typed, an answer also has
-// the original JSON, and a refusal is a *Problem. With several servers, each request goes to the
-// first one that answers.
+// Requests and responses are typed, and every [Answer] also holds the original JSON. When a server rejects a request,
+// the error is a [*Problem]. If you configure several servers, each request fails over until one responds.
+//
+// The API uses these terms:
+//   - A host is an endpoint: one IP address and port of a service. It is served if it receives traffic.
+//   - A member is a process in the gossip pool.
+//   - An xDS client is an Envoy or a proxyless gRPC application.
+//   - An override is an operator's instruction, such as a drain, that takes precedence over what rollcall observes.
 package client
 
 import (
@@ -29,49 +35,52 @@ const (
 	// DefaultServer is the default API address of rollcall eds.
 	DefaultServer = "127.0.0.1:8080"
 	defaultPort   = "8080"
-	// DefaultTimeout limits a request, however many servers are tried.
+	// DefaultTimeout is the time limit for a request, including all the servers that are tried.
 	DefaultTimeout = 10 * time.Second
 
-	maxAnswer = 64 << 20 // bytes
+	maxAnswer = 64 << 20
 )
 
 // Options configure a Client.
 type Options struct {
-	// Servers are URLs or host[:port], in the order in which they are tried;
-	// DefaultServer when empty. Without a scheme a server is asked over https:// if TLS
-	// is given, or a Token that would leave this machine, else over http://; without
-	// that and a port, at 8080.
+	// Servers lists the EDS servers to try, in order, as URLs or as host[:port]. It defaults to DefaultServer.
+	//
+	// An entry without a scheme uses port 8080 unless it has a port. It uses https:// if TLS is set or if a Token would
+	// leave this machine, and http:// otherwise.
 	Servers []string
 
-	// At is the id of another EDS server of the pool that is to answer, through one of Servers: for
-	// Status, Why, Clients, History, Guards and ReleaseGuard. "": the server that is asked.
+	// At is the id of another EDS server in the fleet, to which Servers forward the requests. It applies to Status,
+	// Why, Clients, History, Guards and ReleaseGuard. If it is empty, the server that receives a request handles it.
 	At string
 
-	Actor   string        // who makes changes, for the audit; "": the server records the IP address
-	Timeout time.Duration // for a request; 0: DefaultTimeout
-	Token   string        // bearer token for the servers, which must be https:// or on this machine; "": none
-	TLS     *tls.Config   // for https:// servers; nil: the system's certificate authorities
+	// Actor is the name that the audit log records for changes. If it is empty, the server records the IP address.
+	Actor   string
+	Timeout time.Duration // Timeout limits each request. Zero means DefaultTimeout.
+	// Token is an optional bearer token. It requires servers that use https:// or run on this machine.
+	Token string
+	// TLS configures connections to https:// servers. If it is nil, the system's CAs are used.
+	TLS *tls.Config
 
-	// Unsettled is called when gossip has not settled at the server, so that its lists may be
-	// incomplete; nil: ignored. Any goroutine may call it.
+	// Unsettled, if not nil, is called when a response comes from a server whose gossip has not settled yet, so that
+	// its lists may be incomplete. It may be called from any goroutine.
 	Unsettled func(server string)
 }
 
-// Client sends requests to the API. Any goroutine may use it, several at a time.
+// Client sends requests to the API. It is safe for concurrent use.
 type Client struct {
 	servers []string
-	at      string // prefix of all paths
+	at      string // Routes requests to the server in Options.At.
 	actor   string
 	timeout time.Duration
 	token   string
 	http    *http.Client
-	proxy   func(*http.Request) (*url.URL, error) // of the environment
+	proxy   func(*http.Request) (*url.URL, error) // Looks up the proxy in the environment.
 
 	unsettled func(server string)
 }
 
-// New returns a Client, or an error that names an invalid server, or one to which the token
-// would be sent unencrypted. Close ends its idle connections.
+// New returns a Client. It fails if a server is invalid, or if the token would be sent to one unencrypted. Call Close
+// to release idle connections.
 func New(opts Options) (*Client, error) {
 	c := &Client{actor: opts.Actor, timeout: cmp.Or(opts.Timeout, DefaultTimeout), token: opts.Token, unsettled: opts.Unsettled, proxy: http.ProxyFromEnvironment}
 	if opts.At != "" {
@@ -98,10 +107,10 @@ func New(opts Options) (*Client, error) {
 	return c, nil
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// parseServer returns the URL of an entry of Servers.
+// parseServer returns the base URL for an entry of Servers.
 func (o Options) parseServer(s string) (string, error) {
 	whole := s
 	bare := !strings.Contains(s, "://")
@@ -124,7 +133,7 @@ func (o Options) parseServer(s string) (string, error) {
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
-// inTheClear reports whether requests to server are unencrypted and leave this machine.
+// isRemotePlaintext reports whether requests to server would leave this machine unencrypted.
 func inTheClear(server string) bool {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme == "https" {
@@ -134,25 +143,24 @@ func inTheClear(server string) bool {
 	return u.Hostname() != "localhost" && (err != nil || !ip.IsLoopback())
 }
 
-// request is a request to the API.
+// request describes one API call.
 type request struct {
 	method string
-	path   string // escaped
+	path   string // Already URL-escaped.
 	query  url.Values
-	body   any // encoded as JSON; nil: no body
+	body   any // Encoded as JSON, unless it is nil.
 	match  string
-	wait   time.Duration // that the server takes beside its work
-	plain  bool          // the answer is text
+	wait   time.Duration // How long the server may wait for ACKs, which is added to the timeout.
+	plain  bool          // The response is plain text instead of JSON.
 }
 
-// answer is a server's response.
+// response is the body and ETag of a successful response.
 type answer struct {
 	body []byte
 	etag string
 }
 
-// do tries one server after the other until one answers. A write that may have arrived is not
-// sent again.
+// do tries the servers in order until one responds. It does not retry a write that may have reached a server.
 func (c *Client) do(ctx context.Context, r request) (answer, error) {
 	deadline := time.Now().Add(c.timeout)
 	var errs []error
@@ -168,7 +176,7 @@ func (c *Client) do(ctx context.Context, r request) (answer, error) {
 	return answer{}, errors.Join(errs...)
 }
 
-// again reports whether to try the next server after err.
+// canRetry reports whether it is safe to try the next server after err.
 func (r request) again(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status == http.StatusServiceUnavailable
@@ -188,7 +196,7 @@ func (c *Client) ask(ctx context.Context, server string, limit time.Duration, r 
 	return got, c.through(req, err)
 }
 
-// exchange returns the answer of the API. plain says that it is text.
+// roundTrip sends req and returns the response, or an error unless it has a 2xx status and the expected media type.
 func (c *Client) exchange(server string, req *http.Request, plain bool) (answer, error) {
 	want := mediaJSON
 	if plain {

@@ -7,52 +7,56 @@ import (
 	"net/url"
 )
 
-// Plan is what makes the overrides of an owner those that it declares.
+// Plan lists the steps that make an owner's overrides match the ones that it declares in a file.
 type Plan struct {
 	Owner     string     `json:"owner"`
 	Steps     []PlanStep `json:"steps"`
-	Conflicts []PlanStep `json:"conflicts,omitempty"` // what other actors have set otherwise
-	Same      int        `json:"same"`                // overrides that are as declared
-	Owned     int        `json:"owned"`               // overrides that the owner had before
-	Expired   int        `json:"expired,omitzero"`    // overrides that are left out since their end has passed
+	Conflicts []PlanStep `json:"conflicts,omitempty"` // Overrides that other actors have set differently.
+	Same      int        `json:"same"`                // The number of overrides that already match.
+	Owned     int        `json:"owned"`               // The number of overrides that the owner had before.
+	Expired   int        `json:"expired,omitzero"`    // The number of overrides skipped because they have expired.
 	Warnings  []string   `json:"warnings,omitempty"`
 }
 
-// PlanStep is a change of one override.
+// PlanStep is a change to one override.
 type PlanStep struct {
-	Action string    `json:"action"`           // create, change, revoke, or take: it stays as it is, and the owner has it
-	Before *Override `json:"before,omitempty"` // nil with create, unless another actor has revoked it
-	After  *Override `json:"after,omitempty"`  // nil with revoke
+	// Action is create, change, revoke or take. Take transfers an unchanged override to the owner.
+	Action string    `json:"action"`
+	Before *Override `json:"before,omitempty"` // Nil for create, unless another actor revoked the override.
+	After  *Override `json:"after,omitempty"`  // Nil for revoke.
 }
 
-// Applied is the answer to Declare.
+// Applied is the result of Declare.
 type Applied struct {
 	Plan Plan `json:"plan"`
 }
 
-// Others is what becomes of overrides that other actors have made or changed.
+// Others says what Declare does with overrides that other actors have set or changed.
 type Others string
 
-// The values of Others.
+// These are the values of Others.
 const (
-	RefuseOthers Others = ""       // Declare fails where one differs from what is declared
-	ForceOthers  Others = "force"  // they become as declared, and the owner's
-	ImportOthers Others = "import" // those that are as declared become the owner's, and nothing else changes
+	// RefuseOthers makes Declare fail if such an override differs from the declared one.
+	RefuseOthers Others = ""
+	ForceOthers  Others = "force" // ForceOthers overwrites such overrides and transfers them to the owner.
+	// ImportOthers transfers the matching overrides to the owner, and changes nothing else.
+	ImportOthers Others = "import"
 )
 
-// AllDeclared returns the overrides in force, of all operators, as one document. docs/declared.md has its form.
+// AllDeclared returns the active overrides of all operators as one document, in the format that docs/declared.md
+// describes.
 func (c *Client) AllDeclared(ctx context.Context) (Answer[json.RawMessage], error) {
 	return get[json.RawMessage](ctx, c, "/declared", nil, "")
 }
 
-// Declared returns what an owner has declared: the name of a certificate or a token, or Actor where
-// the server asks for neither. The ETag is of all of it.
+// Declared returns the overrides that an owner has declared. The owner is the name of a certificate or a token, or
+// Options.Actor if the server requires neither. The ETag covers the whole document.
 func (c *Client) Declared(ctx context.Context, owner string) (Answer[json.RawMessage], error) {
 	return get[json.RawMessage](ctx, c, declaredPath(owner), nil, "")
 }
 
-// Declare makes the overrides of the owner, who has to be the one who asks, those in state. Of terms
-// For, Until, Reason and Ahead mean nothing here.
+// Declare makes the owner's overrides match state. The owner must be the caller. The fields For, Until, Reason and
+// Ahead of terms do not apply.
 func (c *Client) Declare(ctx context.Context, owner string, state json.RawMessage, others Others, terms Terms) (Answer[Applied], error) {
 	query := url.Values{}
 	if others != RefuseOthers {
@@ -61,7 +65,7 @@ func (c *Client) Declare(ctx context.Context, owner string, state json.RawMessag
 	return write[Applied](ctx, c, request{method: http.MethodPut, path: declaredPath(owner), query: query, body: state}, terms)
 }
 
-// Diff returns what Declare would do for an owner. Viewers may ask for it, and nothing changes.
+// Diff returns what Declare would do for an owner. It changes nothing, so the viewer role is enough.
 func (c *Client) Diff(ctx context.Context, owner string, state json.RawMessage) (Answer[Preview], error) {
 	return fetch[Preview](ctx, c, request{method: http.MethodPost, path: "/diff/" + url.PathEscape(owner), body: state}, "")
 }

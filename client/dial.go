@@ -7,15 +7,16 @@ import (
 )
 
 const (
-	// connectTimeout limits connecting to one address. Resolving its name can take longer: Go's
-	// resolver waits 5 s for a nameserver.
+	// connectTimeout limits connecting to one IP address. It excludes name resolution, which can take longer because
+	// Go's resolver waits 5 seconds for a name server.
 	connectTimeout = 3 * time.Second
 
-	// lookupRoom is the minimum time for one server, if the request has it left.
+	// minServerTimeout is the least time that each server gets if the request's deadline allows it. It leaves time for
+	// a slow DNS lookup.
 	lookupRoom = 7 * time.Second
 )
 
-// dial connects to the first address of a host that accepts.
+// dial resolves the host in address, and connects to the first of its IP addresses that accepts.
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

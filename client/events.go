@@ -11,34 +11,35 @@ import (
 
 // Event is a change that an EDS server reports.
 type Event struct {
-	ID   string // to continue after this event; "" if the server sent none
-	Name string // member, endpoint, override, client, guard, progress, or Reset
-	Data []byte // JSON
+	ID   string // Used to resume after this event. Empty if the server sent none.
+	Name string // One of member, endpoint, override, client, guard, progress or Reset.
+	Data []byte // The JSON payload. See Event.Changed.
 }
 
-// Reset is the name of the event after which the whole state must be read again. A stream
-// begins with it unless it continues where the last one ended.
+// Reset is the name of the event that tells the listener to read the whole state again. Every stream starts with it,
+// unless it resumes where the previous one ended.
 const Reset = "reset"
 
 const (
-	// quiet is how long a stream may be silent before it counts as lost. A server sends a comment
-	// every 15 s.
+	// streamIdleTimeout is how long a stream may be idle before it is considered lost. The server sends a keep-alive
+	// comment every 15 seconds.
 	quiet = 45 * time.Second
 
 	firstRetry, lastRetry = 200 * time.Millisecond, 5 * time.Second
 )
 
-// Listener has the functions that Follow calls, in its own goroutine.
+// Listener holds the callbacks of Follow, which calls them from the goroutine that runs it.
 type Listener struct {
-	// Event is called with each event. Its error ends Follow, unless it says that a server is
-	// unavailable for the moment: then Follow starts again, with a Reset.
+	// Event is called for each event. If it returns an error, Follow returns that error, unless it shows that a server
+	// is temporarily unavailable. In that case, Follow reconnects and starts with a Reset.
 	Event  func(Event) error
-	Opened func()      // called when a stream was opened; nil: ignored
-	Lost   func(error) // called when it ended, before the next attempt; nil: ignored
+	Opened func()      // Opened, if not nil, is called when a stream has been opened.
+	Lost   func(error) // Lost, if not nil, is called when a stream fails, before the next attempt.
 }
 
-// Follow passes on the events of a server until ctx ends, the listener fails, or a server refuses
-// permanently; it returns the reason. When a stream is lost, it tries one server after the other.
+// Follow subscribes to events and passes them to l until ctx is done, the listener fails, or a server rejects the
+// request permanently. It returns the reason. When a stream is lost, it tries the servers in turn, with exponential
+// backoff.
 func (c *Client) Follow(ctx context.Context, l Listener) error {
 	var f follower
 	wait := firstRetry
@@ -54,7 +55,7 @@ func (c *Client) Follow(ctx context.Context, l Listener) error {
 			l.Lost(err)
 		}
 		if heard {
-			wait = firstRetry // the server may be back at once
+			wait = firstRetry // The stream worked, so the same server may be back at once.
 		} else {
 			i++
 		}
@@ -67,7 +68,7 @@ func (c *Client) Follow(ctx context.Context, l Listener) error {
 	}
 }
 
-// passing reports whether the cause of err may be temporary.
+// isTemporary reports whether a retry might fix err.
 func passing(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status/100 == 5 || p.Status == http.StatusTooManyRequests
@@ -75,10 +76,10 @@ func passing(err error) bool {
 	return errors.Is(err, ErrUnreachable)
 }
 
-// follower remembers where the last stream ended.
+// streamCursor remembers where the last stream ended, so that the next one can resume there.
 type follower struct{ server, lastID string }
 
-// follow reads one stream to its end, and reports whether anything was received.
+// readStream reads one stream until it ends, and reports whether it was opened successfully.
 func (f *follower) follow(ctx context.Context, c *Client, server string, l Listener) (heard bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -130,11 +131,12 @@ func (f *follower) open(ctx context.Context, c *Client, server string) (*http.Re
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<16)) // the status alone explains the refusal
+	// If the body cannot be read, the status explains the error.
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
 	return nil, c.through(req, refusal(server, resp, body))
 }
 
-// alive reports every byte that arrives.
+// activityReader calls onRead after every Read.
 type alive struct {
 	io.Reader
 	heard func()

@@ -9,11 +9,12 @@ import (
 	"sync/atomic"
 )
 
-// Forward returns what passes requests on to the first server that answers, with the token and the certificate of c, such as those of a
-// browser on this machine. Whoever reaches it may do what c may: let nobody else in.
+// Forward returns a reverse proxy that sends requests, such as those of a local browser, to the first server that
+// responds. It adds the token and the certificate of c. Anyone who can reach the handler has the same permissions as c,
+// so you must restrict access to it.
 func (c *Client) Forward() http.Handler {
 	return &httputil.ReverseProxy{
-		Transport: &forwarder{Client: c}, FlushInterval: -1, // events
+		Transport: &forwarder{Client: c}, FlushInterval: -1, // Flush immediately, for the event stream.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.Header.Del("Cookie")
 			if c.token != "" {
@@ -23,20 +24,22 @@ func (c *Client) Forward() http.Handler {
 	}
 }
 
-// forwarder stays with a server until it cannot connect to it.
+// failoverTransport keeps using one server until a connection to it fails, and then moves to the next.
 type forwarder struct {
 	*Client
-	current atomic.Int64 // its place in servers
+	current atomic.Int64 // The index in servers.
 }
 
-// RoundTrip implements http.RoundTripper. A request with a body is not sent again: the attempt has closed that.
+// RoundTrip implements http.RoundTripper. A request with a body is not retried, because the failed attempt has closed
+// the body.
 func (f *forwarder) RoundTrip(in *http.Request) (resp *http.Response, err error) {
 	for range f.servers {
 		at := f.current.Load()
-		server, _ := url.Parse(f.servers[at]) // New has read it
+		server, _ := url.Parse(f.servers[at]) // New has validated it.
 		p := httputil.ProxyRequest{In: in, Out: in.Clone(in.Context())}
 		p.SetURL(server)
-		if in.Header.Get("Origin") == "http://"+in.Host { // pages of others stay what they are
+		// Only same-origin requests are rewritten, so that the server still recognizes cross-origin ones.
+		if in.Header.Get("Origin") == "http://"+in.Host {
 			p.Out.Header.Set("Origin", server.Scheme+"://"+server.Host)
 		}
 		resp, err = f.http.Transport.RoundTrip(p.Out)

@@ -8,42 +8,41 @@ import (
 	"time"
 )
 
-// StateChange is a change of state of an endpoint, a service or a guard, as the server that
-// answers saw it.
+// StateChange is a change in the state of an endpoint, a service or a guard, as seen by the responding server.
 type StateChange struct {
 	At       time.Time      `json:"at"`
-	Service  string         `json:"service,omitempty"` // "" for a guard of all endpoints
-	Host     netip.AddrPort `json:"host,omitzero"`     // of an endpoint only
-	ID       string         `json:"id,omitempty"`      // of its process; "" for a manual host
-	Kind     string         `json:"kind"`              // endpoint, service or guard
-	State    string         `json:"state"`             // after the change
+	Service  string         `json:"service,omitempty"` // Empty for a guard that covers all services.
+	Host     netip.AddrPort `json:"host,omitzero"`     // Set only for an endpoint.
+	ID       string         `json:"id,omitempty"`      // The process id. Empty for a manually listed host.
+	Kind     string         `json:"kind"`              // One of endpoint, service or guard.
+	State    string         `json:"state"`             // The state after the change.
 	Served   bool           `json:"served"`
 	Cause    string         `json:"cause"`
-	Exposure *Exposure      `json:"exposure,omitempty"` // of a host that was removed
+	Exposure *Exposure      `json:"exposure,omitempty"` // Set for a host that was removed.
 }
 
-// Exposure is for how long xDS clients could still use a host that was removed.
+// Exposure describes how long xDS clients could still use a host after its removal, until they acknowledged it.
 type Exposure struct {
 	Clients  int          `json:"clients"`
 	MedianMS int64        `json:"median_ms"`
-	Worst    []SlowClient `json:"worst,omitempty"` // slowest first
+	Worst    []SlowClient `json:"worst,omitempty"` // Slowest first.
 }
 
-// SlowClient is an xDS client that acknowledged a removal late.
+// SlowClient is an xDS client that was slow to acknowledge a removal.
 type SlowClient struct {
 	Node string `json:"node"`
 	MS   int64  `json:"ms"`
 }
 
-// HistoryQuery says which changes are wanted. Empty fields ask for all.
+// HistoryQuery filters the history. Empty fields match everything.
 type HistoryQuery struct {
 	Service string
-	Host    string // a uuid or ip:port
-	Since   string // a time as in RFC 3339, or an age such as 24h or 7d
-	Limit   int    // 0: the server's default
+	Host    string // A UUID or ip:port.
+	Since   string // An RFC 3339 time, or an age such as 24h or 7d.
+	Limit   int    // Zero means the server's default.
 }
 
-// History returns changes of state, newest first.
+// History returns state changes, newest first.
 func (c *Client) History(ctx context.Context, q HistoryQuery) (Answer[[]StateChange], error) {
 	query := url.Values{}
 	for name, value := range map[string]string{"service": q.Service, "host": q.Host, "since": q.Since} {

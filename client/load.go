@@ -1,21 +1,22 @@
 package client
 
-// Load is what xDS clients report of the requests to a host.
+// Load is the traffic to a host, as reported by xDS clients.
 type Load struct {
-	Requests float64 `json:"requests_per_second"` // that ended
-	Failed   float64 `json:"failed_per_second"`   // of them, those that were answered with 5xx or found no connection
+	Requests float64 `json:"requests_per_second"` // Completed requests.
+	Failed   float64 `json:"failed_per_second"`   // Those that got a 5xx response or no connection.
 	InFlight uint64  `json:"in_flight"`
 }
 
-// ServiceLoad is what they report of the requests to a service.
+// ServiceLoad is the traffic to a service, as reported by xDS clients.
 type ServiceLoad struct {
 	Load
 
-	Clients    int            `json:"clients"`              // that report
-	Localities []LocalityLoad `json:"localities,omitempty"` // of gRPC clients, which do not count by host
+	Clients int `json:"clients"` // The number of reporting clients.
+	// Reported by gRPC clients, which count per locality instead of per host.
+	Localities []LocalityLoad `json:"localities,omitempty"`
 }
 
-// LocalityLoad is what gRPC clients report of the requests to a locality.
+// LocalityLoad is the traffic to one region and zone, as reported by gRPC clients.
 type LocalityLoad struct {
 	Region string `json:"region,omitempty"`
 	AZ     string `json:"az,omitempty"`
@@ -23,7 +24,7 @@ type LocalityLoad struct {
 	Load
 }
 
-// ClientLoad is what one xDS client reports.
+// ClientLoad is the traffic that one xDS client reports.
 type ClientLoad struct {
 	Node   string `json:"node"`
 	Region string `json:"region,omitempty"`

@@ -7,43 +7,45 @@ import (
 	"time"
 )
 
-// Machine is one that has joined the fleet by an invitation.
+// Machine is a machine that has joined the fleet with an invitation.
 type Machine struct {
 	Name       string     `json:"name"`
-	Key        string     `json:"key"`        // tells machines of one name apart
-	Role       string     `json:"role"`       // upstream, envoy, eds or operator
-	Address    string     `json:"ip_address"` // from which it came last
-	Invitation string     `json:"invitation"` // its id, and who made it
+	Key        string     `json:"key"`        // Distinguishes machines with the same name.
+	Role       string     `json:"role"`       // One of upstream, envoy, eds or operator.
+	Address    string     `json:"ip_address"` // The address from which it last connected.
+	Invitation string     `json:"invitation"` // The invitation's id and who created it.
 	Joined     time.Time  `json:"joined"`
-	Until      time.Time  `json:"until"`                // when its certificate ends, unless the machine renews it
-	Revoked    *time.Time `json:"revoked,omitempty"`    // when it was revoked
-	RevokedBy  string     `json:"revoked_by,omitempty"` // who did that
+	Until      time.Time  `json:"until"`                // When its certificate expires, unless it is renewed.
+	Revoked    *time.Time `json:"revoked,omitempty"`    // When it was revoked, or nil.
+	RevokedBy  string     `json:"revoked_by,omitempty"` // Who revoked it.
 }
 
-// Invite says what an invitation is to be for.
+// Invite is a request for an invitation.
 type Invite struct {
-	Role string `json:"role,omitempty"`       // "": upstream
-	For  string `json:"for,omitempty"`        // how long it lasts, such as 1h
-	Uses int    `json:"uses,omitempty"`       // 0: 1
-	From string `json:"ip_address,omitempty"` // the one machine that may use it; "": any
+	Role string `json:"role,omitempty"` // Defaults to upstream.
+	For  string `json:"for,omitempty"`  // How long the invitation is valid, such as 1h.
+	Uses int    `json:"uses,omitempty"` // Defaults to 1.
+	// The IP address of the only machine that may use it. Empty means any.
+	From string `json:"ip_address,omitempty"`
 }
 
-// Invitation lets a machine in that shows the token.
+// Invitation lets a machine that presents the token join the fleet.
 type Invitation struct {
-	ID     string    `json:"id"` // the token's own; says nothing of the token
+	ID     string    `json:"id"` // Identifies the token without revealing it.
 	Token  string    `json:"token"`
-	Server string    `json:"server"` // where to join: that server alone takes the token
+	Server string    `json:"server"` // The server to join, which is the only one that accepts the token.
 	Role   string    `json:"role"`
 	Uses   int       `json:"uses"`
 	Until  time.Time `json:"until"`
 }
 
-// Revocation is what follows once a machine is revoked.
+// Revocation is the result of revoking a machine.
 type Revocation struct {
 	Machine Machine `json:"machine"`
 
-	// Key is the fingerprint of a new gossip key, which the other members get within a minute, since the machine has the old ones. It is to
-	// be used then (UseKey), and the others are to be removed. "": the machine had none.
+	// Key is the fingerprint of a new gossip key, which is needed because the revoked machine has the old ones. The
+	// other members receive it within a minute. You should then call UseKey with it, and remove the old keys. Key is
+	// empty if the machine had no gossip key.
 	Key string `json:"key,omitempty"`
 }
 
@@ -52,12 +54,12 @@ func (c *Client) Machines(ctx context.Context) (Answer[[]Machine], error) {
 	return get[[]Machine](ctx, c, "/machines", nil, "machines")
 }
 
-// Invite makes an invitation at the server that answers.
+// Invite creates an invitation on the responding server.
 func (c *Client) Invite(ctx context.Context, i Invite) (Answer[Invitation], error) {
 	return fetch[Invitation](ctx, c, request{method: http.MethodPost, path: "/invitations", body: i}, "")
 }
 
-// RevokeMachine has all EDS servers refuse a machine, by its name or the beginning of its key.
+// RevokeMachine makes all EDS servers reject a machine. name is the machine's name or a prefix of its key.
 func (c *Client) RevokeMachine(ctx context.Context, name string) (Answer[Revocation], error) {
 	return fetch[Revocation](ctx, c, request{method: http.MethodDelete, path: "/machines/" + url.PathEscape(name)}, "")
 }

@@ -15,75 +15,77 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// An EDS server answers with the types of this package. Its encoder is github.com/go-json-experiment/json, which
-// writes fields in their order, and leaves out a number or a boolean for omitzero alone, not for omitempty.
+// EDS servers encode their responses from the types in this package, using github.com/go-json-experiment/json. That
+// encoder writes fields in declaration order, and omits a zero number or boolean only for omitzero, not for omitempty.
 
-// The modes of a service.
+// These are the modes of a service, which say how a manual list of hosts is used.
 const (
-	ModeAuto  = "auto"  // the self-registered hosts only
-	ModeMerge = "merge" // a manual list in addition
-	ModePin   = "pin"   // the manual list only
+	ModeAuto  = "auto"  // Only the self-registered hosts are served.
+	ModeMerge = "merge" // A manual list is served in addition to them.
+	ModePin   = "pin"   // Only the manual list is served.
 )
 
-// State is how an operator overrides the state of a host.
+// State is the state that an override imposes on a host.
 type State string
 
-// The states of an override.
+// These are the states that an override can impose.
 const (
-	Drain   State = "drain"   // no new requests, those in flight finish
-	Exclude State = "exclude" // never served
-	Force   State = "force"   // always served, even if gossip and probes are against it
+	Drain   State = "drain"   // The host gets no new requests, and those in flight finish.
+	Exclude State = "exclude" // The host is never served.
+	Force   State = "force"   // The host is always served, whatever gossip and probes report.
 )
 
-// Service is the state of a service: its hosts, and why each is served or not.
+// Service is the state of a service: its hosts, and why each one is served or not.
 type Service struct {
 	Mode     string       `json:"mode"`
-	Served   int          `json:"served"`             // addresses in service
-	Of       int          `json:"of"`                 // addresses that are known
-	Clients  int          `json:"clients"`            // xDS clients that ask for it, of all EDS servers
-	Last     *Last        `json:"last,omitempty"`     // while none is served
-	Refused  *Refused     `json:"refused,omitempty"`  // nil if no member is
-	Override *Override    `json:"override,omitempty"` // the manual list, without its hosts
-	Warnings []string     `json:"warnings,omitempty"` // about the list that Pin or Merge stored
-	Protocol string       `json:"protocol,omitempty"` // h2; "" for HTTP/1.1
+	Served   int          `json:"served"`             // The number of addresses in service.
+	Of       int          `json:"of"`                 // The number of known addresses.
+	Clients  int          `json:"clients"`            // Subscribed xDS clients, across all EDS servers.
+	Last     *Last        `json:"last,omitempty"`     // Set while no host is served.
+	Refused  *Refused     `json:"refused,omitempty"`  // Nil if no member was rejected.
+	Override *Override    `json:"override,omitempty"` // The manual list, without its hosts.
+	Warnings []string     `json:"warnings,omitempty"` // Warnings about the list that Pin or Merge stored.
+	Protocol string       `json:"protocol,omitempty"` // Either h2, or empty for HTTP/1.1.
 	Policy   string       `json:"lb_policy,omitempty"`
-	Near     string       `json:"near,omitempty"`     // that an operator set: zone, region or off
-	Settings *Override    `json:"settings,omitempty"` // an operator's override of the three
-	Split    *Shared      `json:"split,omitempty"`    // nil without a split
-	Guard    *Guard       `json:"guard,omitempty"`    // while it is active
-	Load     *ServiceLoad `json:"load,omitempty"`     // nil while no xDS client reports any
-	Hosts    []Host       `json:"hosts"`              // sorted by address
-	Lost     []Host       `json:"lost,omitempty"`     // that are no longer among Hosts, while nothing has taken their place
+	Near     string       `json:"near,omitempty"`     // Set by an operator: zone, region or off.
+	Settings *Override    `json:"settings,omitempty"` // The override of the service's settings.
+	Split    *Shared      `json:"split,omitempty"`    // Nil unless the service has a split.
+	Guard    *Guard       `json:"guard,omitempty"`    // Nil unless the guard is active.
+	Load     *ServiceLoad `json:"load,omitempty"`     // Nil while no xDS client reports load.
+	Hosts    []Host       `json:"hosts"`              // Sorted by address.
+	Lost     []Host       `json:"lost,omitempty"`     // Hosts that have disappeared and not been replaced.
 }
 
-// Last is the endpoint that left a service last.
+// Last is the endpoint that most recently went out of service.
 type Last struct {
 	Host  netip.AddrPort `json:"host"`
-	ID    string         `json:"id,omitempty"` // the member's uuid; "" for a manual host
+	ID    string         `json:"id,omitempty"` // The member's UUID. Empty for a manually listed host.
 	State string         `json:"state"`
-	Since time.Time      `json:"since"` // when it left service
+	Since time.Time      `json:"since"` // When it went out of service.
 	Cause string         `json:"cause"`
 }
 
-// Refused is how many members name a service and may have no endpoint.
+// Refused counts the members whose registration for a service was rejected.
 type Refused struct {
 	Members int    `json:"members"`
-	Reason  string `json:"reason"` // of one of them
+	Reason  string `json:"reason"` // The reason for one of them.
 }
 
-// Guard keeps hosts in service after too many stopped answering at once.
+// Guard is an active guard. When too many of a service's hosts stop responding at once, a network fault is more likely
+// than many crashes, so the guard keeps them in service for a while.
 type Guard struct {
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until,omitzero"`
-	Held  int       `json:"held"`
+	// Held is the number of hosts that the guard keeps in service.
+	Held int `json:"held"`
 
-	Contradicted int `json:"contradicted,omitzero"` // how many of Held have a process that answers
+	Contradicted int `json:"contradicted,omitzero"` // How many of the held hosts have a process that responds.
 }
 
-// Guards has the active guards of a server.
+// Guards lists the active guards of one server.
 type Guards struct {
-	Isolated bool             `json:"isolated"` // no endpoint answers the server
-	Guards   map[string]Guard `json:"guards"`   // by service
+	Isolated bool             `json:"isolated"` // No endpoint responds to this server.
+	Guards   map[string]Guard `json:"guards"`   // By service name.
 }
 
 // Host is an endpoint of a service.
@@ -92,70 +94,74 @@ type Host struct {
 	Port      uint16     `json:"port"`
 	Tags      Tags       `json:"tags"`
 	Probe     bool       `json:"probe,omitzero"`
-	ID        string     `json:"id,omitempty"` // the member's uuid; "" for a manual host
-	Source    string     `json:"source"`       // gossip or manual
-	State     string     `json:"state"`        // what probes and gossip report
+	ID        string     `json:"id,omitempty"` // The member's UUID. Empty for a manually listed host.
+	Source    string     `json:"source"`       // Either gossip or manual.
+	State     string     `json:"state"`        // What probes and gossip report.
 	Served    bool       `json:"served"`
-	Held      bool       `json:"held,omitzero"`    // kept in service by the guard
-	Until     time.Time  `json:"until,omitzero"`   // when a damped or lying host is served again
-	Since     time.Time  `json:"since"`            // of State
-	Started   time.Time  `json:"started,omitzero"` // of the member's process
-	Cause     string     `json:"cause"`            // of State, and of Served
-	Acked     Acked      `json:"acked"`
-	Load      *Load      `json:"load,omitempty"`     // nil while no xDS client reports any
-	Override  *Override  `json:"override,omitempty"` // the override in force for it
+	Held      bool       `json:"held,omitzero"` // The guard keeps it in service.
+	// Until is when a host is served again if it is damped (it failed repeatedly) or lying (its requests fail although
+	// its health check passes).
+	Until    time.Time `json:"until,omitzero"`
+	Since    time.Time `json:"since"`            // When State last changed.
+	Started  time.Time `json:"started,omitzero"` // When the member's process started.
+	Cause    string    `json:"cause"`            // The reason for State and Served.
+	Acked    Acked     `json:"acked"`
+	Load     *Load     `json:"load,omitempty"`     // Nil while no xDS client reports load.
+	Override *Override `json:"override,omitempty"` // The active override, if any.
 
-	Registered *Registered `json:"registered,omitempty"` // nil unless it was registered by a request
+	Registered *Registered `json:"registered,omitempty"` // Nil unless it was registered over HTTP.
 }
 
 // Addr returns the address of h.
 func (h Host) Addr() netip.AddrPort { return netip.AddrPortFrom(h.IPAddress, h.Port) }
 
-// HostOverride is a host under one of its names, and the override under that name.
+// HostOverride is a host together with its override for one of its two names: its UUID or its address.
 type HostOverride struct {
 	Service  string    `json:"service"`
-	Host     string    `json:"host"`               // a uuid or ip:port
-	Override *Override `json:"override,omitempty"` // nil: none
-	Endpoint *Host     `json:"endpoint,omitempty"` // nil while no endpoint has the address
-	Served   int       `json:"served"`             // addresses of the service
-	Of       int       `json:"of"`                 // that it has
+	Host     string    `json:"host"`               // A UUID or ip:port.
+	Override *Override `json:"override,omitempty"` // Nil if there is none.
+	Endpoint *Host     `json:"endpoint,omitempty"` // Nil while no endpoint has the address.
+	Served   int       `json:"served"`             // The number of the service's addresses in service.
+	Of       int       `json:"of"`                 // The service's total number of addresses.
 }
 
-// Acked is how many of a service's xDS clients, of all EDS servers, have acknowledged the latest state of a host, or how
-// many of all that of a route.
+// Acked counts the xDS clients that have acknowledged the latest state of a host or a route: Have out of Of. For a
+// host, it covers the service's clients on all EDS servers.
 type Acked struct {
 	Have int `json:"have"`
 	Of   int `json:"of"`
 }
 
-// Registered says who has registered an endpoint by a request, and when that was renewed.
+// Registered says who registered an endpoint over HTTP, and when the registration was last renewed.
 type Registered struct {
-	By      string    `json:"by"`               // the name of a token or certificate, or an IP address
-	Renewed time.Time `json:"renewed,omitzero"` // last; zero where another EDS server hears it
-	Late    bool      `json:"late,omitzero"`    // not in time: it is served for as long as it answers
-	Server  string    `json:"server"`           // id of the EDS server that hears it
+	By string `json:"by"` // The name of a token or certificate, or an IP address.
+	// The last renewal. Zero if another EDS server receives the renewals.
+	Renewed time.Time `json:"renewed,omitzero"`
+	Late    bool      `json:"late,omitzero"` // The renewal is overdue. The endpoint is served while it responds.
+	Server  string    `json:"server"`        // The id of the EDS server that receives the renewals.
 }
 
-// Registration is what becomes of an endpoint that its program has registered by a request.
+// Registration is the response to an application that registers an endpoint over HTTP.
 type Registration struct {
 	Served  bool     `json:"served"`
-	Cause   string   `json:"cause,omitempty"` // why not
-	Acked   *Acked   `json:"acked,omitempty"` // by clients of this server; nil without any
-	Again   int      `json:"again_in_s"`      // when the program is to send the request again
-	Expires int      `json:"expires_in_s"`    // when its registration is late without that
-	Servers []string `json:"servers"`         // addresses of all EDS servers: any takes the request
+	Cause   string   `json:"cause,omitempty"` // Why the endpoint is not served.
+	Acked   *Acked   `json:"acked,omitempty"` // Counts this server's clients. Nil if it has none.
+	Again   int      `json:"again_in_s"`      // Seconds until the application should renew the registration.
+	Expires int      `json:"expires_in_s"`    // Seconds until the registration is overdue without a renewal.
+	Servers []string `json:"servers"`         // The addresses of all EDS servers. Any of them accepts a renewal.
 
-	// Earlier are the gossip addresses of EDS servers of a release that knows no registrations: their Envoys do not get the endpoint.
+	// Earlier lists the gossip addresses of EDS servers that run a release without HTTP registration. Their Envoys do
+	// not receive the endpoint.
 	Earlier []string `json:"earlier,omitempty"`
 }
 
-// Deregistration says how far clients are with an endpoint that was registered by a request, and leaves.
+// Deregistration is the response to an application that deregisters an endpoint over HTTP.
 type Deregistration struct {
-	Acked  bool   `json:"acked"`            // none has a request for it, and none sends another one
-	Behind string `json:"behind,omitempty"` // who has, in words
+	Acked  bool   `json:"acked"`            // No client has a request in flight to it or will send another.
+	Behind string `json:"behind,omitempty"` // Describes the clients that may still use it.
 }
 
-// ListedHost is a host of a manual list.
+// ListedHost is an entry in a manual list of hosts. See Client.Pin and Client.Merge.
 type ListedHost struct {
 	IPAddress netip.Addr `json:"ip_address"`
 	Port      uint16     `json:"port"`
@@ -163,15 +169,15 @@ type ListedHost struct {
 	Probe     bool       `json:"probe,omitzero"`
 }
 
-// Tags are the location of a host and how to use it.
+// Tags describe where a host runs and how to balance traffic to it.
 type Tags struct {
 	AZ, Region string
 	Canary     bool
-	Weight     uint32            // load_balancing_weight; 0: not set
-	Further    map[string]string // all other tags
+	Weight     uint32            // The tag load_balancing_weight. Zero if not set.
+	Further    map[string]string // All other tags.
 }
 
-// Member is a process in the gossip pool.
+// Member is a process in the gossip pool, or an endpoint that was registered over HTTP.
 type Member struct {
 	ID         uuid.UUID      `json:"id"`
 	Role       fleet.Role     `json:"role,omitempty"`
@@ -179,25 +185,26 @@ type Member struct {
 	Since      time.Time      `json:"since"`
 	Started    time.Time      `json:"started,omitzero"`
 	Gossip     netip.AddrPort `json:"gossip"`
-	Quarantine string         `json:"quarantine,omitempty"` // why its metadata was refused
+	Quarantine string         `json:"quarantine,omitempty"` // Why its metadata was rejected.
 	Service    string         `json:"service,omitempty"`
 	IPAddress  netip.Addr     `json:"ip_address,omitzero"`
 	Port       uint16         `json:"port,omitzero"`
 	State      fleet.Health   `json:"state,omitempty"`
 	Tags       Tags           `json:"tags,omitzero"`
-	Registered *Registered    `json:"registered,omitempty"` // nil for a process of the pool; without one Gossip is not valid
+	// Registered is set only for an endpoint that was registered over HTTP, in which case Gossip is not valid.
+	Registered *Registered `json:"registered,omitempty"`
 }
 
-// Addr returns the address at which m serves; invalid if it does not.
+// Addr returns the address of m's endpoint. The address is invalid if m has no endpoint.
 func (m Member) Addr() netip.AddrPort { return netip.AddrPortFrom(m.IPAddress, m.Port) }
 
 // Follower is an xDS client, such as an Envoy.
 type Follower struct {
 	Node      string     `json:"node"`
-	Region    string     `json:"region,omitempty"` // where it says that it runs
+	Region    string     `json:"region,omitempty"` // The location that the client reports.
 	Zone      string     `json:"zone,omitempty"`
 	Transport string     `json:"transport"`
-	Streams   int        `json:"streams"` // without ADS an Envoy has one for each cluster
+	Streams   int        `json:"streams"` // Without ADS, an Envoy has one stream per cluster.
 	Peer      string     `json:"peer"`
 	Connected time.Time  `json:"connected"`
 	Seen      time.Time  `json:"seen"`
@@ -208,12 +215,12 @@ type Follower struct {
 	CertExpired time.Time `json:"certificate_expired,omitzero"`
 }
 
-// Received is how far an xDS client is with its clusters, listeners or routes.
+// Received is an xDS client's progress with one resource type: clusters, listeners or routes.
 type Received struct {
 	Type        string    `json:"type"`
 	Sent        string    `json:"sent_version"`
 	Acked       string    `json:"acked_version"`
-	Refused     []string  `json:"refused,omitempty"` // names; "*" stands for a whole response
+	Refused     []string  `json:"refused,omitempty"` // The names of rejected resources. "*" means a whole response.
 	Reason      string    `json:"reason,omitempty"`
 	BehindSince time.Time `json:"behind_since,omitzero"`
 }
@@ -224,7 +231,7 @@ type Followed struct {
 	Sent        string    `json:"sent_version"`
 	Acked       string    `json:"acked_version"`
 	BehindSince time.Time `json:"behind_since,omitzero"`
-	Denied      string    `json:"denied,omitempty"` // why it has no endpoints of the service, whatever there are
+	Denied      string    `json:"denied,omitempty"` // Why the client is denied the service's endpoints.
 }
 
 // NACK is a response that an xDS client rejected.
@@ -234,7 +241,7 @@ type NACK struct {
 	At      time.Time `json:"at"`
 }
 
-// UnmarshalJSON reads the API's object, in which other tags are next to the known ones.
+// UnmarshalJSON decodes the API's flat object, which mixes the known tags with all others.
 func (t *Tags) UnmarshalJSON(b []byte) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(b, &all); err != nil {
@@ -270,17 +277,17 @@ func (t *Tags) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// MarshalJSON writes what UnmarshalJSON reads: the known tags first, as in a server's answers. An answer may have 10,000
-// hosts: with encoding/json for their tags it would take a quarter longer.
+// MarshalJSON encodes the form that UnmarshalJSON reads, with the known tags first. It is written by hand because a
+// response may have 10,000 hosts, and using encoding/json for their tags would make it 25% slower.
 func (t Tags) MarshalJSON() ([]byte, error) {
-	names := make([]string, 0, 8) // no allocation for a few
+	names := make([]string, 0, 8) // A few names fit without a heap allocation.
 	for name, value := range t.Further {
 		switch name {
 		case "az":
 			t.AZ = cmp.Or(value, t.AZ)
 		case "region":
 			t.Region = cmp.Or(t.Region, value)
-		case "canary": // written below
+		case "canary": // Written below.
 		case "load_balancing_weight":
 			if t.Weight == 0 {
 				names = append(names, name)
@@ -295,7 +302,8 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 		b = appendText(append(b, `,"region":`...), t.Region)
 	}
 	b = append(b, `,"canary":`...)
-	if text, own := t.Further["canary"]; own { // servers refuse it with the reason
+	// Pass the invalid value on, so that the server can explain why it rejects it.
+	if text, own := t.Further["canary"]; own {
 		b = appendText(b, text)
 	} else {
 		b = strconv.AppendBool(b, t.Canary)
@@ -310,38 +318,38 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 	return append(b, '}'), nil
 }
 
-// appendText appends s as JSON.
+// appendJSONString appends s as a JSON string.
 func appendText(b []byte, s string) []byte {
 	if strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
-		quoted, _ := json.Marshal(s) // a text can always be encoded
+		quoted, _ := json.Marshal(s) // Marshalling a string cannot fail.
 		return append(b, quoted...)
 	}
 	return append(append(append(b, '"'), s...), '"')
 }
 
-// Keys are the gossip keys that members report.
+// Keys describes the gossip encryption keys, as reported by the members.
 type Keys struct {
-	Members  int          `json:"members"` // alive
+	Members  int          `json:"members"` // The number of live members.
 	Keys     []Key        `json:"keys"`
-	Silent   []string     `json:"silent,omitempty"` // members that did not answer
+	Silent   []string     `json:"silent,omitempty"` // The members that did not respond.
 	Problems []KeyProblem `json:"problems,omitempty"`
-	Holders  []KeyHolder  `json:"holders,omitempty"` // the keys of each member
+	Holders  []KeyHolder  `json:"holders,omitempty"` // The keys of each member.
 }
 
-// KeyHolder is a member and its keys; it encrypts with the first.
+// KeyHolder is a member and the fingerprints of its keys. It encrypts with the first one.
 type KeyHolder struct {
 	Member string   `json:"member"`
 	Keys   []string `json:"keys"`
 }
 
-// Key is a gossip key, and how many members have it.
+// Key is a gossip key and the number of members that have it.
 type Key struct {
 	Fingerprint string `json:"fingerprint"`
-	Members     int    `json:"members"` // members that accept it
-	Primary     int    `json:"primary"` // members that encrypt with it
+	Members     int    `json:"members"` // The number of members that accept it.
+	Primary     int    `json:"primary"` // The number of members that encrypt with it.
 }
 
-// KeyProblem is why a member did not change its keys, or did so only until it restarts.
+// KeyProblem explains why a member did not change its keys, or why the change will be lost when it restarts.
 type KeyProblem struct {
 	Member  string `json:"member"`
 	Problem string `json:"problem"`

@@ -7,62 +7,66 @@ import (
 	"time"
 )
 
-// Override is an operator's override for a host, hosts of all services, the settings or the split of a
-// service, or a route. If Host, Selector and Route are empty, it is the manual list of a service.
+// Override is an operator's instruction that takes precedence over what rollcall observes. It applies to one host, to
+// hosts selected across all services, to a service's settings or split, or to a route. If Host, Selector and Route are
+// all empty, it is the manual list of a service.
 type Override struct {
 	ID      string         `json:"id"`
 	Service string         `json:"service"`
-	Host    string         `json:"host,omitempty"` // a uuid or ip:port, settings or split
-	Mode    string         `json:"mode,omitempty"` // of a list: merge or pin
+	Host    string         `json:"host,omitempty"` // A UUID, an ip:port, "settings" or "split".
+	Mode    string         `json:"mode,omitempty"` // For a manual list: merge or pin.
 	Hosts   []ListedHost   `json:"hosts,omitempty"`
 	State   State          `json:"state,omitempty"`
-	Weight  uint32         `json:"load_balancing_weight,omitzero"` // 0: not set
+	Weight  uint32         `json:"load_balancing_weight,omitzero"` // Zero if not set.
 	Tags    map[string]any `json:"tags,omitempty"`
 
-	Protocol string `json:"protocol,omitempty"` // of settings: http1 or h2
+	Protocol string `json:"protocol,omitempty"` // A service setting, like the next four: http1 or h2.
 	Policy   string `json:"lb_policy,omitempty"`
-	Near     string `json:"near,omitempty"`     // zone, region or off
-	Warmup   string `json:"warmup,omitempty"`   // in which a new host comes to its weight, such as 1m0s
-	Aperture string `json:"aperture,omitempty"` // how many hosts each client has, or off
+	Near     string `json:"near,omitempty"`     // Which hosts clients prefer: zone, region or off.
+	Warmup   string `json:"warmup,omitempty"`   // How long a new host takes to reach its full weight, such as 1m0s.
+	Aperture string `json:"aperture,omitempty"` // How many of the service's hosts each client receives, or off.
 
-	Split    *Split   `json:"split,omitempty"`    // of a service
-	Selector Selector `json:"selector,omitempty"` // of hosts of all services, in place of Service and Host
+	Split    *Split   `json:"split,omitempty"`    // Set for the split of a service.
+	Selector Selector `json:"selector,omitempty"` // Selects hosts across all services, instead of Service and Host.
 
-	Route    string            `json:"route,omitempty"` // HOST[/PREFIX]
+	Route    string            `json:"route,omitempty"` // In the form HOST[/PREFIX].
 	Services map[string]uint32 `json:"services,omitempty"`
 
-	Owner  string    `json:"owner,omitempty"` // who has declared it; Actor is another where that one has changed it since
+	// Who declared it. Actor differs if someone else has changed it since.
+	Owner  string    `json:"owner,omitempty"`
 	Actor  string    `json:"actor,omitempty"`
 	Reason string    `json:"reason,omitempty"`
 	Since  time.Time `json:"since"`
-	Until  time.Time `json:"until,omitzero"` // zero: no end
+	Until  time.Time `json:"until,omitzero"` // Zero if it never expires.
 }
 
-// Entry is an entry of the audit.
+// Entry is an entry in the audit log.
 type Entry struct {
-	ID       string    `json:"id"`
-	At       time.Time `json:"at"`
-	Action   string    `json:"action"`        // created, changed, revoked, expired or overtaken; for guards and keys: confirmed, key added, key used or key removed
-	Key      string    `json:"key,omitempty"` // fingerprint, for actions on keys
+	ID string    `json:"id"`
+	At time.Time `json:"at"`
+	// Action says what happened. For overrides, it is created, changed, revoked, expired or overtaken. For guards and
+	// keys, it is confirmed, key added, key used or key removed.
+	Action   string    `json:"action"`
+	Key      string    `json:"key,omitempty"` // The fingerprint, for actions on keys.
 	Override Override  `json:"override"`
 	Before   *Override `json:"before,omitempty"`
 }
 
-// Changed is the data of an Event. Which fields are set depends on the kind of the event.
+// Changed is the payload of an Event. Which fields are set depends on the kind of event.
 type Changed struct {
-	Change  string `json:"change"` // added, changed, removed, or expired
+	Change  string `json:"change"` // One of added, changed, removed or expired.
 	Service string `json:"service"`
-	ID      string `json:"id"` // of a member or an override
+	ID      string `json:"id"` // The id of a member or an override.
 	State   string `json:"state"`
 
-	// Of an endpoint.
+	// These are set for an endpoint.
 	IPAddress netip.Addr `json:"ip_address"`
 	Port      uint16     `json:"port"`
 	Served    bool       `json:"served"`
 	Held      bool       `json:"held"`
-	Weight    uint32     `json:"load_balancing_weight"` // of an endpoint or an override
+	Weight    uint32     `json:"load_balancing_weight"` // Also set for an override.
 
-	// Of an override.
+	// These are set for an override.
 	Host   string    `json:"host"`
 	Mode   string    `json:"mode"`
 	Actor  string    `json:"actor"`
@@ -79,27 +83,27 @@ type Changed struct {
 	Services map[string]uint32 `json:"services"`
 	Split    *Split            `json:"split"`
 
-	// Of a member.
+	// These are set for a member.
 	Role       string `json:"role"`
 	Address    string `json:"address"`
 	Liveness   string `json:"liveness"`
-	Late       bool   `json:"late"` // a program that has registered by a request has not come in time
+	Late       bool   `json:"late"` // The renewal of an HTTP registration is overdue.
 	Quarantine string `json:"quarantine"`
 
-	// Of an xDS client.
+	// These are set for an xDS client.
 	Node      string `json:"node"`
 	Transport string `json:"transport"`
 	Peer      string `json:"peer"`
 	Refused   string `json:"refused"`
 
-	// Of a progress event, which has no Change: how many xDS clients of Service have acknowledged
-	// its last change, and the names of some of the others.
+	// These are set for a progress event, which has no Change. Have out of Of xDS clients of Service have acknowledged
+	// its last change, and Behind lists some of the others.
 	Have   int      `json:"have"`
 	Of     int      `json:"of"`
 	Behind []string `json:"behind"`
 }
 
-// Addr returns the address of an endpoint.
+// Addr returns the address of the endpoint that the event is about.
 func (c Changed) Addr() netip.AddrPort { return netip.AddrPortFrom(c.IPAddress, c.Port) }
 
 // Changed decodes the data of e.
@@ -111,38 +115,42 @@ func (e Event) Changed() (Changed, error) {
 	return c, nil
 }
 
-// Preview is what a write would change, as far as the server that answers knows.
+// Preview is the result of a dry run: what a write would change, as far as the responding server knows.
 type Preview struct {
 	Service string           `json:"service"`
-	Served  BeforeAfter[int] `json:"served"`            // addresses of the service
-	Of      int              `json:"of"`                // that it would have
-	Clients int              `json:"clients"`           // xDS clients that would receive the change
-	Version string           `json:"version,omitempty"` // of the assignment; "" while no client asks for it
-	Hosts   []HostPreview    `json:"hosts"`             // those that change, sorted by address
+	Served  BeforeAfter[int] `json:"served"`  // The number of the service's addresses in service.
+	Of      int              `json:"of"`      // The total number of addresses after the write.
+	Clients int              `json:"clients"` // The number of xDS clients that would receive the change.
+	// Version is the xDS version of the service's endpoints. It is empty while no client subscribes to them.
+	Version string        `json:"version,omitempty"`
+	Hosts   []HostPreview `json:"hosts"` // The hosts that would change, sorted by address.
 
-	Replaces *Override `json:"replaces,omitempty"` // what another operator has set for the same, and which the write ends or changes
+	// Replaces is another operator's override that the write would change or revoke, if any.
+	Replaces *Override `json:"replaces,omitempty"`
 
-	// Of a service's settings; nil if it stays.
+	// These are the changes to the service's settings. A setting that stays the same is nil.
 	Protocol *BeforeAfter[string] `json:"protocol,omitempty"`
 	Policy   *BeforeAfter[string] `json:"lb_policy,omitempty"`
 	Near     *BeforeAfter[string] `json:"near,omitempty"`
 	Warmup   *BeforeAfter[string] `json:"warmup,omitempty"`
 	Aperture *BeforeAfter[string] `json:"aperture,omitempty"`
 
-	Split *Shared `json:"split,omitempty"` // what a new split would come to, or one that more requests would fail for
+	// Split is the outcome of a new split, or of an existing split in which more requests would fail.
+	Split *Shared `json:"split,omitempty"`
 
-	// Of a route, which has none of the above.
-	Route    string                         `json:"route,omitempty"`   // HOST[/PREFIX]
-	Services BeforeAfter[map[string]uint32] `json:"services,omitzero"` // with their weights; empty where none answers
+	// These are set for a route, instead of the fields above.
+	Route string `json:"route,omitempty"` // In the form HOST[/PREFIX].
+	// Services maps the route's services to their weights. It is empty if no service handles the route.
+	Services BeforeAfter[map[string]uint32] `json:"services,omitzero"`
 
-	Plan *Plan `json:"plan,omitempty"` // of Declare, with Changes
+	Plan *Plan `json:"plan,omitempty"` // Set by Declare, together with Changes.
 
-	// Of hosts of all services, with Of: how many are selected.
+	// Selector is set for a write that selects hosts across all services. Of is then the number of selected hosts.
 	Selector Selector  `json:"selector,omitempty"`
-	Changes  []Preview `json:"changes,omitempty"` // of each service that changes, sorted by name
+	Changes  []Preview `json:"changes,omitempty"` // One preview per affected service, sorted by name.
 }
 
-// BeforeAfter is a value before a write and after it.
+// BeforeAfter holds a value before and after a write.
 type BeforeAfter[T any] struct {
 	Before T `json:"before"`
 	After  T `json:"after"`
@@ -150,7 +158,7 @@ type BeforeAfter[T any] struct {
 
 // HostPreview is an endpoint that a write would change.
 type HostPreview struct {
-	Host   string               `json:"host"` // ip:port
+	Host   string               `json:"host"` // The ip:port.
 	Served BeforeAfter[bool]    `json:"served"`
-	Share  BeforeAfter[float64] `json:"share"` // of the requests, by weight
+	Share  BeforeAfter[float64] `json:"share"` // Its share of the requests, based on the weights.
 }

@@ -6,45 +6,51 @@ import (
 	"time"
 )
 
-// Overview has a row for each service, with the requests to it over the whole pool.
+// Overview summarizes each service and its traffic across the whole fleet.
 type Overview struct {
-	At       time.Time         `json:"at"`       // when the latest point ended
-	Every    int               `json:"every_s"`  // between two points
-	Services []ServiceOverview `json:"services"` // by name
+	At       time.Time         `json:"at"`       // The end of the latest data point.
+	Every    int               `json:"every_s"`  // Seconds between data points.
+	Services []ServiceOverview `json:"services"` // Sorted by name.
 }
 
-// ServiceOverview is a service at a glance.
+// ServiceOverview summarizes one service.
 type ServiceOverview struct {
-	Name   string         `json:"name"`
-	Served int            `json:"served"`       // endpoints that serve
-	Of     int            `json:"of"`           // that it has, and those that died in the last ten minutes and were not replaced
-	Out    int            `json:"out,omitzero"` // that are out of service by order
-	Zones  []ZoneOverview `json:"zones"`
+	Name   string `json:"name"`
+	Served int    `json:"served"` // The number of endpoints in service.
+	// Of is the total number of endpoints, including those that died in the last ten minutes and were not replaced.
+	Of    int            `json:"of"`
+	Out   int            `json:"out,omitzero"` // The number that operators have taken out of service.
+	Zones []ZoneOverview `json:"zones"`
 
-	Each   float64  `json:"per_s"`            // requests that ended in each second of the latest point
-	Failed *float64 `json:"failed,omitempty"` // the share of them that failed, 0 to 1; nil without requests
+	Each   float64  `json:"per_s"`            // Completed requests per second in the latest data point.
+	Failed *float64 `json:"failed,omitempty"` // The share that failed, from 0 to 1. Nil without requests.
 
-	Done     []uint32 `json:"done,omitempty"`     // requests that ended, the latest point last; nil without any
-	Failures []uint32 `json:"failures,omitempty"` // those of them that failed
+	Done     []uint32 `json:"done,omitempty"`     // Completed requests per data point, oldest first. Nil if none.
+	Failures []uint32 `json:"failures,omitempty"` // Failed requests per data point.
 
-	// Bar has the last 30 minutes in 60 letters, the latest last: u where all endpoints served that should, p a part of
-	// them, d none, o none by order, - unknown.
+	// Bar shows the last 30 minutes as 60 letters, oldest first:
+	//   - u: all endpoints that should have been in service were
+	//   - p: only some of them were
+	//   - d: none of them were
+	//   - o: none were, because an operator took them out
+	//   - a hyphen: unknown
 	Bar string   `json:"bar"`
-	Set []string `json:"set,omitempty"` // what operators have set, in a few words each, three at most
+	Set []string `json:"set,omitempty"` // Short descriptions of up to three overrides.
 }
 
-// ZoneOverview is the part of a service in a zone.
+// ZoneOverview summarizes a service's endpoints in one zone.
 type ZoneOverview struct {
 	Region string `json:"region"`
 	Zone   string `json:"zone"`
 	Served int    `json:"served"`
 	Of     int    `json:"of"`
-	Out    int    `json:"out,omitzero"` // by order
+	Out    int    `json:"out,omitzero"` // The number that operators have taken out of service.
 
-	Unproven int `json:"unproven,omitzero"` // that serve, though nothing checks them
+	Unproven int `json:"unproven,omitzero"` // The number in service that nothing checks.
 }
 
-// Overview returns all services with ten minutes of requests, or one with an hour of them.
+// Overview returns one service with an hour of traffic data or, if service is empty, all services with ten minutes of
+// it.
 func (c *Client) Overview(ctx context.Context, service string) (Answer[Overview], error) {
 	query := url.Values{}
 	if service != "" {

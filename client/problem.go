@@ -9,26 +9,26 @@ import (
 	"unicode"
 )
 
-// Problem is a refusal: the server's RFC 9457 problem document.
+// Problem is the error for a request that the server rejected. It holds the server's RFC 9457 problem document.
 type Problem struct {
 	Type   string `json:"type,omitempty"`
 	Title  string `json:"title"`
-	Status int    `json:"status"` // of HTTP
-	Detail string `json:"detail"` // printable
-	Server string `json:"-"`      // URL of the server that refused
+	Status int    `json:"status"` // The HTTP status code.
+	Detail string `json:"detail"` // Safe to print on a terminal.
+	Server string `json:"-"`      // The URL of the server that rejected the request.
 
-	Errors []Mistake `json:"errors,omitempty"` // in a body that may have several
+	Errors []Mistake `json:"errors,omitempty"` // The individual errors, for a request body that can have several.
 }
 
-// Mistake is one in the body of a request.
+// Mistake is one validation error in a request body.
 type Mistake struct {
-	Pointer string `json:"pointer"` // to the value, as RFC 6901 has it
-	Detail  string `json:"detail"`  // printable
+	Pointer string `json:"pointer"` // An RFC 6901 JSON pointer to the value.
+	Detail  string `json:"detail"`  // Safe to print on a terminal.
 }
 
 func (p *Problem) Error() string { return p.Detail }
 
-// The media types of the API.
+// These are the media types that the API uses.
 const (
 	mediaJSON    = "application/json"
 	mediaProblem = "application/problem+json"
@@ -41,8 +41,8 @@ func mediaOf(resp *http.Response) string {
 	return media
 }
 
-// refusal returns the error for an answer that is not the requested document: a *Problem if it
-// is the API's. Without a detail, only the status describes it.
+// responseError returns the error for a response that is not the requested document. The error is a *Problem if the
+// response came from the API. If it has no detail, the status describes it.
 func refusal(server string, resp *http.Response, body []byte) error {
 	media := mediaOf(resp)
 	if resp.StatusCode/100 == 2 || media != mediaProblem && media != mediaJSON {
@@ -59,8 +59,8 @@ func refusal(server string, resp *http.Response, body []byte) error {
 	return p
 }
 
-// Printable removes control characters, so that text from the network cannot control a terminal. What joins letters
-// of Persian and Hindi, and emoji, stays.
+// Printable replaces control characters with a dot, so that text from the network cannot control a terminal. It keeps
+// the joiners and tag characters that Persian, Hindi and emoji need.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) && r != '\u200c' && r != '\u200d' && (r < 0xe0020 || r > 0xe007f) {

@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// Answer is a server's answer: the value, and the original JSON.
+// Answer is a server's response, both decoded and as the original JSON.
 type Answer[T any] struct {
 	Value T
 	JSON  json.RawMessage
-	ETag  string // for If-Match; "" without an override
+	ETag  string // For use in Terms.IfMatch. Empty if there is no override.
 
-	Preview *Preview // with Terms.DryRun, in place of Value
-	Waited  *Waited  // with Terms.Wait
+	Preview *Preview // Set instead of Value if Terms.DryRun was set.
+	Waited  *Waited  // Set if Terms.Wait was set.
 }
 
-// fetch sends r and decodes the answer. name is the field of the document to decode; "": all of it.
+// fetch sends r and decodes the response. If field is not empty, it decodes only that field of the document.
 func fetch[T any](ctx context.Context, c *Client, r request, name string) (Answer[T], error) {
 	got, err := c.do(ctx, r)
 	if err != nil {
@@ -41,7 +41,7 @@ func fetch[T any](ctx context.Context, c *Client, r request, name string) (Answe
 	return a, nil
 }
 
-// get is fetch with GET.
+// get calls fetch with a GET request.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values, name string) (Answer[T], error) {
 	return fetch[T](ctx, c, request{method: http.MethodGet, path: path, query: query}, name)
 }
@@ -56,7 +56,7 @@ func (c *Client) Service(ctx context.Context, name string) (Answer[Service], err
 	return get[Service](ctx, c, servicePath(name), nil, "")
 }
 
-// Overrides returns the overrides in force for a service; "": for all.
+// Overrides returns the active overrides of a service, or of all services if service is empty.
 func (c *Client) Overrides(ctx context.Context, service string) (Answer[[]Override], error) {
 	query := url.Values{}
 	if service != "" {
@@ -65,7 +65,7 @@ func (c *Client) Overrides(ctx context.Context, service string) (Answer[[]Overri
 	return get[[]Override](ctx, c, "/overrides", query, "overrides")
 }
 
-// Host returns a host by its uuid or ip:port. The ETag is that of its override.
+// Host returns a host by its UUID or ip:port. The ETag belongs to the host's override.
 func (c *Client) Host(ctx context.Context, service, host string) (Answer[HostOverride], error) {
 	return get[HostOverride](ctx, c, hostPath(service, host), nil, "")
 }
@@ -75,11 +75,11 @@ func (c *Client) Override(ctx context.Context, id string) (Answer[Override], err
 	return get[Override](ctx, c, "/overrides/"+url.PathEscape(id), nil, "")
 }
 
-// maxPage is the largest page of the audit.
+// maxAuditPage is the largest number of audit entries that one request can return.
 const maxPage = 1000
 
-// Audit returns the changes by operators, newest first, at most limit. since is a time as in
-// RFC 3339, or an age such as 24h or 7d; "": all.
+// Audit returns up to limit entries of the audit log, newest first. since is an RFC 3339 time or an age such as 24h or
+// 7d. If it is empty, the whole log is searched.
 func (c *Client) Audit(ctx context.Context, since string, limit int) (Answer[[]Entry], error) {
 	all := Answer[[]Entry]{}
 	raw := []json.RawMessage{}
@@ -115,21 +115,21 @@ func (c *Client) Audit(ctx context.Context, since string, limit int) (Answer[[]E
 
 type auditPage struct {
 	Audit []json.RawMessage `json:"audit"`
-	Next  string            `json:"next"` // continue before this entry; "" on the last page
+	Next  string            `json:"next"` // The cursor for the next page. Empty on the last page.
 }
 
-// Members returns the members of the pool.
+// Members returns the members of the gossip pool.
 func (c *Client) Members(ctx context.Context) (Answer[[]Member], error) {
 	return get[[]Member](ctx, c, "/members", nil, "members")
 }
 
-// FollowerQuery says which xDS clients are wanted. Empty fields ask for all.
+// FollowerQuery filters xDS clients. Empty fields match everything.
 type FollowerQuery struct {
-	Node    string // its node id
-	Service string // that it asks for
+	Node    string // The client's node id.
+	Service string // A service that the client subscribes to.
 }
 
-// Clients returns the xDS clients of the server that answers.
+// Clients returns the xDS clients of the responding server.
 func (c *Client) Clients(ctx context.Context, q FollowerQuery) (Answer[[]Follower], error) {
 	query := url.Values{}
 	if q.Node != "" {
@@ -141,33 +141,32 @@ func (c *Client) Clients(ctx context.Context, q FollowerQuery) (Answer[[]Followe
 	return get[[]Follower](ctx, c, "/clients", query, "clients")
 }
 
-// Guards returns the guards of the server that answers. Each server has its own.
+// Guards returns the active guards of the responding server. Each server has its own.
 func (c *Client) Guards(ctx context.Context) (Answer[Guards], error) {
 	return get[Guards](ctx, c, "/guards", nil, "")
 }
 
-// ReleaseGuard ends the guard of a service at the server that answers, and so confirms that its
-// silent hosts are dead.
+// ReleaseGuard ends a service's guard on the responding server. That confirms that the service's unreachable hosts are
+// dead.
 func (c *Client) ReleaseGuard(ctx context.Context, service string) error {
 	_, err := c.do(ctx, request{method: http.MethodDelete, path: "/guards/" + url.PathEscape(service)})
 	return err
 }
 
-// Keys returns the keys that encrypt gossip. The server asks every member: this and the other
-// requests about keys need a Timeout of 20 s.
+// Keys returns the keys that encrypt gossip. The server queries every member, so Keys, UseKey and RemoveKey need an
+// Options.Timeout of 20 seconds.
 func (c *Client) Keys(ctx context.Context) (Answer[Keys], error) {
 	return get[Keys](ctx, c, "/keys", nil, "")
 }
 
-// UseKey makes every member encrypt with the key whose fingerprint begins with this text. The
-// server refuses while a member lacks the key or does not answer, except members whose ids are in
-// without, which may be locked out.
+// UseKey makes every member encrypt with the key that has this fingerprint or fingerprint prefix. It fails if a member
+// lacks the key or does not respond. Members whose ids are in without are exempt, and may be locked out.
 func (c *Client) UseKey(ctx context.Context, fingerprint string, without ...string) (Answer[Keys], error) {
 	return fetch[Keys](ctx, c, request{method: http.MethodPut, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
 }
 
-// RemoveKey removes the key whose fingerprint begins with this text from every member. The server
-// refuses while a member encrypts with it, with the same exceptions as UseKey.
+// RemoveKey removes the key that has this fingerprint or fingerprint prefix from every member. It fails if a member
+// still encrypts with the key, with the same exemptions as UseKey.
 func (c *Client) RemoveKey(ctx context.Context, fingerprint string, without ...string) (Answer[Keys], error) {
 	return fetch[Keys](ctx, c, request{method: http.MethodDelete, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
 }
@@ -189,7 +188,7 @@ func hostPath(service, host string) string {
 	return servicePath(service) + "/hosts/" + url.PathEscape(host)
 }
 
-// Ping returns nil if a server answers. It needs no token.
+// Ping returns nil if a server responds. It needs no token.
 func (c *Client) Ping(ctx context.Context) error {
 	_, err := c.do(ctx, request{method: http.MethodGet, path: "/healthz", plain: true})
 	return err

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Selector is conditions for hosts of all services, which have to meet all of them: zone, region, ip,
-// and tags as tag.NAME.
+// Selector selects hosts across all services. A host must meet every condition. The keys are zone, region, ip, and
+// tag.NAME for a tag.
 type Selector map[string]string
 
-// String returns the conditions in order.
+// String returns the conditions, sorted by key.
 func (s Selector) String() string {
 	parts := slices.Sorted(maps.Keys(s))
 	for i, name := range parts {
@@ -21,16 +21,16 @@ func (s Selector) String() string {
 	return strings.Join(parts, " ")
 }
 
-// Selected is the override for the hosts that a Selector has.
+// Selected is the override for the hosts that match a Selector.
 type Selected struct {
 	Selector Selector  `json:"selector"`
-	Override *Override `json:"override,omitempty"` // nil: none
-	Served   int       `json:"served"`             // selected addresses
-	Of       int       `json:"of"`                 // how many are selected
+	Override *Override `json:"override,omitempty"` // Nil if there is none.
+	Served   int       `json:"served"`             // The number of matching addresses in service.
+	Of       int       `json:"of"`                 // The total number of matching addresses.
 }
 
-// PatchSelected changes the override for hosts of all services, now and later. Its state can be
-// Drain, or nil to revoke it.
+// PatchSelected changes the override for all hosts that match s, including those that register later. The state in
+// change can be Drain, or nil to revoke the override.
 func (c *Client) PatchSelected(ctx context.Context, s Selector, change Change, terms Terms) (Answer[Selected], error) {
 	query := make(url.Values)
 	for name, value := range s {

@@ -7,67 +7,71 @@ import (
 	"time"
 )
 
-// Split shares the requests of a service among groups of its hosts, by the value of one tag. The
-// shares are in percent, and add up to 100.
+// Split divides a service's requests between groups of hosts, by the value of one tag. The shares are percentages that
+// add up to 100.
 type Split struct {
-	Tag      string             `json:"tag"`               // az, region, canary or another tag
-	Shares   map[string]float64 `json:"shares"`            // by the tag's value
-	Rest     *float64           `json:"rest,omitempty"`    // of all other hosts; nil: they get no requests, as with 0
-	Overflow bool               `json:"overflow,omitzero"` // the share of a group without a host in service goes to the others
+	Tag    string             `json:"tag"`            // The tag to group by, such as az, region or canary.
+	Shares map[string]float64 `json:"shares"`         // The shares by tag value.
+	Rest   *float64           `json:"rest,omitempty"` // The share of all other hosts. Nil is the same as 0.
+	// Overflow sends a group's share to the other groups while it has no host in service.
+	Overflow bool `json:"overflow,omitzero"`
 
-	// Ramp is how the one group in Shares comes to its share, which is that of the last step; the rest
-	// has what remains.
+	// Ramp changes the share of the single group in Shares in timed steps. Its entry in Shares is that of the last
+	// step, and the other hosts get the remainder.
 	Ramp    []Step   `json:"ramp,omitempty"`
-	AbortOn []string `json:"abort_on,omitempty"` // for which the ramp is taken back: guard, endpoint, nack, errors
+	AbortOn []string `json:"abort_on,omitempty"` // What rolls the ramp back: guard, endpoint, nack or errors.
 
-	MaxErrors *float64 `json:"max_errors,omitempty"` // percent of the group's requests that may fail; nil: 5
+	// The percentage of the group's requests that may fail. Nil means 5.
+	MaxErrors *float64 `json:"max_errors,omitempty"`
 }
 
-// Step is a share, and for how long a group has it.
+// Step is one step of a ramp: a share and how long the group keeps it.
 type Step struct {
 	Share float64 `json:"share"`
-	For   string  `json:"for,omitempty"` // such as 10m; "" for the last one
+	For   string  `json:"for,omitempty"` // A duration such as 10m. Empty for the last step.
 }
 
-// Ramp is how far a server has taken a ramp.
+// Ramp is the progress of a ramp on one server.
 type Ramp struct {
-	State  string    `json:"state"`            // running, paused, back or done
-	Step   int       `json:"step"`             // from 1 on; 0 once it was taken back
-	Of     int       `json:"of"`               // steps
-	Next   time.Time `json:"next,omitzero"`    // when the next one is due, while it is running
-	Actor  string    `json:"actor,omitempty"`  // who has paused it, continued it or taken it back
-	Reason string    `json:"reason,omitempty"` // why
+	State  string    `json:"state"`            // One of running, paused, back (rolled back) or done.
+	Step   int       `json:"step"`             // The current step, starting at 1. Zero after a rollback.
+	Of     int       `json:"of"`               // The number of steps.
+	Next   time.Time `json:"next,omitzero"`    // When the next step is due, if the ramp is running.
+	Actor  string    `json:"actor,omitempty"`  // Who paused, resumed or rolled back the ramp.
+	Reason string    `json:"reason,omitempty"` // Why they did so.
 }
 
-// Shared is what a split comes to.
+// Shared is the outcome of a split: how the requests are actually divided.
 type Shared struct {
-	Override *Override `json:"override,omitempty"` // nil in a preview
+	Override *Override `json:"override,omitempty"` // Nil in a preview.
 	Groups   []Group   `json:"groups"`
-	Ramp     *Ramp     `json:"ramp,omitempty"`   // nil without one
-	Dropped  float64   `json:"dropped,omitzero"` // percent of the requests that fail, since a group has no host in service
+	Ramp     *Ramp     `json:"ramp,omitempty"` // Nil unless the split has a ramp.
+	// Dropped is the percentage of requests that fail because a group has no host in service.
+	Dropped float64 `json:"dropped,omitzero"`
 }
 
-// Group is the hosts that share a part of the requests.
+// Group is a set of hosts that gets one share of a split.
 type Group struct {
-	Name    string  `json:"name"`    // such as version=2
-	Share   float64 `json:"share"`   // that it is to have, in percent
-	Reached float64 `json:"reached"` // that it gets
-	Served  int     `json:"served"`  // hosts in service
+	Name    string  `json:"name"`    // For example, version=2.
+	Share   float64 `json:"share"`   // The configured share, in percent.
+	Reached float64 `json:"reached"` // The actual share, in percent.
+	Served  int     `json:"served"`  // The number of hosts in service.
 }
 
-// SetSplit shares the requests of a service. It replaces the split that exists, with its end and its
-// reason.
+// SetSplit sets the split of a service. It replaces any existing split, including its expiry and reason.
 func (c *Client) SetSplit(ctx context.Context, service string, s Split, terms Terms) (Answer[Service], error) {
 	return write[Service](ctx, c, request{method: http.MethodPut, path: servicePath(service) + "/split", body: s}, terms)
 }
 
-// DeleteSplit has all hosts of a service share its requests by their own weights again.
+// DeleteSplit removes the split of a service, so that its hosts share the requests by their own weights again.
 func (c *Client) DeleteSplit(ctx context.Context, service string, terms Terms) (Answer[Done], error) {
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: servicePath(service) + "/split"}, terms)
 }
 
-// SteerRamp pauses the ramp of a service at all EDS servers (pause), has it take the next step at once
-// and continue (go), or takes it back for good (back).
+// SteerRamp controls a service's ramp on all EDS servers. to is one of:
+//   - "pause": hold the current share
+//   - "go": advance to the next step now and continue
+//   - "back": roll the ramp back permanently
 func (c *Client) SteerRamp(ctx context.Context, service, to, reason string) (Answer[Ramp], error) {
 	query := url.Values{}
 	if reason != "" {

@@ -8,21 +8,20 @@ import (
 	"io"
 )
 
-// maxEvent limits a server-sent event, in bytes.
+// maxEventBytes limits the size of a server-sent event.
 const maxEvent = 1 << 20
 
-// decoder reads server-sent events as defined in the WHATWG's HTML standard, section 9.2.6.
+// decoder reads server-sent events, as defined in section 9.2.6 of the WHATWG HTML standard.
 type decoder struct {
 	r      *bufio.Reader
-	skipLF bool   // the last line ended in CR, an LF that follows belongs to it
-	begun  bool   // past the byte order mark
-	lastID string // stays valid for later events
+	skipLF bool   // The last line ended in CR, so a following LF belongs to it.
+	begun  bool   // The first line, which may start with a byte order mark, has been read.
+	lastID string // The last event id, which carries over to later events.
 }
 
 func newDecoder(r io.Reader) *decoder { return &decoder{r: bufio.NewReader(r)} }
 
-// next returns the next event that has data. An event that the end of the stream cuts off is
-// ignored.
+// next returns the next event that has data. It ignores an event that is cut off by the end of the stream.
 func (d *decoder) next() (Event, error) {
 	var (
 		name    string
@@ -62,7 +61,7 @@ func (d *decoder) next() (Event, error) {
 	}
 }
 
-// line reads up to LF, CR or both, without waiting for what follows a CR.
+// readLine reads a line that ends in LF, CR or CRLF. It returns at a CR without waiting for the next byte.
 func (d *decoder) line() ([]byte, error) {
 	var line []byte
 	for {

@@ -7,70 +7,73 @@ import (
 	"time"
 )
 
-// Status is what an operator should look at first, as the server that answers sees it.
+// Status summarizes the health of the fleet, as seen by the responding server.
 type Status struct {
 	You       You       `json:"you"`
 	Server    Server    `json:"server"`
 	Version   string    `json:"version"`
 	Settled   bool      `json:"settled"`
 	Isolated  bool      `json:"isolated"`
-	Problems  []Finding `json:"problems"` // the worst first; none: all is well
-	Notes     []Finding `json:"notes"`    // that need no action
-	Servers   []Peer    `json:"servers"`  // the other EDS servers
+	Problems  []Finding `json:"problems"` // Worst first. Empty if all is well.
+	Notes     []Finding `json:"notes"`    // Findings that need no action.
+	Servers   []Peer    `json:"servers"`  // The other EDS servers.
 	Services  Services  `json:"services"`
 	Endpoints Endpoints `json:"endpoints"`
 	Clients   Followers `json:"clients"`
 	Refused   int       `json:"refused_members"`
 	Overrides InForce   `json:"overrides"`
-	AskedOnly []string  `json:"asked_only"` // services that Envoys ask for and that never had a member
+	AskedOnly []string  `json:"asked_only"` // Services that Envoys subscribe to but that never had a member.
 }
 
-// You is who asks.
+// You identifies the caller of the API.
 type You struct {
 	Name string `json:"name"`
-	Role string `json:"role"` // viewer or operator
+	Role string `json:"role"` // Either viewer or operator.
 }
 
 // Server is an EDS server.
 type Server struct {
 	ID      string `json:"id"`
-	Address string `json:"address"` // of its API
+	Address string `json:"address"` // The address of its API.
 }
 
 // Finding is a problem or a note.
 type Finding struct {
-	Kind    string    `json:"kind"`
-	Service string    `json:"service,omitempty"`
-	Text    string    `json:"text"`
-	Command string    `json:"command,omitempty"` // that shows more
-	Then    string    `json:"then,omitempty"`    // the command that changes something, once the first has shown that it is right
-	Name    string    `json:"name,omitempty"`    // what it is about beside its service: an endpoint, a zone, a machine, an Envoy, an EDS server
-	Because string    `json:"because,omitempty"` // kind, service and name of the problem that causes it; "" if it is a cause itself
+	Kind    string `json:"kind"`
+	Service string `json:"service,omitempty"`
+	Text    string `json:"text"`
+	Command string `json:"command,omitempty"` // A command that shows more detail.
+	Then    string `json:"then,omitempty"`    // A command that fixes the problem, once Command has confirmed it.
+	// Name is what the finding concerns in addition to Service: an endpoint, a zone, a machine, an Envoy or an EDS
+	// server.
+	Name string `json:"name,omitempty"`
+	// Because is the kind, service and name of the problem that causes this finding. It is empty for a root cause.
+	Because string    `json:"because,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
 }
 
 // Peer is another EDS server.
 type Peer struct {
 	ID      string `json:"id"`
-	Address string `json:"address"`       // where it gossips
-	API     string `json:"api,omitempty"` // where programs reach its API, as ip:port; "" where they cannot
+	Address string `json:"address"`       // Its gossip address.
+	API     string `json:"api,omitempty"` // The ip:port at which applications can reach its API, if any.
 	Reached bool   `json:"reached"`
-	Agrees  bool   `json:"agrees"` // its Envoys receive the same endpoints
+	Agrees  bool   `json:"agrees"` // Its Envoys receive the same endpoints as this server's.
 	Offset  int64  `json:"clock_offset_ms"`
 }
 
 // Services counts services.
 type Services struct {
 	Known   int `json:"known"`
-	Empty   int `json:"without_endpoints"` // in service
+	Empty   int `json:"without_endpoints"` // Services with no endpoint in service.
 	Guarded int `json:"guarded"`
 }
 
-// Endpoints counts addresses.
+// Endpoints counts endpoints by address.
 type Endpoints struct {
 	Served int `json:"served"`
 	Known  int `json:"known"`
-	Lost   int `json:"lost"` // within the last hour, while their service has others
+	Lost   int `json:"lost"` // Lost in the last hour, from services that still have others.
 }
 
 // Followers counts xDS clients.
@@ -80,14 +83,14 @@ type Followers struct {
 	Refusing  int `json:"refusing"`
 }
 
-// InForce counts overrides.
+// InForce counts the active overrides.
 type InForce struct {
 	InForce    int `json:"in_force"`
 	EndingSoon int `json:"ending_soon"`
 	WithoutEnd int `json:"without_end"`
 }
 
-// Why says why an endpoint is served, or is not.
+// Why explains why an endpoint is served or not.
 type Why struct {
 	Service string         `json:"service"`
 	Host    netip.AddrPort `json:"host"`
@@ -96,61 +99,63 @@ type Why struct {
 	Served  bool           `json:"served"`
 	State   string         `json:"state"`
 	Cause   string         `json:"cause"`
-	Probe   *Probe         `json:"probe,omitempty"`  // nil while the server does not probe it
-	Gossip  *Gossip        `json:"gossip,omitempty"` // nil without a member
+	Probe   *Probe         `json:"probe,omitempty"`  // Nil if this server does not probe it.
+	Gossip  *Gossip        `json:"gossip,omitempty"` // Nil if no member has the address.
 
-	Registered *Registered `json:"registered,omitempty"` // nil unless it was registered by a request
+	Registered *Registered `json:"registered,omitempty"` // Nil unless it was registered over HTTP.
 
 	Clients Behind       `json:"clients"`
-	Load    *Load        `json:"load,omitempty"`  // nil while no xDS client reports any
-	Loads   []ClientLoad `json:"loads,omitempty"` // the busiest clients first, 10 at most
-	Rules   []Rule       `json:"rules"`           // in the order in which they counted
+	Load    *Load        `json:"load,omitempty"`  // Nil while no xDS client reports load.
+	Loads   []ClientLoad `json:"loads,omitempty"` // Up to 10 clients, busiest first.
+	Rules   []Rule       `json:"rules"`           // In the order in which they were applied.
 
-	Holders *Holders `json:"holders,omitempty"` // nil unless the service has an aperture
+	Holders *Holders `json:"holders,omitempty"` // Nil unless the service has an aperture.
 }
 
-// Holders are the xDS clients that have an endpoint, where each has a part of the service.
+// Holders lists the xDS clients that receive an endpoint when its service has an aperture, which gives each client only
+// a subset of the endpoints.
 type Holders struct {
 	Have  int      `json:"have"`
-	Of    int      `json:"of"`    // that ask for the service
-	Nodes []string `json:"nodes"` // ids of those that have it, sorted; 100 at most
+	Of    int      `json:"of"`    // The number of clients that subscribe to the service.
+	Nodes []string `json:"nodes"` // Up to 100 sorted ids of the clients that receive the endpoint.
 }
 
-// Probe is what the server's own probes say of an endpoint.
+// Probe is the result of the server's own health checks of an endpoint.
 type Probe struct {
 	Verdict string    `json:"verdict"`
 	Since   time.Time `json:"since,omitzero"`
-	At      time.Time `json:"at,omitzero"` // of the last answer
+	At      time.Time `json:"at,omitzero"` // The time of the last response.
 	Latency float64   `json:"latency_ms,omitzero"`
 	Detail  string    `json:"detail"`
 }
 
-// Gossip is what gossip says of an endpoint's member.
+// Gossip is what the gossip pool reports about an endpoint's member.
 type Gossip struct {
 	Liveness string         `json:"liveness"`
 	Since    time.Time      `json:"since"`
 	Address  netip.AddrPort `json:"address"`
 }
 
-// Behind is how many xDS clients have acknowledged the state of an endpoint.
+// Behind counts the xDS clients that have acknowledged the state of an endpoint: Have out of Of.
 type Behind struct {
 	Have   int      `json:"have"`
 	Of     int      `json:"of"`
-	Behind []string `json:"behind"` // node ids, 10 at most
+	Behind []string `json:"behind"` // Up to 10 node ids of the clients that have not.
 }
 
-// Rule is one thing that decided about an endpoint.
+// Rule is one step in the decision about an endpoint.
 type Rule struct {
-	Rule   string `json:"rule"` // evidence, requests, address, list, split, override, guard, damping, warmup, near or admission
+	// Rule is one of evidence, requests, address, list, split, override, guard, damping, warmup, near or admission.
+	Rule   string `json:"rule"`
 	Result string `json:"result"`
 }
 
-// Status returns what an operator should look at first, as one server sees it.
+// Status returns the health of the fleet as one server sees it. See Verdict for the combined view of all servers.
 func (c *Client) Status(ctx context.Context) (Answer[Status], error) {
 	return get[Status](ctx, c, "/status", nil, "")
 }
 
-// Why says why an endpoint, a uuid or ip:port, is served or not.
+// Why explains why an endpoint is served or not. host is a UUID or ip:port.
 func (c *Client) Why(ctx context.Context, service, host string) (Answer[Why], error) {
 	return get[Why](ctx, c, "/why/"+url.PathEscape(service)+"/"+url.PathEscape(host), nil, "")
 }

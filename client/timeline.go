@@ -6,34 +6,35 @@ import (
 	"time"
 )
 
-// Timeline has what went wrong within a day, and what operators changed, as the server that answers saw it.
+// Timeline lists the outages and the operators' changes of up to one day, as seen by the responding server.
 type Timeline struct {
 	Since   time.Time `json:"since"`
-	Outages []Outage  `json:"outages"` // the latest first
-	Marks   []Mark    `json:"marks"`   // likewise, 300 at most
+	Outages []Outage  `json:"outages"` // Newest first.
+	Marks   []Mark    `json:"marks"`   // Newest first, and at most 300.
 }
 
-// Outage is a time in which a service had no endpoint that served, or failed many of its requests.
+// Outage is a period in which a service had no endpoint in service, or many of its requests failed.
 type Outage struct {
-	Service   string    `json:"service"`
-	Begin     time.Time `json:"begin"`
-	End       time.Time `json:"end,omitzero"` // zero while it lasts
-	Cause     string    `json:"cause"`
-	Failed    uint64    `json:"failed"`             // requests
-	Estimated uint64    `json:"estimated,omitzero"` // of them, those that no client has reported, by what the service had before
+	Service string    `json:"service"`
+	Begin   time.Time `json:"begin"`
+	End     time.Time `json:"end,omitzero"` // Zero while the outage lasts.
+	Cause   string    `json:"cause"`
+	Failed  uint64    `json:"failed"` // The number of failed requests.
+	// Estimated is the part of Failed that no client reported. It is estimated from the service's earlier traffic.
+	Estimated uint64 `json:"estimated,omitzero"`
 }
 
-// Mark is a change by an operator.
+// Mark is a change made by an operator.
 type Mark struct {
 	At      time.Time `json:"at"`
-	Service string    `json:"service,omitempty"` // "" for one that is about several
+	Service string    `json:"service,omitempty"` // Empty if the change affects several services.
 	Text    string    `json:"text"`
 	Actor   string    `json:"actor,omitempty"`
 	Reason  string    `json:"reason,omitempty"`
 }
 
-// Timeline returns outages and changes since a time as in RFC 3339, or an age such as 8h; "" for a day, which is the most. It is
-// about one service, or about all with "".
+// Timeline returns the outages and changes of a service, or of all services if service is empty. since is an RFC 3339
+// time or an age such as 8h. It defaults to one day, which is also the maximum.
 func (c *Client) Timeline(ctx context.Context, service, since string) (Answer[Timeline], error) {
 	query := url.Values{}
 	for name, value := range map[string]string{"service": service, "since": since} {

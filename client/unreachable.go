@@ -10,19 +10,19 @@ import (
 	"strings"
 )
 
-// ErrUnreachable means that no server answered.
+// ErrUnreachable means that no server responded.
 var ErrUnreachable = errors.New("no answer")
 
-// notTheAPI explains that the port is another one of an EDS server.
+// wrongPortHint is for users who may have given another port of an EDS server.
 const notTheAPI = "this does not look like the HTTP API, whose default port is 8080 (18000 is gRPC, 7946 gossip)"
 
-// ErrNotTheAPI means that something else than the API answered.
+// ErrNotTheAPI means that something other than the API responded.
 var ErrNotTheAPI = errors.New(notTheAPI)
 
-// errNotHTTP replaces an error that quotes bytes of another protocol.
+// errNotHTTP replaces an error that would quote raw bytes of another protocol.
 var errNotHTTP = errors.New("it answers, but not in HTTP")
 
-// unreachable explains why there is no answer from the API, as far as err shows.
+// unreachableError wraps err in ErrUnreachable, with a hint if err suggests the wrong scheme or port.
 func unreachable(server string, err error) error {
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err
@@ -40,16 +40,16 @@ func unreachable(server string, err error) error {
 	return fmt.Errorf("%w from the EDS server at %s: %w", ErrUnreachable, server, err)
 }
 
-// certificateWanted reports whether a TLS server refused because there is no client certificate.
-// The HTTP API also accepts tokens, so it never requires one.
+// isCertificateRequired reports whether a TLS server rejected the connection for lack of a client certificate. The HTTP
+// API never does that, because it also accepts tokens, so this must be another port.
 func certificateWanted(err error) bool {
 	return err != nil && strings.HasSuffix(err.Error(), "tls: certificate required")
 }
 
-// wantsTLS is the answer of Go's HTTPS servers to plain HTTP.
+// plainHTTPRejection is how Go's HTTPS servers respond to a plain HTTP request.
 const wantsTLS = "Client sent an HTTP request to an HTTPS server."
 
-// foreign returns the error for an answer that is not the API's. An error status may come from a
+// nonAPIError returns the error for a response that did not come from the API. A 5xx or 429 status may come from a
 // proxy and be temporary, so it becomes a *Problem.
 func foreign(server string, resp *http.Response, body []byte) error {
 	address, plain := strings.CutPrefix(server, "http://")
@@ -68,20 +68,20 @@ func foreign(server string, resp *http.Response, body []byte) error {
 	}
 }
 
-// through adds to an error which proxy the request went through, unless the API itself has refused it: the proxy may
-// have answered in its place. Where http_proxy is set for other programs, the API may not be behind it.
+// withProxyHint adds the proxy that the request went through to err, unless the API itself rejected the request. The
+// proxy may have responded instead of the API, which is common when http_proxy is set for other programs.
 func (c *Client) through(req *http.Request, err error) error {
 	if p, ok := errors.AsType[*Problem](err); err == nil || ok && p.Type != "" {
 		return err
 	}
-	proxy, _ := c.proxy(req) // an error of it is err
+	proxy, _ := c.proxy(req) // Any error here has already been reported as err.
 	if proxy == nil {
 		return err
 	}
 	return fmt.Errorf("%w; the request went to the proxy %s of the environment: to ask without it, add %s to no_proxy", err, proxy.Redacted(), req.URL.Hostname())
 }
 
-// ended explains why a working stream ended.
+// streamEndedError returns the error for an event stream that was working and then ended.
 func ended(server string, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w any more: the EDS server at %s has ended the stream", ErrUnreachable, server)

@@ -6,32 +6,32 @@ import (
 	"net/http"
 )
 
-// Verdict is what an operator should look at first, as all EDS servers of the pool see it together.
+// Verdict summarizes the health of the fleet, combining the views of all EDS servers.
 type Verdict struct {
-	// Status is that of the server that answers. Its Clients are those of the whole pool, and its Problems and Notes nil:
-	// those of the pool are below.
+	// Status is the responding server's own status, with two exceptions. Its Clients count the whole fleet, and its
+	// Problems and Notes are nil because the fields below replace them.
 	Status
 
-	Problems []Seen   `json:"problems"` // causes first, each followed by what it causes; none: all is well
-	Notes    []Seen   `json:"notes"`    // that need no action
+	Problems []Seen   `json:"problems"` // Each root cause, followed by its effects. Empty if all is well.
+	Notes    []Seen   `json:"notes"`    // Findings that need no action.
 	Requests Traffic  `json:"requests"`
-	Unheard  []Server `json:"unheard"` // EDS servers that did not answer, by where they gossip
+	Unheard  []Server `json:"unheard"` // The EDS servers that did not respond, with their gossip addresses.
 }
 
-// Seen is a Finding with the EDS servers that see it.
+// Seen is a Finding together with the EDS servers that report it.
 type Seen struct {
 	Finding
-	SeenBy []string `json:"seen_by"` // their ids
+	SeenBy []string `json:"seen_by"` // The ids of those servers.
 }
 
-// Traffic is what clients report of their requests to all services.
+// Traffic is the traffic to all services, as reported by xDS clients.
 type Traffic struct {
-	Each   float64  `json:"per_s"`           // that ended each second
-	Failed *float64 `json:"failed,omitzero"` // the share of those that failed; nil without requests
+	Each   float64  `json:"per_s"`           // Completed requests per second.
+	Failed *float64 `json:"failed,omitzero"` // The share that failed. Nil without requests.
 }
 
-// Verdict returns what an operator should look at first, at any EDS server. One of an earlier release answers with what it
-// sees itself.
+// Verdict returns the health of the whole fleet, whichever EDS server responds. If that server runs an earlier release
+// without this feature, the result has only its own view.
 func (c *Client) Verdict(ctx context.Context) (Answer[Verdict], error) {
 	got, err := get[Verdict](ctx, c, "/verdict", nil, "")
 	if p, ok := errors.AsType[*Problem](err); !ok || p.Status != http.StatusNotFound {

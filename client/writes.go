@@ -12,47 +12,59 @@ import (
 	"time"
 )
 
-// Forever is the duration of an override without an end.
+// Forever is the value of Terms.For for an override that never expires.
 const Forever = "forever"
 
-// Terms are the end, the reason and the conditions of a write.
+// Terms hold the expiry, the reason and the conditions of a write.
 type Terms struct {
-	For     string    // duration, such as 90m or 7d; "" keeps the end, or sets none for a list
-	Until   time.Time // end of a list, instead of For
-	Reason  string    // "" keeps the reason unless it was another actor's for something else, or sets none for a list
-	IfMatch string    // an ETag: the server refuses if the override has changed since; "": no condition
+	// For is how long the override lasts, such as 90m or 7d. If it is empty, the current expiry is kept, except that a
+	// manual list gets none.
+	For   string
+	Until time.Time // Until is the expiry time of a manual list, as an alternative to For.
+	// Reason explains the change. If it is empty, the current reason is kept, unless another actor gave it for a
+	// different change. A manual list gets none.
+	Reason string
+	// IfMatch is an optional ETag. The server rejects the write if the override has changed since.
+	IfMatch string
 
-	Ahead  bool   // also for services that do not exist yet: for routes and settings
-	DryRun bool   // change nothing: the answer has a Preview
-	Also   string // further hosts of the service that a dry run of PatchHost or Undo changes alike, separated by commas
-	Keep   int    // the server refuses if fewer endpoints of the service than this would be served
+	Ahead  bool // Ahead lets routes and settings refer to services that do not exist yet.
+	DryRun bool // DryRun changes nothing, and returns a Preview instead.
+	// Also is a comma-separated list of further hosts of the service to include in a dry run of PatchHost or Undo.
+	Also string
+	// Keep makes the server reject the write if it would leave fewer than this many endpoints in service.
+	Keep int
 
-	// Wait has the server answer once every client of every EDS server has acknowledged the
-	// change, or after so long, at most 10 minutes: the answer has Waited. 0: it does not wait.
-	// The bound of a request is longer by it.
+	// Wait makes the server respond only when every client of every EDS server has acknowledged the change, or when
+	// this much time has passed. The limit is 10 minutes, and zero does not wait. The outcome is in Answer.Waited. The
+	// request's timeout is extended by Wait.
 	Wait time.Duration
 }
 
-// Waited is what came of Terms.Wait. The write is in force in any case.
+// Waited is the outcome of Terms.Wait. The write takes effect whether or not it was acknowledged in time.
 type Waited struct {
-	Acked  bool     `json:"acked"`            // no client has an endpoint that was removed, and every one has what was added
-	By     int      `json:"acked_by"`         // clients that have acknowledged the change; 0 with Acked: none is connected that it concerns
-	Behind []string `json:"behind,omitempty"` // node ids of clients, and EDS servers that could not say so, with the reason
+	// Acked reports that every client has dropped the removed endpoints and received the added ones.
+	Acked bool `json:"acked"`
+	// By is the number of clients that acknowledged the change. If it is zero and Acked is set, no affected client is
+	// connected.
+	By int `json:"acked_by"`
+	// Behind lists the node ids of the clients that have not acknowledged the change, and the EDS servers that could
+	// not confirm it, with the reason.
+	Behind []string `json:"behind,omitempty"`
 }
 
-// Done is the answer to a write that leaves nothing to show.
+// Done is the result of a write that returns no data.
 type Done struct{}
 
-// Change is a merge patch of the override for a host or a service: an absent field keeps its value, nil
+// Change is a JSON merge patch for the override of a host or a service. An absent field keeps its value, and nil
 // removes it.
 type Change map[string]any
 
-// PatchHost changes the override for a host, named by its uuid or ip:port.
+// PatchHost changes the override for a host, which is given by its UUID or ip:port.
 func (c *Client) PatchHost(ctx context.Context, service, host string, change Change, terms Terms) (Answer[HostOverride], error) {
 	return write[HostOverride](ctx, c, patchRequest(hostPath(service, host), change, &terms), terms)
 }
 
-// patchRequest moves the end and the reason from terms to the body.
+// patchRequest returns a PATCH request for change. It moves the expiry and the reason from terms into the body.
 func patchRequest(path string, change Change, terms *Terms) request {
 	body := make(map[string]any, len(change)+2)
 	maps.Copy(body, change)
@@ -70,12 +82,12 @@ func patchRequest(path string, change Change, terms *Terms) request {
 	return request{method: http.MethodPatch, path: path, body: body}
 }
 
-// Undo revokes the overrides for a host, under all its names.
+// Undo revokes a host's overrides, both for its UUID and for its address.
 func (c *Client) Undo(ctx context.Context, service, host string, terms Terms) (Answer[Done], error) {
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: hostPath(service, host)}, terms)
 }
 
-// UndoAll revokes all overrides of a service: those for hosts, and the manual list.
+// UndoAll revokes all overrides of a service, including its manual list.
 func (c *Client) UndoAll(ctx context.Context, service string, terms Terms) (Answer[Done], error) {
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: "/overrides", query: url.Values{"service": {service}}}, terms)
 }
@@ -85,13 +97,13 @@ func (c *Client) Revoke(ctx context.Context, id string, terms Terms) (Answer[Don
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: "/overrides/" + url.PathEscape(id)}, terms)
 }
 
-// Pin serves only these hosts. It replaces the manual list, with its end and its reason.
+// Pin makes a service serve only these hosts. It replaces any existing manual list, including its expiry and reason.
 func (c *Client) Pin(ctx context.Context, service string, hosts []ListedHost, terms Terms) (Answer[Service], error) {
 	return write[Service](ctx, c, request{method: http.MethodPut, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
 }
 
-// Merge serves these hosts beside those that registered themselves. The server refuses if the
-// service has a manual list.
+// Merge makes a service serve these hosts in addition to the self-registered ones. It fails if the service already has
+// a manual list.
 func (c *Client) Merge(ctx context.Context, service string, hosts []ListedHost, terms Terms) (Answer[Service], error) {
 	return write[Service](ctx, c, request{method: http.MethodPost, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
 }
@@ -101,7 +113,7 @@ func (c *Client) Unpin(ctx context.Context, service string, terms Terms) (Answer
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: servicePath(service)}, terms)
 }
 
-// write makes r under these terms.
+// write sends r with the given terms, and decodes the result or the preview.
 func write[T any](ctx context.Context, c *Client, r request, terms Terms) (Answer[T], error) {
 	query := terms.query()
 	maps.Copy(query, r.query)
