@@ -38,7 +38,7 @@ const (
 	// DefaultTimeout is the time limit for a request, including all the servers that are tried.
 	DefaultTimeout = 10 * time.Second
 
-	maxAnswer = 64 << 20
+	maxResponseBytes = 64 << 20
 )
 
 // Options configure a Client.
@@ -68,23 +68,23 @@ type Options struct {
 
 // Client sends requests to the API. It is safe for concurrent use.
 type Client struct {
-	servers []string
-	at      string // Routes requests to the server in Options.At.
-	actor   string
-	timeout time.Duration
-	token   string
-	http    *http.Client
-	proxy   func(*http.Request) (*url.URL, error) // Looks up the proxy in the environment.
+	servers    []string
+	pathPrefix string // Routes requests to the server in Options.At.
+	actor      string
+	timeout    time.Duration
+	token      string
+	http       *http.Client
+	proxy      func(*http.Request) (*url.URL, error) // Looks up the proxy in the environment.
 
-	unsettled func(server string)
+	onUnsettled func(server string)
 }
 
 // New returns a Client. It fails if a server is invalid, or if the token would be sent to one unencrypted. Call Close
 // to release idle connections.
 func New(opts Options) (*Client, error) {
-	c := &Client{actor: opts.Actor, timeout: cmp.Or(opts.Timeout, DefaultTimeout), token: opts.Token, unsettled: opts.Unsettled, proxy: http.ProxyFromEnvironment}
+	c := &Client{actor: opts.Actor, timeout: cmp.Or(opts.Timeout, DefaultTimeout), token: opts.Token, onUnsettled: opts.Unsettled, proxy: http.ProxyFromEnvironment}
 	if opts.At != "" {
-		c.at = "/servers/" + url.PathEscape(opts.At)
+		c.pathPrefix = "/servers/" + url.PathEscape(opts.At)
 	}
 	servers := opts.Servers
 	if len(servers) == 0 {
@@ -95,7 +95,7 @@ func New(opts Options) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		if opts.Token != "" && inTheClear(server) {
+		if opts.Token != "" && isRemotePlaintext(server) {
 			return nil, fmt.Errorf("the token would be sent to %s in the clear: give an https:// URL", server)
 		}
 		c.servers = append(c.servers, server)
@@ -112,29 +112,29 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // parseServer returns the base URL for an entry of Servers.
 func (o Options) parseServer(s string) (string, error) {
-	whole := s
-	bare := !strings.Contains(s, "://")
-	if bare {
+	rawURL := s
+	noScheme := !strings.Contains(s, "://")
+	if noScheme {
 		if ip, err := netip.ParseAddr(s); err == nil && ip.Is6() {
-			whole = "[" + s + "]"
+			rawURL = "[" + s + "]"
 		}
-		whole = "http://" + whole
+		rawURL = "http://" + rawURL
 	}
-	u, err := url.Parse(whole)
+	u, err := url.Parse(rawURL)
 	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") || u.RawQuery != "" || u.Fragment != "" {
 		return "", fmt.Errorf("%q is neither the address nor the URL of an EDS server, such as %s or https://10.0.0.5:8080", s, DefaultServer)
 	}
-	if bare && u.Port() == "" {
+	if noScheme && u.Port() == "" {
 		u.Host = strings.TrimSuffix(u.Host, ":") + ":" + defaultPort
 	}
-	if bare && (o.TLS != nil || o.Token != "" && inTheClear(u.String())) {
+	if noScheme && (o.TLS != nil || o.Token != "" && isRemotePlaintext(u.String())) {
 		u.Scheme = "https"
 	}
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
 // isRemotePlaintext reports whether requests to server would leave this machine unencrypted.
-func inTheClear(server string) bool {
+func isRemotePlaintext(server string) bool {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme == "https" {
 		return err != nil
@@ -145,39 +145,39 @@ func inTheClear(server string) bool {
 
 // request describes one API call.
 type request struct {
-	method string
-	path   string // Already URL-escaped.
-	query  url.Values
-	body   any // Encoded as JSON, unless it is nil.
-	match  string
-	wait   time.Duration // How long the server may wait for ACKs, which is added to the timeout.
-	plain  bool          // The response is plain text instead of JSON.
+	method    string
+	path      string // Already URL-escaped.
+	query     url.Values
+	body      any // Encoded as JSON, unless it is nil.
+	ifMatch   string
+	wait      time.Duration // How long the server may wait for ACKs, which is added to the timeout.
+	plainText bool          // The response is plain text instead of JSON.
 }
 
 // response is the body and ETag of a successful response.
-type answer struct {
+type response struct {
 	body []byte
 	etag string
 }
 
 // do tries the servers in order until one responds. It does not retry a write that may have reached a server.
-func (c *Client) do(ctx context.Context, r request) (answer, error) {
+func (c *Client) do(ctx context.Context, r request) (response, error) {
 	deadline := time.Now().Add(c.timeout)
 	var errs []error
 	for i, server := range c.servers {
-		left := time.Until(deadline)
-		left = max(left/time.Duration(len(c.servers)-i), min(left, lookupRoom))
-		got, err := c.ask(ctx, server, left+r.wait, r)
-		if err == nil || ctx.Err() != nil || !r.again(err) {
-			return got, err
+		timeout := time.Until(deadline)
+		timeout = max(timeout/time.Duration(len(c.servers)-i), min(timeout, minServerTimeout))
+		result, err := c.tryServer(ctx, server, timeout+r.wait, r)
+		if err == nil || ctx.Err() != nil || !r.canRetry(err) {
+			return result, err
 		}
 		errs = append(errs, err)
 	}
-	return answer{}, errors.Join(errs...)
+	return response{}, errors.Join(errs...)
 }
 
 // canRetry reports whether it is safe to try the next server after err.
-func (r request) again(err error) bool {
+func (r request) canRetry(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status == http.StatusServiceUnavailable
 	}
@@ -185,41 +185,41 @@ func (r request) again(err error) bool {
 	return r.method == http.MethodGet || (ok && op.Op == "dial")
 }
 
-func (c *Client) ask(ctx context.Context, server string, limit time.Duration, r request) (answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+func (c *Client) tryServer(ctx context.Context, server string, timeout time.Duration, r request) (response, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := c.newRequest(ctx, server, r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	got, err := c.exchange(server, req, r.plain)
-	return got, c.through(req, err)
+	result, err := c.roundTrip(server, req, r.plainText)
+	return result, c.withProxyHint(req, err)
 }
 
 // roundTrip sends req and returns the response, or an error unless it has a 2xx status and the expected media type.
-func (c *Client) exchange(server string, req *http.Request, plain bool) (answer, error) {
+func (c *Client) roundTrip(server string, req *http.Request, plainText bool) (response, error) {
 	want := mediaJSON
-	if plain {
+	if plainText {
 		want = mediaText
 	}
 	resp, err := c.http.Do(req) // #nosec G704 -- the caller names the server
 	if err != nil {
-		return answer{}, unreachable(server, err)
+		return response{}, unreachableError(server, err)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	switch {
 	case err != nil:
-		return answer{}, unreachable(server, err)
-	case len(body) > maxAnswer:
-		return answer{}, fmt.Errorf("the answer of %s is longer than %d bytes", server, maxAnswer)
-	case resp.StatusCode/100 != 2, resp.StatusCode != http.StatusNoContent && mediaOf(resp) != want:
-		return answer{}, refusal(server, resp, body)
+		return response{}, unreachableError(server, err)
+	case len(body) > maxResponseBytes:
+		return response{}, fmt.Errorf("the answer of %s is longer than %d bytes", server, maxResponseBytes)
+	case resp.StatusCode/100 != 2, resp.StatusCode != http.StatusNoContent && mediaType(resp) != want:
+		return response{}, responseError(server, resp, body)
 	}
-	if c.unsettled != nil && resp.Header.Get(fleet.UnsettledHeader) != "" {
-		c.unsettled(server)
+	if c.onUnsettled != nil && resp.Header.Get(fleet.UnsettledHeader) != "" {
+		c.onUnsettled(server)
 	}
-	return answer{body: body, etag: resp.Header.Get("ETag")}, nil
+	return response{body: body, etag: resp.Header.Get("ETag")}, nil
 }
 
 func (c *Client) newRequest(ctx context.Context, server string, r request) (*http.Request, error) {
@@ -231,11 +231,11 @@ func (c *Client) newRequest(ctx context.Context, server string, r request) (*htt
 		}
 		body = bytes.NewReader(b)
 	}
-	where := server + c.at + r.path
+	target := server + c.pathPrefix + r.path
 	if len(r.query) > 0 {
-		where += "?" + r.query.Encode()
+		target += "?" + r.query.Encode()
 	}
-	req, err := http.NewRequestWithContext(ctx, r.method, where, body)
+	req, err := http.NewRequestWithContext(ctx, r.method, target, body)
 	if err != nil {
 		return nil, fmt.Errorf("make the request: %w", err)
 	}
@@ -247,7 +247,7 @@ func (c *Client) newRequest(ctx context.Context, server string, r request) (*htt
 	if r.body != nil {
 		set("Content-Type", "application/json")
 	}
-	set("If-Match", r.match)
+	set("If-Match", r.ifMatch)
 	set(fleet.ActorHeader, c.actor)
 	if c.token != "" {
 		set("Authorization", "Bearer "+c.token)

@@ -35,8 +35,8 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// closed is an address that refuses connections.
-func closed(t *testing.T) string {
+// closedAddr is an address that refuses connections.
+func closedAddr(t *testing.T) string {
 	t.Helper()
 	port, err := localfleet.FreePort() // which the kernel gives to no other server
 	if err != nil {
@@ -105,10 +105,10 @@ func TestWhoIsNotTheAPIIsToldApart(t *testing.T) {
 	for server, want := range map[string]string{
 		"http://" + address: "speaks TLS, give its URL as https://" + address,
 		strings.Replace(serve(t, http.NotFound), "http", "https", 1): "it speaks no TLS, give its URL with http://:",
-		grpc: "answers as a gRPC server: " + notTheAPI,
-		saying(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00"): notTheAPI + ": it answers, but not in HTTP",
-		saying(t, ""): notTheAPI + ": EOF",
-		strings.Replace(saying(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00"), "http", "https", 1): notTheAPI + ": tls: first record",
+		grpc: "answers as a gRPC server: " + wrongPortHint,
+		serveRaw(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00"): wrongPortHint + ": it answers, but not in HTTP",
+		serveRaw(t, ""): wrongPortHint + ": EOF",
+		strings.Replace(serveRaw(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00"), "http", "https", 1): wrongPortHint + ": tls: first record",
 	} {
 		_, err := newClient(t, server).Services(t.Context())
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -119,13 +119,13 @@ func TestWhoIsNotTheAPIIsToldApart(t *testing.T) {
 
 func TestWhoInsistsOnACertificateIsNotTheAPI(t *testing.T) {
 	refused := &net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")}
-	if err := unreachable("https://eds", refused); !errors.Is(err, ErrUnreachable) || !errors.Is(err, refused) || !strings.Contains(err.Error(), notTheAPI) {
+	if err := unreachableError("https://eds", refused); !errors.Is(err, ErrUnreachable) || !errors.Is(err, refused) || !strings.Contains(err.Error(), wrongPortHint) {
 		t.Error(err)
 	}
 }
 
-// saying starts a server that sends the same text to every client and closes the connection.
-func saying(t *testing.T, words string) string {
+// serveRaw starts a server that sends the same text to every client and closes the connection.
+func serveRaw(t *testing.T, words string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -166,8 +166,8 @@ func TestTheNextServerIsAskedWhenNothingCanHaveBeenDone(t *testing.T) {
 		do    func(*Client) error
 		next  bool
 	}{
-		"a read of closed":                {closed(t), read, true},
-		"a write to closed":               {closed(t), write, true},
+		"a read of closed":                {closedAddr(t), read, true},
+		"a write to closed":               {closedAddr(t), write, true},
 		"a read of one that hangs up":     {serve(t, hangsUp), read, true},
 		"a write to one that hangs up":    {serve(t, hangsUp), write, false},
 		"a read of one that is not ready": {serve(t, refuses(503)), read, true},
@@ -238,13 +238,16 @@ func TestAnAnswerOfSomethingElseIsNoneOfTheAPI(t *testing.T) {
 			_, _ = io.WriteString(w, tt.body)
 		}))
 		for what, err := range map[string]error{
-			"read":     func() error { _, err := c.Service(t.Context(), "s"); return err }(),
-			"write":    func() error { _, err := c.Unpin(t.Context(), "s", Terms{}); return err }(),
-			"followed": func() error { _, err := (&follower{}).follow(t.Context(), c, c.servers[0], Listener{}); return err }(),
+			"read":  func() error { _, err := c.Service(t.Context(), "s"); return err }(),
+			"write": func() error { _, err := c.Unpin(t.Context(), "s", Terms{}); return err }(),
+			"followed": func() error {
+				_, err := (&streamCursor{}).readStream(t.Context(), c, c.servers[0], Listener{})
+				return err
+			}(),
 		} {
 			p, ok := errors.AsType[*Problem](err)
-			if err == nil || !strings.Contains(err.Error(), notTheAPI) || !strings.Contains(err.Error(), http.StatusText(tt.status)) ||
-				errors.Is(err, ErrNotTheAPI) == tt.passing || ok != tt.passing || ok && p.Status != tt.status || passing(err) != tt.passing {
+			if err == nil || !strings.Contains(err.Error(), wrongPortHint) || !strings.Contains(err.Error(), http.StatusText(tt.status)) ||
+				errors.Is(err, ErrNotTheAPI) == tt.passing || ok != tt.passing || ok && p.Status != tt.status || isTemporary(err) != tt.passing {
 				t.Errorf("%d %s, %s: %T %v", tt.status, tt.media, what, err, err)
 			}
 		}
@@ -380,7 +383,7 @@ func TestWriteThatWaitsHasTheTimeForIt(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }))
 	var left time.Duration
 	next := c.http.Transport
-	c.http.Transport = transport(func(r *http.Request) (*http.Response, error) {
+	c.http.Transport = roundTripperFunc(func(r *http.Request) (*http.Response, error) {
 		end, _ := r.Context().Deadline()
 		left = time.Until(end)
 		return next.RoundTrip(r)

@@ -13,7 +13,7 @@ const (
 
 	// minServerTimeout is the least time that each server gets if the request's deadline allows it. It leaves time for
 	// a slow DNS lookup.
-	lookupRoom = 7 * time.Second
+	minServerTimeout = 7 * time.Second
 )
 
 // dial resolves the host in address, and connects to the first of its IP addresses that accepts.

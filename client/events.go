@@ -23,9 +23,9 @@ const Reset = "reset"
 const (
 	// streamIdleTimeout is how long a stream may be idle before it is considered lost. The server sends a keep-alive
 	// comment every 15 seconds.
-	quiet = 45 * time.Second
+	streamIdleTimeout = 45 * time.Second
 
-	firstRetry, lastRetry = 200 * time.Millisecond, 5 * time.Second
+	minRetryDelay, maxRetryDelay = 200 * time.Millisecond, 5 * time.Second
 )
 
 // Listener holds the callbacks of Follow, which calls them from the goroutine that runs it.
@@ -41,21 +41,21 @@ type Listener struct {
 // request permanently. It returns the reason. When a stream is lost, it tries the servers in turn, with exponential
 // backoff.
 func (c *Client) Follow(ctx context.Context, l Listener) error {
-	var f follower
-	wait := firstRetry
+	var f streamCursor
+	wait := minRetryDelay
 	for i := 0; ; {
-		heard, err := f.follow(ctx, c, c.servers[i%len(c.servers)], l)
+		received, err := f.readStream(ctx, c, c.servers[i%len(c.servers)], l)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !passing(err):
+		case !isTemporary(err):
 			return err
 		}
 		if l.Lost != nil {
 			l.Lost(err)
 		}
-		if heard {
-			wait = firstRetry // The stream worked, so the same server may be back at once.
+		if received {
+			wait = minRetryDelay // The stream worked, so the same server may be back at once.
 		} else {
 			i++
 		}
@@ -64,12 +64,12 @@ func (c *Client) Follow(ctx context.Context, l Listener) error {
 			return ctx.Err()
 		case <-time.After(wait):
 		}
-		wait = min(2*wait, lastRetry)
+		wait = min(2*wait, maxRetryDelay)
 	}
 }
 
 // isTemporary reports whether a retry might fix err.
-func passing(err error) bool {
+func isTemporary(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status/100 == 5 || p.Status == http.StatusTooManyRequests
 	}
@@ -77,10 +77,10 @@ func passing(err error) bool {
 }
 
 // streamCursor remembers where the last stream ended, so that the next one can resume there.
-type follower struct{ server, lastID string }
+type streamCursor struct{ server, lastID string }
 
 // readStream reads one stream until it ends, and reports whether it was opened successfully.
-func (f *follower) follow(ctx context.Context, c *Client, server string, l Listener) (heard bool, err error) {
+func (f *streamCursor) readStream(ctx context.Context, c *Client, server string, l Listener) (received bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(c.timeout, func() { cancel(errors.New("nothing was heard of it")) })
@@ -91,7 +91,7 @@ func (f *follower) follow(ctx context.Context, c *Client, server string, l Liste
 		return false, err
 	}
 	defer resp.Body.Close()
-	watchdog.Reset(quiet)
+	watchdog.Reset(streamIdleTimeout)
 	if l.Opened != nil {
 		l.Opened()
 	}
@@ -101,11 +101,11 @@ func (f *follower) follow(ctx context.Context, c *Client, server string, l Liste
 			return true, err
 		}
 	}
-	d := newDecoder(alive{resp.Body, func() { watchdog.Reset(quiet) }})
+	d := newDecoder(activityReader{resp.Body, func() { watchdog.Reset(streamIdleTimeout) }})
 	for d.lastID = f.lastID; ; f.lastID = d.lastID {
 		e, err := d.next()
 		if err != nil {
-			return true, ended(server, cmp.Or(context.Cause(ctx), err))
+			return true, streamEndedError(server, cmp.Or(context.Cause(ctx), err))
 		}
 		if err := l.Event(e); err != nil {
 			f.lastID = ""
@@ -114,7 +114,7 @@ func (f *follower) follow(ctx context.Context, c *Client, server string, l Liste
 	}
 }
 
-func (f *follower) open(ctx context.Context, c *Client, server string) (*http.Response, error) {
+func (f *streamCursor) open(ctx context.Context, c *Client, server string) (*http.Response, error) {
 	req, err := c.newRequest(ctx, server, request{method: http.MethodGet, path: "/events"})
 	if err != nil {
 		return nil, err
@@ -125,25 +125,25 @@ func (f *follower) open(ctx context.Context, c *Client, server string) (*http.Re
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, c.through(req, unreachable(server, err))
+		return nil, c.withProxyHint(req, unreachableError(server, err))
 	}
-	if resp.StatusCode == http.StatusOK && mediaOf(resp) == mediaEvents {
+	if resp.StatusCode == http.StatusOK && mediaType(resp) == mediaEvents {
 		return resp, nil
 	}
 	defer resp.Body.Close()
 	// If the body cannot be read, the status explains the error.
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<16))
-	return nil, c.through(req, refusal(server, resp, body))
+	return nil, c.withProxyHint(req, responseError(server, resp, body))
 }
 
 // activityReader calls onRead after every Read.
-type alive struct {
+type activityReader struct {
 	io.Reader
-	heard func()
+	onRead func()
 }
 
-func (a alive) Read(p []byte) (int, error) {
+func (a activityReader) Read(p []byte) (int, error) {
 	n, err := a.Reader.Read(p)
-	a.heard()
+	a.onRead()
 	return n, err
 }

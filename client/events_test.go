@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// stream answers with events and closes the connection.
-func stream(w http.ResponseWriter, events string) {
+// writeEvents answers with events and closes the connection.
+func writeEvents(w http.ResponseWriter, events string) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, _ = io.WriteString(w, events)
 }
 
 var errEnough = errors.New("enough")
 
-// hear follows until n events were received.
-func hear(t *testing.T, c *Client, n int) ([]string, error) {
+// collectEvents follows until n events were received.
+func collectEvents(t *testing.T, c *Client, n int) ([]string, error) {
 	t.Helper()
 	var heard []string
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -41,9 +41,9 @@ func TestAStreamGoesOnWhereItEnded(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		last := r.Header.Get("Last-Event-ID")
 		asked = append(asked, last)
-		stream(w, fmt.Sprintf("id: %s1\nevent: member\ndata: {}\n\n", last))
+		writeEvents(w, fmt.Sprintf("id: %s1\nevent: member\ndata: {}\n\n", last))
 	}))
-	heard, err := hear(t, c, 3)
+	heard, err := collectEvents(t, c, 3)
 	if want := []string{"reset", "member 1", "member 11"}; !errors.Is(err, errEnough) || !reflect.DeepEqual(heard, want) {
 		t.Errorf("heard %q, %v", heard, err)
 	}
@@ -55,12 +55,12 @@ func TestAStreamGoesOnWhereItEnded(t *testing.T) {
 func TestTheEndOfAStreamThatWorkedIsToldAsThat(t *testing.T) {
 	for how, end := range map[string]func(){"well": func() {}, "cut off": func() { panic(http.ErrAbortHandler) }} {
 		c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
-			stream(w, "id: 1\nevent: member\ndata: {}\n\n")
+			writeEvents(w, "id: 1\nevent: member\ndata: {}\n\n")
 			w.(http.Flusher).Flush()
 			end()
 		}))
-		_, err := (&follower{}).follow(t.Context(), c, c.servers[0], Listener{Event: func(Event) error { return nil }})
-		if !errors.Is(err, ErrUnreachable) || !strings.HasSuffix(err.Error(), "has ended the stream") || strings.Contains(err.Error(), notTheAPI) {
+		_, err := (&streamCursor{}).readStream(t.Context(), c, c.servers[0], Listener{Event: func(Event) error { return nil }})
+		if !errors.Is(err, ErrUnreachable) || !strings.HasSuffix(err.Error(), "has ended the stream") || strings.Contains(err.Error(), wrongPortHint) {
 			t.Errorf("ended %s: %v", how, err)
 		}
 	}
@@ -74,14 +74,14 @@ func TestAnotherServerBeginsAnew(t *testing.T) {
 			return
 		}
 		down = true
-		stream(w, "id: 7\nevent: member\ndata: {}\n\n")
+		writeEvents(w, "id: 7\nevent: member\ndata: {}\n\n")
 	})
 	asked := "nothing"
 	second := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		asked = r.Header.Get("Last-Event-ID")
-		stream(w, "id: b\nevent: guard\ndata: {}\n\n")
+		writeEvents(w, "id: b\nevent: guard\ndata: {}\n\n")
 	})
-	heard, err := hear(t, newClient(t, first, second), 4)
+	heard, err := collectEvents(t, newClient(t, first, second), 4)
 	if want := []string{"reset", "member 7", "reset", "guard b"}; !errors.Is(err, errEnough) || !reflect.DeepEqual(heard, want) || asked != "" {
 		t.Errorf("heard %q, %v; the second was asked to go on after %q", heard, err, asked)
 	}
@@ -104,7 +104,7 @@ func TestAnAnswerThatIsNoStreamIsTold(t *testing.T) {
 
 func TestAListenerThatCouldNotAskBeginsAnew(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
-		stream(w, "id: 1\nevent: member\ndata: {}\n\n")
+		writeEvents(w, "id: 1\nevent: member\ndata: {}\n\n")
 	}))
 	var heard []string
 	lost := 0
@@ -125,16 +125,16 @@ func TestAListenerThatCouldNotAskBeginsAnew(t *testing.T) {
 	}
 }
 
-// transport answers without a network.
-type transport func(*http.Request) (*http.Response, error)
+// roundTripperFunc answers without a network.
+type roundTripperFunc func(*http.Request) (*http.Response, error)
 
-func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+func (f roundTripperFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 func TestAStreamThatSaysNothingAnyMoreIsOpenedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClient(t)
 		opened := 0
-		c.http.Transport = transport(func(r *http.Request) (*http.Response, error) {
+		c.http.Transport = roundTripperFunc(func(r *http.Request) (*http.Response, error) {
 			opened++
 			pr, pw := io.Pipe()
 			context.AfterFunc(r.Context(), func() { _ = pw.CloseWithError(r.Context().Err()) })
@@ -159,7 +159,7 @@ func TestAStreamThatSaysNothingAnyMoreIsOpenedAgain(t *testing.T) {
 			Lost: func(err error) { lost = err },
 		})
 		took := time.Since(begun)
-		if !errors.Is(err, context.Canceled) || lost == nil || !strings.Contains(lost.Error(), "nothing was heard") || took < 30*time.Second+quiet || took > 31*time.Second+quiet {
+		if !errors.Is(err, context.Canceled) || lost == nil || !strings.Contains(lost.Error(), "nothing was heard") || took < 30*time.Second+streamIdleTimeout || took > 31*time.Second+streamIdleTimeout {
 			t.Errorf("after %s: %v, lost %v", took, err, lost)
 		}
 		time.Sleep(time.Minute) // the goroutines of the second stream end

@@ -14,7 +14,7 @@ import (
 // so you must restrict access to it.
 func (c *Client) Forward() http.Handler {
 	return &httputil.ReverseProxy{
-		Transport: &forwarder{Client: c}, FlushInterval: -1, // Flush immediately, for the event stream.
+		Transport: &failoverTransport{Client: c}, FlushInterval: -1, // Flush immediately, for the event stream.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.Header.Del("Cookie")
 			if c.token != "" {
@@ -25,17 +25,17 @@ func (c *Client) Forward() http.Handler {
 }
 
 // failoverTransport keeps using one server until a connection to it fails, and then moves to the next.
-type forwarder struct {
+type failoverTransport struct {
 	*Client
 	current atomic.Int64 // The index in servers.
 }
 
 // RoundTrip implements http.RoundTripper. A request with a body is not retried, because the failed attempt has closed
 // the body.
-func (f *forwarder) RoundTrip(in *http.Request) (resp *http.Response, err error) {
+func (f *failoverTransport) RoundTrip(in *http.Request) (resp *http.Response, err error) {
 	for range f.servers {
-		at := f.current.Load()
-		server, _ := url.Parse(f.servers[at]) // New has validated it.
+		index := f.current.Load()
+		server, _ := url.Parse(f.servers[index]) // New has validated it.
 		p := httputil.ProxyRequest{In: in, Out: in.Clone(in.Context())}
 		p.SetURL(server)
 		// Only same-origin requests are rewritten, so that the server still recognizes cross-origin ones.
@@ -46,7 +46,7 @@ func (f *forwarder) RoundTrip(in *http.Request) (resp *http.Response, err error)
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
 			break
 		}
-		if f.current.CompareAndSwap(at, (at+1)%int64(len(f.servers))); in.Body != nil {
+		if f.current.CompareAndSwap(index, (index+1)%int64(len(f.servers))); in.Body != nil {
 			break
 		}
 	}

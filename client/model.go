@@ -249,25 +249,25 @@ func (t *Tags) UnmarshalJSON(b []byte) error {
 	}
 	*t = Tags{}
 	for name, raw := range all {
-		into := any(nil)
+		target := any(nil)
 		switch name {
 		case "az":
-			into = &t.AZ
+			target = &t.AZ
 		case "region":
-			into = &t.Region
+			target = &t.Region
 		case "canary":
-			into = &t.Canary
+			target = &t.Canary
 		case "load_balancing_weight":
-			into = &t.Weight
+			target = &t.Weight
 		}
 		further := ""
-		if into == nil {
-			into = &further
+		if target == nil {
+			target = &further
 		}
-		if err := json.Unmarshal(raw, into); err != nil {
+		if err := json.Unmarshal(raw, target); err != nil {
 			return fmt.Errorf("tag %q: %w", name, err)
 		}
-		if into == any(&further) {
+		if target == any(&further) {
 			if t.Further == nil {
 				t.Further = make(map[string]string)
 			}
@@ -297,14 +297,14 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 		}
 	}
 	slices.Sort(names)
-	b := appendText(append(make([]byte, 0, 128), `{"az":`...), t.AZ)
+	b := appendJSONString(append(make([]byte, 0, 128), `{"az":`...), t.AZ)
 	if t.Region != "" {
-		b = appendText(append(b, `,"region":`...), t.Region)
+		b = appendJSONString(append(b, `,"region":`...), t.Region)
 	}
 	b = append(b, `,"canary":`...)
 	// Pass the invalid value on, so that the server can explain why it rejects it.
-	if text, own := t.Further["canary"]; own {
-		b = appendText(b, text)
+	if text, ok := t.Further["canary"]; ok {
+		b = appendJSONString(b, text)
 	} else {
 		b = strconv.AppendBool(b, t.Canary)
 	}
@@ -312,14 +312,14 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 		b = strconv.AppendUint(append(b, `,"load_balancing_weight":`...), uint64(t.Weight), 10)
 	}
 	for _, name := range names {
-		b = appendText(append(b, ','), name)
-		b = appendText(append(b, ':'), t.Further[name])
+		b = appendJSONString(append(b, ','), name)
+		b = appendJSONString(append(b, ':'), t.Further[name])
 	}
 	return append(b, '}'), nil
 }
 
 // appendJSONString appends s as a JSON string.
-func appendText(b []byte, s string) []byte {
+func appendJSONString(b []byte, s string) []byte {
 	if strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
 		quoted, _ := json.Marshal(s) // Marshalling a string cannot fail.
 		return append(b, quoted...)

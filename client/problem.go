@@ -36,17 +36,17 @@ const (
 	mediaText    = "text/plain"
 )
 
-func mediaOf(resp *http.Response) string {
+func mediaType(resp *http.Response) string {
 	media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	return media
 }
 
 // responseError returns the error for a response that is not the requested document. The error is a *Problem if the
 // response came from the API. If it has no detail, the status describes it.
-func refusal(server string, resp *http.Response, body []byte) error {
-	media := mediaOf(resp)
+func responseError(server string, resp *http.Response, body []byte) error {
+	media := mediaType(resp)
 	if resp.StatusCode/100 == 2 || media != mediaProblem && media != mediaJSON {
-		return foreign(server, resp, body)
+		return nonAPIError(server, resp, body)
 	}
 	p := &Problem{}
 	if media != mediaProblem || json.Unmarshal(body, p) != nil || p.Detail == "" {

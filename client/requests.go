@@ -21,19 +21,19 @@ type Answer[T any] struct {
 }
 
 // fetch sends r and decodes the response. If field is not empty, it decodes only that field of the document.
-func fetch[T any](ctx context.Context, c *Client, r request, name string) (Answer[T], error) {
-	got, err := c.do(ctx, r)
+func fetch[T any](ctx context.Context, c *Client, r request, field string) (Answer[T], error) {
+	result, err := c.do(ctx, r)
 	if err != nil {
 		return Answer[T]{}, err
 	}
-	a := Answer[T]{JSON: got.body, ETag: got.etag}
+	a := Answer[T]{JSON: result.body, ETag: result.etag}
 	part := a.JSON
-	if name != "" {
+	if field != "" {
 		var parts map[string]json.RawMessage
-		if err := json.Unmarshal(got.body, &parts); err != nil || parts[name] == nil {
-			return a, fmt.Errorf("the answer has no %q: is this an EDS server?", name)
+		if err := json.Unmarshal(result.body, &parts); err != nil || parts[field] == nil {
+			return a, fmt.Errorf("the answer has no %q: is this an EDS server?", field)
 		}
-		part = parts[name]
+		part = parts[field]
 	}
 	if err := json.Unmarshal(part, &a.Value); err != nil {
 		return a, fmt.Errorf("read the answer: %w", err)
@@ -42,8 +42,8 @@ func fetch[T any](ctx context.Context, c *Client, r request, name string) (Answe
 }
 
 // get calls fetch with a GET request.
-func get[T any](ctx context.Context, c *Client, path string, query url.Values, name string) (Answer[T], error) {
-	return fetch[T](ctx, c, request{method: http.MethodGet, path: path, query: query}, name)
+func get[T any](ctx context.Context, c *Client, path string, query url.Values, field string) (Answer[T], error) {
+	return fetch[T](ctx, c, request{method: http.MethodGet, path: path, query: query}, field)
 }
 
 // Services returns all services by name.
@@ -76,7 +76,7 @@ func (c *Client) Override(ctx context.Context, id string) (Answer[Override], err
 }
 
 // maxAuditPage is the largest number of audit entries that one request can return.
-const maxPage = 1000
+const maxAuditPage = 1000
 
 // Audit returns up to limit entries of the audit log, newest first. since is an RFC 3339 time or an age such as 24h or
 // 7d. If it is empty, the whole log is searched.
@@ -88,7 +88,7 @@ func (c *Client) Audit(ctx context.Context, since string, limit int) (Answer[[]E
 		query.Set("since", since)
 	}
 	for len(raw) < limit {
-		query.Set("limit", strconv.Itoa(min(limit-len(raw), maxPage)))
+		query.Set("limit", strconv.Itoa(min(limit-len(raw), maxAuditPage)))
 		page, err := get[auditPage](ctx, c, "/audit", query, "")
 		if err != nil {
 			return all, err
@@ -190,6 +190,6 @@ func hostPath(service, host string) string {
 
 // Ping returns nil if a server responds. It needs no token.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := c.do(ctx, request{method: http.MethodGet, path: "/healthz", plain: true})
+	_, err := c.do(ctx, request{method: http.MethodGet, path: "/healthz", plainText: true})
 	return err
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // maxEventBytes limits the size of a server-sent event.
-const maxEvent = 1 << 20
+const maxEventBytes = 1 << 20
 
 // decoder reads server-sent events, as defined in section 9.2.6 of the WHATWG HTML standard.
 type decoder struct {
-	r      *bufio.Reader
-	skipLF bool   // The last line ended in CR, so a following LF belongs to it.
-	begun  bool   // The first line, which may start with a byte order mark, has been read.
-	lastID string // The last event id, which carries over to later events.
+	r       *bufio.Reader
+	skipLF  bool   // The last line ended in CR, so a following LF belongs to it.
+	pastBOM bool   // The first line, which may start with a byte order mark, has been read.
+	lastID  string // The last event id, which carries over to later events.
 }
 
 func newDecoder(r io.Reader) *decoder { return &decoder{r: bufio.NewReader(r)} }
@@ -29,12 +29,12 @@ func (d *decoder) next() (Event, error) {
 		hasData bool
 	)
 	for size := 0; ; {
-		line, err := d.line()
+		line, err := d.readLine()
 		if err != nil {
 			return Event{}, err
 		}
-		if size += len(line); size > maxEvent {
-			return Event{}, fmt.Errorf("an event is longer than %d bytes", maxEvent)
+		if size += len(line); size > maxEventBytes {
+			return Event{}, fmt.Errorf("an event is longer than %d bytes", maxEventBytes)
 		}
 		if len(line) == 0 {
 			if hasData {
@@ -62,7 +62,7 @@ func (d *decoder) next() (Event, error) {
 }
 
 // readLine reads a line that ends in LF, CR or CRLF. It returns at a CR without waiting for the next byte.
-func (d *decoder) line() ([]byte, error) {
+func (d *decoder) readLine() ([]byte, error) {
 	var line []byte
 	for {
 		b, err := d.r.ReadByte()
@@ -78,14 +78,14 @@ func (d *decoder) line() ([]byte, error) {
 		d.skipLF = false
 		if b == '\n' || b == '\r' {
 			d.skipLF = b == '\r'
-			if !d.begun {
-				d.begun = true
+			if !d.pastBOM {
+				d.pastBOM = true
 				line = bytes.TrimPrefix(line, []byte("\ufeff"))
 			}
 			return line, nil
 		}
-		if line = append(line, b); len(line) > maxEvent {
-			return nil, fmt.Errorf("a line is longer than %d bytes", maxEvent)
+		if line = append(line, b); len(line) > maxEventBytes {
+			return nil, fmt.Errorf("a line is longer than %d bytes", maxEventBytes)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestServerSentEventsAreReadAsTheStandardSays(t *testing.T) {
 func TestAnEndlessEventIsGivenUp(t *testing.T) {
 	for name, repeated := range map[string]string{"a line": "x", "lines": "data: x\n"} {
 		t.Run(name, func(t *testing.T) {
-			stream := strings.NewReader(strings.Repeat(repeated, 2*maxEvent/len(repeated)))
+			stream := strings.NewReader(strings.Repeat(repeated, 2*maxEventBytes/len(repeated)))
 			if _, err := decode(stream); err == nil || errors.Is(err, io.EOF) {
 				t.Errorf("it is read to its end: %v", err)
 			}

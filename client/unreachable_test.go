@@ -34,9 +34,12 @@ func TestErrorNamesTheProxyThatMayHaveAnswered(t *testing.T) {
 		c := newClient(t, "eds.test")
 		c.proxy = at(proxy)
 		for what, err := range map[string]error{
-			"read":     func() error { _, err := c.Service(t.Context(), "s"); return err }(),
-			"ping":     c.Ping(t.Context()),
-			"followed": func() error { _, err := (&follower{}).follow(t.Context(), c, c.servers[0], Listener{}); return err }(),
+			"read": func() error { _, err := c.Service(t.Context(), "s"); return err }(),
+			"ping": c.Ping(t.Context()),
+			"followed": func() error {
+				_, err := (&streamCursor{}).readStream(t.Context(), c, c.servers[0], Listener{})
+				return err
+			}(),
 		} {
 			if err == nil || asked != "eds.test:8080" || strings.Contains(err.Error(), "the proxy "+proxy) != tt.named || strings.Contains(err.Error(), "add eds.test to no_proxy") != tt.named {
 				t.Errorf("%d %s, %s: %v", tt.status, tt.media, what, err)
@@ -44,7 +47,7 @@ func TestErrorNamesTheProxyThatMayHaveAnswered(t *testing.T) {
 		}
 	}
 	c := newClient(t, "eds.test")
-	c.proxy = at(closed(t))
+	c.proxy = at(closedAddr(t))
 	if err := c.Ping(t.Context()); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no_proxy") {
 		t.Errorf("with a proxy that does not answer: %v", err)
 	}

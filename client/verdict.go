@@ -33,18 +33,18 @@ type Traffic struct {
 // Verdict returns the health of the whole fleet, whichever EDS server responds. If that server runs an earlier release
 // without this feature, the result has only its own view.
 func (c *Client) Verdict(ctx context.Context) (Answer[Verdict], error) {
-	got, err := get[Verdict](ctx, c, "/verdict", nil, "")
+	result, err := get[Verdict](ctx, c, "/verdict", nil, "")
 	if p, ok := errors.AsType[*Problem](err); !ok || p.Status != http.StatusNotFound {
-		return got, err
+		return result, err
 	}
-	alone, err := c.Status(ctx)
-	got = Answer[Verdict]{JSON: alone.JSON, Value: Verdict{Status: alone.Value}}
-	for _, f := range alone.Value.Problems {
-		got.Value.Problems = append(got.Value.Problems, Seen{f, []string{alone.Value.Server.ID}})
+	status, err := c.Status(ctx)
+	result = Answer[Verdict]{JSON: status.JSON, Value: Verdict{Status: status.Value}}
+	for _, f := range status.Value.Problems {
+		result.Value.Problems = append(result.Value.Problems, Seen{f, []string{status.Value.Server.ID}})
 	}
-	for _, f := range alone.Value.Notes {
-		got.Value.Notes = append(got.Value.Notes, Seen{f, []string{alone.Value.Server.ID}})
+	for _, f := range status.Value.Notes {
+		result.Value.Notes = append(result.Value.Notes, Seen{f, []string{status.Value.Server.ID}})
 	}
-	got.Value.Status.Problems, got.Value.Status.Notes = nil, nil
-	return got, err
+	result.Value.Status.Problems, result.Value.Status.Notes = nil, nil
+	return result, err
 }

@@ -117,22 +117,22 @@ func (c *Client) Unpin(ctx context.Context, service string, terms Terms) (Answer
 func write[T any](ctx context.Context, c *Client, r request, terms Terms) (Answer[T], error) {
 	query := terms.query()
 	maps.Copy(query, r.query)
-	r.query, r.match, r.wait = query, terms.IfMatch, terms.Wait
-	got, err := c.do(ctx, r)
-	a := Answer[T]{JSON: got.body, ETag: got.etag}
-	var into any = &a.Value
+	r.query, r.ifMatch, r.wait = query, terms.IfMatch, terms.Wait
+	result, err := c.do(ctx, r)
+	a := Answer[T]{JSON: result.body, ETag: result.etag}
+	var target any = &a.Value
 	if terms.DryRun {
 		a.Preview = &Preview{}
-		into = a.Preview
+		target = a.Preview
 	}
-	if err != nil || len(got.body) == 0 {
+	if err != nil || len(result.body) == 0 {
 		return a, err
 	}
 	if terms.Wait > 0 {
 		a.Waited = &Waited{}
-		err = json.Unmarshal(got.body, a.Waited)
+		err = json.Unmarshal(result.body, a.Waited)
 	}
-	if err := errors.Join(err, json.Unmarshal(got.body, into)); err != nil {
+	if err := errors.Join(err, json.Unmarshal(result.body, target)); err != nil {
 		return a, fmt.Errorf("read the answer: %w", err)
 	}
 	return a, nil
