@@ -212,7 +212,7 @@ func (c *Client) roundTrip(server string, req *http.Request, plainText bool) (re
 	case err != nil:
 		return response{}, unreachableError(server, err)
 	case len(body) > maxResponseBytes:
-		return response{}, fmt.Errorf("the answer of %s is longer than %d bytes", server, maxResponseBytes)
+		return response{}, fmt.Errorf("the response from %s is longer than %d bytes", server, maxResponseBytes)
 	case resp.StatusCode/100 != 2, resp.StatusCode != http.StatusNoContent && mediaType(resp) != want:
 		return response{}, responseError(server, resp, body)
 	}

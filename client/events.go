@@ -83,7 +83,7 @@ type streamCursor struct{ server, lastID string }
 func (f *streamCursor) readStream(ctx context.Context, c *Client, server string, l Listener) (received bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(c.timeout, func() { cancel(errors.New("nothing was heard of it")) })
+	watchdog := time.AfterFunc(c.timeout, func() { cancel(errors.New("timed out waiting for data")) })
 	defer watchdog.Stop()
 
 	resp, err := f.open(ctx, c, server)

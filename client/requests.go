@@ -31,12 +31,12 @@ func fetch[T any](ctx context.Context, c *Client, r request, field string) (Answ
 	if field != "" {
 		var parts map[string]json.RawMessage
 		if err := json.Unmarshal(result.body, &parts); err != nil || parts[field] == nil {
-			return a, fmt.Errorf("the answer has no %q: is this an EDS server?", field)
+			return a, fmt.Errorf("the response has no %q: is this an EDS server?", field)
 		}
 		part = parts[field]
 	}
 	if err := json.Unmarshal(part, &a.Value); err != nil {
-		return a, fmt.Errorf("read the answer: %w", err)
+		return a, fmt.Errorf("read the response: %w", err)
 	}
 	return a, nil
 }

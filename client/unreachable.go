@@ -33,7 +33,7 @@ func unreachableError(server string, err error) error {
 	}
 	switch {
 	case errors.Is(err, http.ErrSchemeMismatch):
-		err = fmt.Errorf("it speaks no TLS, give its URL with http://: %w", err)
+		err = fmt.Errorf("it does not use TLS, so give its URL with http://: %w", err)
 	case noTLS, err == errNotHTTP, errors.Is(err, io.EOF), isCertificateRequired(err):
 		err = fmt.Errorf("%s: %w", wrongPortHint, err)
 	}
@@ -78,7 +78,7 @@ func (c *Client) withProxyHint(req *http.Request, err error) error {
 	if proxy == nil {
 		return err
 	}
-	return fmt.Errorf("%w; the request went to the proxy %s of the environment: to ask without it, add %s to no_proxy", err, proxy.Redacted(), req.URL.Hostname())
+	return fmt.Errorf("%w; the request went to the proxy %s from the environment: to bypass it, add %s to no_proxy", err, proxy.Redacted(), req.URL.Hostname())
 }
 
 // streamEndedError returns the error for an event stream that was working and then ended.

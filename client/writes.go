@@ -133,7 +133,7 @@ func write[T any](ctx context.Context, c *Client, r request, terms Terms) (Answe
 		err = json.Unmarshal(result.body, a.Waited)
 	}
 	if err := errors.Join(err, json.Unmarshal(result.body, target)); err != nil {
-		return a, fmt.Errorf("read the answer: %w", err)
+		return a, fmt.Errorf("read the response: %w", err)
 	}
 	return a, nil
 }
