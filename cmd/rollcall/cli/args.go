@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// NArgs returns a usage error unless there are least to most arguments; a negative most
-// is no bound.
+// NArgs returns a validator that reports a usage error unless there are between minArgs and maxArgs arguments. A
+// negative maxArgs means no upper limit.
 func NArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < least || (most >= 0 && len(args) > most) {
@@ -21,12 +21,12 @@ func NArgs(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// Help is the RunE of a command that only groups others. Without a RunE cobra does not check
-// the arguments, and an unknown command would not be noticed.
+// Help is the RunE of a command that only groups other commands. Without a RunE, cobra does not validate the arguments,
+// so an unknown subcommand would go unnoticed.
 func Help(c *cobra.Command, _ []string) error { return c.Help() }
 
-// UnknownSubcommand returns an error for an unknown command followed by --help: cobra would show
-// the help of the command before it.
+// UnknownSubcommand returns an error if args are an unknown command followed by --help. Cobra would show the parent
+// command's help instead of reporting the mistake.
 func UnknownSubcommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	c, rest, err := root.Find(args)
@@ -39,7 +39,7 @@ func UnknownSubcommand(root *cobra.Command, args []string) error {
 	return nil
 }
 
-// unknownCommand returns a usage error that names commands of similar spelling.
+// unknownCommand returns a usage error that suggests commands with a similar spelling.
 func unknownCommand(c *cobra.Command, name string) error {
 	err := fmt.Errorf("unknown command %q for %q", name, c.CommandPath())
 	if near := similar(c, name); len(near) > 0 {
@@ -48,15 +48,15 @@ func unknownCommand(c *cobra.Command, name string) error {
 	return Usage(fmt.Errorf("%w (see %s --help)", err, c.CommandPath()))
 }
 
-// similar returns the commands below c whose names are similar to name. At most half of the
-// name may differ, since any two letters would otherwise be similar to any others.
+// similarCommands returns the subcommands of c whose names are similar to name. At most half of the name may differ,
+// because otherwise any two-letter name would match any other.
 func similar(c *cobra.Command, name string) []string {
 	c.SuggestionsMinimumDistance = min(2, len(name)/2)
 	return c.SuggestionsFor(name)
 }
 
-// similarFlags returns the flags of c whose names are similar to name. Cobra compares commands
-// alone, so that each flag becomes one.
+// similarFlags returns the flags of c whose names are similar to name. Cobra only suggests commands, so each flag is
+// wrapped in a dummy command.
 func similarFlags(c *cobra.Command, name string) []string {
 	var flags cobra.Command
 	c.Flags().VisitAll(func(f *pflag.Flag) {
@@ -65,7 +65,7 @@ func similarFlags(c *cobra.Command, name string) []string {
 	return similar(&flags, name)
 }
 
-// Quoted lists names in quotes.
+// JoinQuoted quotes each name and joins them with sep.
 func Quoted(names []string, between string) string {
 	var quoted []string
 	for _, n := range names {
@@ -74,7 +74,7 @@ func Quoted(names []string, between string) string {
 	return strings.Join(quoted, between)
 }
 
-// NoArgs refuses arguments. The first one may be a misspelt command.
+// NoArgs rejects all arguments. It reports the first one as an unknown command, because it may be a typo.
 func NoArgs(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return unknownCommand(c, args[0])

@@ -12,16 +12,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// configFlag names a file of flags.
+// configFlag is the flag that specifies a YAML file of flag values.
 const configFlag = "config"
 
 func addConfig(fs *pflag.FlagSet) {
 	FileVar(fs, new(string), configFlag, "YAML file of flags, such as data-dir: /var/lib/rollcall; the command line and the environment win", Plain)
-	_ = fs.SetAnnotation(configFlag, cobra.BashCompFilenameExt, []string{"yaml", "yml"}) // fails for an unknown flag alone
+	// This fails only for an unknown flag.
+	_ = fs.SetAnnotation(configFlag, cobra.BashCompFilenameExt, []string{"yaml", "yml"})
 }
 
-// fromConfig sets each flag that is neither on the command line nor in the environment from the
-// file of --config: a mapping whose keys are names of flags. It reports all mistakes in it.
+// applyConfigFile reads the --config file, which maps flag names to values, and sets each flag that is neither on the
+// command line nor in the environment. It reports all errors in the file at once.
 func fromConfig(c *cobra.Command) error {
 	f := c.Flags().Lookup(configFlag)
 	if f == nil || f.Value.String() == "" {
@@ -56,8 +57,9 @@ func fromConfig(c *cobra.Command) error {
 	return nil
 }
 
-// settingOf returns the value of a flag as it would be on the command line, or its values: as they are
-// written, so that off and 1.10 stay what they are. Nil stands for none.
+// yamlFlagValues converts a YAML scalar, list or mapping to flag values as they would be given on the command line. It
+// keeps their spelling, so that off does not become false and 1.10 does not become 1.1. It returns nil for a null
+// value.
 func settingOf(n *yaml.Node) ([]string, error) {
 	if yamlfile.IsNull(n) {
 		return nil, nil
@@ -79,7 +81,7 @@ func settingOf(n *yaml.Node) ([]string, error) {
 	return values, nil
 }
 
-// setFrom sets a flag of c unless it has been given.
+// setFlagFromConfig sets a flag of c to values, unless the flag has already been set.
 func setFrom(c *cobra.Command, name string, values []string) error {
 	f := c.Flags().Lookup(name)
 	if name == configFlag || name == "help" || name == "version" {
@@ -100,7 +102,7 @@ func setFrom(c *cobra.Command, name string, values []string) error {
 		return fmt.Errorf("%s takes one value, not %d", name, len(values))
 	case f.Changed:
 		return nil
-	case many && len(values) != 1: // one text may be a list, as on the command line
+	case many && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
 		f.Changed = true
 		return list.Replace(values)
 	}

@@ -10,9 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// FromEnvironment sets each flag that is not on the command line from its variable: ROLLCALL_
-// and the flag's name in capitals. An empty variable is ignored, and so is one that describes the
-// program of a rollcall run which started this process.
+// FromEnvironment sets each flag that is not on the command line from its environment variable (see EnvName). It
+// ignores empty variables, and those that a parent rollcall run process set to describe its application.
 func FromEnvironment(c *cobra.Command) error { return fromEnvironment(c, os.Getenv) }
 
 func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
@@ -39,20 +38,21 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 	return err
 }
 
-// ofProgram returns what rollcall run has set the variable of a flag to for its program, or "". It
-// leaves a copy in another variable, so that a value that the program's own script sets is a setting.
+// valueFromRun returns the value that a parent rollcall run process put in a flag's variable for its application, or
+// "". rollcall run also stores a copy in ROLLCALL_RUN_*. That tells an inherited value apart from one that the
+// application's own script has set, which does count as a setting.
 func ofProgram(getenv func(string) string, flag string) string { return getenv(EnvName("run-" + flag)) }
 
-// OfProgram reports whether flags have the values that describe the program of a rollcall run, which
-// started this process.
+// InheritedFromRun reports whether all the given flags have the values that a parent rollcall run process set for its
+// application.
 func OfProgram(c *cobra.Command, flags ...string) bool {
 	return !slices.ContainsFunc(flags, func(name string) bool {
 		return c.Flags().Lookup(name).Value.String() != ofProgram(os.Getenv, name)
 	})
 }
 
-// fromKubernetes reports whether Kubernetes has set a variable: in each pod it sets
-// ROLLCALL_PORT=tcp://10.0.0.1:80 for a Service named rollcall.
+// isKubernetesServiceLink reports whether a variable was injected by Kubernetes. For a Service named rollcall,
+// Kubernetes sets a variable such as ROLLCALL_PORT=tcp://10.0.0.1:80 in every pod.
 func fromKubernetes(name, value string) bool {
 	scheme, addr, ok := strings.Cut(value, "://")
 	if !ok || !strings.HasSuffix(name, "_PORT") || !slices.Contains([]string{"tcp", "udp", "sctp"}, scheme) {
@@ -62,7 +62,7 @@ func fromKubernetes(name, value string) bool {
 	return err == nil
 }
 
-// EnvName returns the name of the variable of a flag.
+// EnvName returns the environment variable for a flag: data-dir becomes ROLLCALL_DATA_DIR.
 func EnvName(flag string) string {
 	return "ROLLCALL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

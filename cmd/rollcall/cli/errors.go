@@ -8,19 +8,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// The exit codes. Scripts depend on them.
+// These are the exit codes. Scripts depend on them. Codes 3 to 5 are used by the commands that call an EDS server.
 const (
 	ExitFailed   = 1
 	ExitUsage    = 2
-	ExitNotFound = 3 // of the commands that ask an EDS server
-	ExitConflict = 4 // likewise
-	ExitProblem  = 5 // likewise: the answer is that something is not as it should be
+	ExitNotFound = 3 // The service, endpoint or override does not exist.
+	ExitConflict = 4 // The change conflicts with another operator's.
+	ExitProblem  = 5 // The command worked, but found something wrong.
 )
 
 // UsageError is a mistake on the command line or in the environment.
 type UsageError struct{ err error }
 
-// Usage makes err a UsageError.
+// Usage wraps err in a UsageError.
 func Usage(err error) error { return UsageError{err} }
 
 func (e UsageError) Error() string { return e.err.Error() }
@@ -28,10 +28,10 @@ func (e UsageError) Error() string { return e.err.Error() }
 // Unwrap returns the cause.
 func (e UsageError) Unwrap() error { return e.err }
 
-// NotFoundError is the error for a service or endpoint that the server does not know.
+// NotFoundError reports a service or endpoint that the EDS server does not know.
 type NotFoundError struct{ err error }
 
-// NotFound makes err a NotFoundError.
+// NotFound wraps err in a NotFoundError.
 func NotFound(err error) error { return NotFoundError{err} }
 
 func (e NotFoundError) Error() string { return e.err.Error() }
@@ -39,10 +39,10 @@ func (e NotFoundError) Error() string { return e.err.Error() }
 // Unwrap returns the cause.
 func (e NotFoundError) Unwrap() error { return e.err }
 
-// ExitError passes on the exit code of a program that was run.
+// ExitError makes rollcall exit with a specific code, such as that of a child process.
 type ExitError struct {
 	Code int
-	Why  error // nil: it is in the log or the output
+	Why  error // The error to print, or nil if it is already in the log or the output.
 }
 
 func (e ExitError) Error() string {
@@ -52,10 +52,10 @@ func (e ExitError) Error() string {
 	return fmt.Sprintf("the program ended with code %d", e.Code)
 }
 
-// Unwrap returns why the program could not be run.
+// Unwrap returns the cause, if any.
 func (e ExitError) Unwrap() error { return e.Why }
 
-// ExitCode returns the exit code for err, which is not nil.
+// ExitCode returns the exit code for err, which must not be nil.
 func ExitCode(err error) int {
 	if exit, ok := errors.AsType[ExitError](err); ok {
 		return exit.Code

@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
-// Execute runs the command that the arguments of this process name, and returns the exit code.
-// It ends the command's context at the first SIGINT or SIGTERM; a second one kills.
+// Execute runs the command given by the process's arguments, and returns the exit code. The first SIGINT or SIGTERM
+// cancels the command's context, and a second one kills the process.
 func Execute(root *cobra.Command) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

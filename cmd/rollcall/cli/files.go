@@ -11,56 +11,60 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// FileKind is the kind of content of a file.
+// FileKind says what a file contains, which determines the permissions that it should have.
 type FileKind string
 
-// The kinds of files.
+// These are the kinds of files.
 const (
-	Secret      FileKind = "secret" // no other user may read it
+	Secret      FileKind = "secret" // No other user should be able to read it.
 	Certificate FileKind = "certificate"
 	Plain       FileKind = "plain"
 )
 
-// File is a file that a flag names.
+// File is a file that a flag refers to.
 type File struct {
 	Flag, Path string
 	Kind       FileKind
 }
 
-// Naming is the value of a flag for a file that names others.
+// FileReferrer is a flag value for a file that refers to other files, whose permissions also need checking.
 type Naming interface {
 	pflag.Value
 	Named() []File
 }
 
-// The annotations of flags that FileVar, FilesVar and FolderVar have added.
+// FileVar, FilesVar and DirVar mark their flags with these annotations.
 const (
 	fileAnnotation   = "rollcall-file"
 	folderAnnotation = "rollcall-folder"
 )
 
-// FileVar adds a flag that takes the path of a file, "" for none.
+// FileVar adds a flag that takes the path of a file. It is empty by default.
 func FileVar(flags *pflag.FlagSet, v *string, name, usage string, kind FileKind) {
 	flags.StringVar(v, name, "", usage)
 	TakesPath(flags, name)
-	_ = flags.SetAnnotation(name, fileAnnotation, []string{string(kind)}) // the flag exists
+	// This cannot fail, because the flag exists.
+	_ = flags.SetAnnotation(name, fileAnnotation, []string{string(kind)})
 }
 
-// FilesVar adds a flag that takes the paths of several files of a kind.
+// FilesVar adds a flag that takes the paths of several files of the same kind.
 func FilesVar(flags *pflag.FlagSet, v *[]string, name, usage string, kind FileKind) {
 	flags.StringSliceVar(v, name, nil, usage)
-	_ = flags.SetAnnotation(name, fileAnnotation, []string{string(kind)}) // the flag exists
+	// This cannot fail, because the flag exists.
+	_ = flags.SetAnnotation(name, fileAnnotation, []string{string(kind)})
 }
 
-// FolderVar adds a flag that takes the path of a folder. secret is a file that a command makes in it.
+// DirVar adds a flag that takes the path of a directory. secret is the name of a secret file that the command creates
+// in it.
 func FolderVar(flags *pflag.FlagSet, v *string, name, def, usage, secret string) {
 	flags.StringVar(v, name, def, usage)
 	takesPath(flags, name, secret)
 	_ = flags.SetAnnotation(name, folderAnnotation, []string{secret})
 }
 
-// Files returns the files that the flags name, and those that are named in one, each with its folder: a user who can write there
-// can replace the file. Folders and what commands make in them are included once they exist.
+// Files returns the files that the flags refer to, directly or through another file. It includes each file's directory,
+// because a user who can write to it can replace the file. The directory of a DirVar flag and its secret file are
+// included only if they exist.
 func Files(flags *pflag.FlagSet) (files []File) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if kind := f.Annotations[fileAnnotation]; len(kind) == 1 {
@@ -89,7 +93,7 @@ func Files(flags *pflag.FlagSet) (files []File) {
 	return files
 }
 
-// pathsIn returns the paths that the value of a flag has.
+// flagPaths returns the paths in a flag's value.
 func pathsIn(v pflag.Value) []string {
 	if many, ok := v.(pflag.SliceValue); ok {
 		return many.GetSlice()
@@ -100,7 +104,7 @@ func pathsIn(v pflag.Value) []string {
 	return []string{v.String()}
 }
 
-// withFolder adds a file and its folder to files.
+// appendWithDir appends file to files, followed by its directory unless that is already there.
 func withFolder(files []File, file File) []File {
 	files = append(files, file)
 	if dir := filepath.Dir(file.Path); !slices.ContainsFunc(files, func(f File) bool { return f.Path == dir }) {
@@ -109,13 +113,13 @@ func withFolder(files []File, file File) []File {
 	return files
 }
 
-// StrictVar adds the flag that makes CheckFiles strict.
+// StrictVar adds --strict-files, which makes CheckFiles treat unsafe permissions as errors.
 func StrictVar(flags *pflag.FlagSet, strict *bool) {
 	flags.BoolVar(strict, "strict-files", false, "refuse to start with files that every user of this machine can write, or secrets that every user can read")
 }
 
-// CheckFiles returns an error for files that do not exist. It warns of files that every user of
-// this machine can write, and of secrets that every user can read; if strict, they are errors.
+// CheckFiles returns an error if a file that the flags refer to does not exist. It warns about world-writable files and
+// world-readable secrets, or returns them as errors if strict is set.
 func CheckFiles(warn func(said string, _ ...any), strict bool, flags *pflag.FlagSet) error {
 	var open []error
 	for _, f := range Files(flags) {
@@ -138,11 +142,12 @@ func CheckFiles(warn func(said string, _ ...any), strict bool, flags *pflag.Flag
 	return nil
 }
 
-// Access is what users of this machine other than the owner can do with a file.
+// Access describes what users other than a file's owner can do with it.
 type Access struct{ Write, Read bool }
 
-// Open returns what a file's group, and every user, can do that they should not: write to
-// it, or read a secret. What others may write in a folder with the sticky bit is their own.
+// UnsafeAccess returns the permissions that the file's group and all other users have but should not: writing to the
+// file, or reading a secret. Write access to a directory with the sticky bit is safe, because users can then change
+// only their own files.
 func (f File) Open(mode fs.FileMode) (group, everyone Access) {
 	access := func(bits fs.FileMode) Access {
 		return Access{
@@ -153,7 +158,7 @@ func (f File) Open(mode fs.FileMode) (group, everyone Access) {
 	return access(mode.Perm() >> 3), access(mode.Perm())
 }
 
-// exposed describes what is wrong with the mode of a file, or returns "".
+// permissionProblem describes what is wrong with a file's mode, or returns "" if nothing is.
 func exposed(f File, mode fs.FileMode) string {
 	switch _, everyone := f.Open(mode); {
 	case f.Kind == Secret && (everyone.Read || everyone.Write):

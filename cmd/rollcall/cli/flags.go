@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// addrPort is a flag for ip:port.
+// addrPortValue is a flag value for an ip:port.
 type addrPort struct{ v *netip.AddrPort }
 
 func (a addrPort) Set(s string) error {
@@ -38,7 +38,7 @@ func (a addrPort) String() string {
 	return a.v.String()
 }
 
-// ipAddr is a flag for an IP address.
+// ipValue is a flag value for an IP address.
 type ipAddr struct{ v *netip.Addr }
 
 func (a ipAddr) Set(s string) error {
@@ -58,7 +58,7 @@ func (a ipAddr) String() string {
 	return a.v.String()
 }
 
-// choice is a flag that takes one of several words.
+// choiceValue is a flag value that must be one of a fixed set of strings.
 type choice struct {
 	v  *string
 	of []string
@@ -80,13 +80,13 @@ func (c choice) String() string {
 	return *c.v
 }
 
-// ChoiceVar adds a flag that takes one of several words.
+// ChoiceVar adds a flag whose value must be one of choices.
 func ChoiceVar(fs *pflag.FlagSet, v *string, name, def, usage string, of ...string) {
 	*v = def
 	fs.Var(choice{v, of}, name, usage)
 }
 
-// AddrPortVar adds a flag that takes ip:port; def is "" for none.
+// AddrPortVar adds a flag that takes an ip:port. An empty def means that there is no default.
 func AddrPortVar(fs *pflag.FlagSet, v *netip.AddrPort, name, def, usage string) {
 	if def != "" {
 		*v = netip.MustParseAddrPort(def)
@@ -94,7 +94,7 @@ func AddrPortVar(fs *pflag.FlagSet, v *netip.AddrPort, name, def, usage string) 
 	fs.Var(addrPort{v}, name, usage)
 }
 
-// listener is an address at which other machines may be meant to connect: :443 is port 443 at all of IPv4.
+// listenerValue is an ip:port that other machines are expected to connect to. It accepts :443 as short for 0.0.0.0:443.
 type listener struct{ addrPort }
 
 func (l listener) Set(s string) error {
@@ -104,19 +104,19 @@ func (l listener) Set(s string) error {
 	return l.addrPort.Set(s)
 }
 
-// ListenerVar is AddrPortVar for a port that is for everybody.
+// ListenerVar is like AddrPortVar, but is meant for a public port, so it also accepts :PORT for all IPv4 addresses.
 func ListenerVar(fs *pflag.FlagSet, v *netip.AddrPort, name, def, usage string) {
 	AddrPortVar(fs, v, name, def, usage)
 	fs.Lookup(name).Value = listener{addrPort{v}}
 }
 
-// ShutdownTimeoutVar adds the flag that limits the last step of a stop.
+// ShutdownTimeoutVar adds --shutdown-timeout, which limits the last step of a graceful shutdown.
 func ShutdownTimeoutVar(fs *pflag.FlagSet, v *time.Duration, def time.Duration, usage string) {
 	*v = def
 	fs.Var(positive{v}, "shutdown-timeout", usage)
 }
 
-// positive is a flag for a duration above 0.
+// positiveDurationValue is a flag value for a duration above zero.
 type positive struct{ v *time.Duration }
 
 func (p positive) Set(s string) error {
@@ -136,7 +136,7 @@ func (p positive) String() string {
 	return p.v.String()
 }
 
-// former is a flag under its former name; of is the present name, which wins if both are given.
+// aliasValue is the value of a duration flag under its old name. The current name wins if both are given.
 type former struct {
 	positive
 	fs *pflag.FlagSet
@@ -154,8 +154,9 @@ func (f former) Set(s string) error {
 	return nil
 }
 
-// Required returns a usage error that names the first flag that was not given. Under rollcall run the
-// program's own service and address are the default, for a second port or name of the same program.
+// Required returns a usage error for the first of the named flags that was not given. Under rollcall run, the
+// application's own service and address are the defaults, which makes it easy to register a second port or name for the
+// same application.
 func Required(c *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if c.Flags().Changed(name) {
@@ -173,16 +174,15 @@ func Required(c *cobra.Command, names ...string) error {
 // IPVar adds a flag that takes an IP address.
 func IPVar(fs *pflag.FlagSet, v *netip.Addr, name, usage string) { fs.Var(ipAddr{v}, name, usage) }
 
-// FormerVar adds a flag under its former name; of is the present name, which wins if both are
-// given.
+// AliasVar adds the old name of the duration flag currentName. The current name wins if both are given.
 func FormerVar(fs *pflag.FlagSet, v *time.Duration, name, of, usage string) {
 	fs.Var(former{positive{v}, fs, of}, name, usage)
 }
 
-// networks is a flag for networks.
+// networksValue is a flag value for a list of IP networks.
 type networks struct{ v *[]netip.Prefix }
 
-// Set takes several, since a variable cannot be repeated.
+// Set appends a comma-separated list of networks, because an environment variable cannot be repeated like a flag.
 func (p networks) Set(s string) error {
 	for _, text := range userinput.List(s) {
 		v, err := netip.ParsePrefix(text)
@@ -206,19 +206,19 @@ func (p networks) String() string {
 	return fmt.Sprint(*p.v)
 }
 
-// NetworksVar adds a flag that takes a network, and may be repeated.
+// NetworksVar adds a flag that takes IP networks and may be repeated.
 func NetworksVar(fs *pflag.FlagSet, v *[]netip.Prefix, name, usage string) {
 	fs.Var(networks{v}, name, usage)
 }
 
 const checkFlag = "check"
 
-// CheckVar adds the flag with which a command says what would be refused; see [WouldStart].
+// CheckVar adds --check, which makes a command validate its configuration and exit. See [PrintCheckOK].
 func CheckVar(fs *pflag.FlagSet, check *bool) {
 	fs.BoolVar(check, checkFlag, false, "say what would be refused of the flags, the file of --config and the files that they name, and start nothing")
 }
 
-// WouldStart says that nothing would be refused.
+// PrintCheckOK prints the message for a successful --check.
 func WouldStart(c *cobra.Command) error {
 	_, err := fmt.Fprintf(c.OutOrStdout(), "ok: %s would start\n", c.CommandPath())
 	return err

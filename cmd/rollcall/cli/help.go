@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commandGroup is a part of the help of rollcall, with its commands by how soon they are needed.
+// commandGroup is a section of rollcall's help. Groups and their commands are ordered by how soon a user needs them.
 type commandGroup struct {
 	title    string
 	commands []string
 }
 
-// inHelp are the first groups, which rollcall --help has. rollcall help all has all of them.
+// groupsInShortHelp is the number of groups that rollcall --help shows. rollcall help all shows every group.
 const inHelp = 3
 
 var commandGroups = []commandGroup{
@@ -29,8 +29,8 @@ var commandGroups = []commandGroup{
 	{"Set up:", []string{"invite", "machines", "register", "doctor", "grpc", "keygen", "keys", "certs", "leave", "security", "completion", "help", "version"}},
 }
 
-// setHelp has the root begin its help with the commands that are needed first. Other commands have cobra's.
-// Cobra takes a template, too: that needs text/template, with which the linker keeps every exported method.
+// setHelp makes the root command's help start with the most needed commands. Other commands keep cobra's help. It does
+// not use a cobra template, because importing text/template makes the linker keep every exported method.
 func setHelp(root *cobra.Command) {
 	help, usage := root.HelpFunc(), root.UsageFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
@@ -63,7 +63,7 @@ rollcall help all lists all commands, rollcall COMMAND --help explains one.
 	helpAll(root)
 }
 
-// helpAll has rollcall help all list all commands.
+// addHelpAll makes rollcall help all list every command.
 func helpAll(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {
@@ -90,7 +90,7 @@ func helpAll(root *cobra.Command) {
 	}
 }
 
-// listCommands writes the commands of some groups, with a line between two groups.
+// listCommands writes the commands of the given groups, with a blank line between groups.
 func listCommands(w io.Writer, root *cobra.Command, groups []commandGroup) {
 	byName := make(map[string]*cobra.Command)
 	for _, c := range root.Commands() {
@@ -108,13 +108,13 @@ func listCommands(w io.Writer, root *cobra.Command, groups []commandGroup) {
 	}
 }
 
-// FlagGroup is a part of a command's flags in its help.
+// FlagGroup is a titled section of flags in a command's help.
 type FlagGroup struct {
 	Title string
-	Flags []string // names
+	Flags []string // Flag names, without the dashes.
 }
 
-// GroupFlags has the help of c show its flags in these groups.
+// GroupFlags makes the help of c show its flags in these groups.
 func GroupFlags(c *cobra.Command, groups []FlagGroup) {
 	c.SetUsageFunc(func(c *cobra.Command) error {
 		var b strings.Builder

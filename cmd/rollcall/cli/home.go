@@ -12,29 +12,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// path is the value of a flag for a file or a folder. ~ is the home folder: shells do not replace it behind the = of a
-// flag, nor does anything in a file of variables.
+// pathValue is a flag value for the path of a file or directory. It expands ~ to the home directory, because shells do
+// not expand it in --flag=~/path, and nothing expands it in an environment file.
 type path struct {
 	pflag.Value
 	flag *pflag.Flag
-	has  string // a file in the folder, by which that of an earlier start is known; "": the path itself
+	// A file in the directory that shows that an earlier run has used it. If empty, the path itself is checked.
+	has string
 }
 
-// pathAnnotation is that of the flags whose value is a path.
+// pathAnnotation marks the flags whose value is a path.
 const pathAnnotation = "rollcall-path"
 
 func takesPaths(f *pflag.Flag) bool { return f.Annotations[pathAnnotation] != nil }
 
-// TakesPath has a flag for a text take the path of a file or a folder.
+// MarkPathFlag makes an existing string flag treat its value as the path of a file or directory.
 func TakesPath(flags *pflag.FlagSet, name string) { takesPath(flags, name, "") }
 
 func takesPath(flags *pflag.FlagSet, name, has string) {
 	f := flags.Lookup(name)
 	f.Value = &path{f.Value, f, has}
-	_ = flags.SetAnnotation(name, pathAnnotation, []string{}) // the flag exists
+	_ = flags.SetAnnotation(name, pathAnnotation, []string{}) // This cannot fail, because the flag exists.
 }
 
-// Named implements Naming where the flag itself does.
+// ReferencedFiles implements FileReferrer if the wrapped value does.
 func (p *path) Named() []File {
 	if of, ok := p.Value.(Naming); ok {
 		return of.Named()
@@ -42,15 +43,15 @@ func (p *path) Named() []File {
 	return nil
 }
 
-// Set takes the path as it is written if something is there: in earlier versions ~ was the name of a folder, and quotes
-// were part of one.
+// Set removes quotes and expands ~, unless something already exists at the literal path. Earlier versions treated ~ and
+// quotes as part of the name, so they may have stored data there.
 func (p *path) Set(text string) error {
 	delete(p.flag.Annotations, mistakes)
 	name := "--" + p.flag.Name
 	plain, quoted := userinput.Unquote(strings.TrimSpace(text))
 	in := userinput.AtHome(plain)
 	if _, err := os.Stat(filepath.Join(text, p.has)); err == nil && in != text && text != "" {
-		was, _ := filepath.Abs(text) // fails without a working folder, in which it was found
+		was, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
 		mistaken(p.flag, name, "earlier versions took ~ and quotes for parts of a name, and what they have there is used",
 			fmt.Sprintf("stop this process, then mv '%s' '%s'", was, in))
 		return p.Value.Set(text)
@@ -67,10 +68,11 @@ func (p *path) Set(text string) error {
 	return p.Value.Set(in)
 }
 
-// variable is one that a shell replaces, unless it is in single quotes. Files of variables, YAML and systemd have no shell.
+// shellVariablePattern matches a variable or command substitution that a shell would have expanded. Environment files,
+// YAML and systemd do not use a shell.
 var variable = regexp.MustCompile(`\$(\{?[A-Za-z_]|\()`)
 
-// Program returns the path of a program to run, in which ~ is the home folder.
+// ExpandProgramPath expands ~ in the path of an executable, unless the literal path exists.
 func Program(path string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path

@@ -1,8 +1,8 @@
 package cli
 
-// InEDS has the commands of the binary rollcall-eds, with their summaries. They need gRPC and the
-// types of Envoy's API, which would cost each upstream 20 MB and a good part of its start.
-// rollcall lists them, too, and executes rollcall-eds for them.
+// EDSCommands maps the commands that the rollcall-eds binary implements to their summaries. They are in a separate
+// binary because they need gRPC and Envoy's API types, which would add 20 MB to every upstream and slow down its start.
+// rollcall lists these commands in its help, and executes rollcall-eds to run them.
 var InEDS = map[string]string{
 	"eds":      "Run an EDS server, which sends Envoys their endpoints",
 	"envoy":    "Write a bootstrap for Envoy, or run Envoy with it",

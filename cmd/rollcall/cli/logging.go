@@ -24,7 +24,7 @@ func (l *LogFlags) Add(fs *pflag.FlagSet) {
 	ChoiceVar(fs, &l.format, "log-format", "text", "format of the log: text or json", "text", "json")
 }
 
-// Logger returns the logger that the flags choose.
+// Logger returns a logger configured by the flags.
 func (l *LogFlags) Logger() *slog.Logger {
 	if systemd.IsJournal(os.Stderr) {
 		return slog.New(systemd.NewHandler(Stderr, l.handler))
@@ -40,7 +40,7 @@ func (l *LogFlags) handler(w io.Writer) slog.Handler {
 	return slog.NewTextHandler(w, opts)
 }
 
-// inJournal is text for standard error, each line of which has the level where that is the journal.
+// withJournalLevel prefixes each line of text with its priority if standard error is the systemd journal.
 func inJournal(level slog.Level, text string) string {
 	if !systemd.IsJournal(os.Stderr) {
 		return text
@@ -49,11 +49,12 @@ func inJournal(level slog.Level, text string) string {
 	return begin + strings.ReplaceAll(text, "\n", "\n"+begin)
 }
 
-// loggerOf is the logger that c's flags choose, before c runs.
+// flagLogger returns a logger configured by the flags of c, for use before the command runs.
 func loggerOf(c *cobra.Command) *slog.Logger {
 	var l LogFlags
 	if f := c.Flags().Lookup("log-level"); f != nil {
-		_ = l.level.UnmarshalText([]byte(f.Value.String())) // rollcall envoy run has Envoy's levels
+		// Ignore errors: rollcall envoy run takes Envoy's level names.
+		_ = l.level.UnmarshalText([]byte(f.Value.String()))
 	}
 	if f := c.Flags().Lookup("log-format"); f != nil {
 		l.format = f.Value.String()

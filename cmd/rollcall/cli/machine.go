@@ -16,16 +16,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// joinedFlag names the folder of a machine that has joined.
+// joinedFlag is the flag that specifies the machine directory, in which rollcall join saves the fleet's addresses, keys
+// and certificates.
 const joinedFlag = "joined"
 
 func addJoined(fs *pflag.FlagSet) {
 	fs.String(joinedFlag, "", "folder that rollcall join has written, from which come flags that are not given, or none (default /etc/rollcall/machine, or your own)")
 	TakesPath(fs, joinedFlag)
-	_ = fs.SetAnnotation(joinedFlag, cobra.BashCompSubdirsInDir, []string{}) // fails for an unknown flag alone
+	_ = fs.SetAnnotation(joinedFlag, cobra.BashCompSubdirsInDir, []string{}) // This fails only for an unknown flag.
 }
 
-// Machine returns the folder of this machine for c.
+// MachineDir returns the machine directory that c uses.
 func Machine(c *cobra.Command) joinclient.Folder {
 	f := c.Flag(joinedFlag)
 	if f == nil {
@@ -34,18 +35,20 @@ func Machine(c *cobra.Command) joinclient.Folder {
 	return joinclient.Find(f.Value.String())
 }
 
-// machineGroups are the settings of the folder that belong together, by the names of flags. The first is one that each command of the
-// kind has.
+// machineFlagGroups lists the flags whose saved values belong together. A command uses a group only if it has the
+// group's first flag.
 var machineGroups = [][]string{
-	{"join", fleetFlag, "gossip-key-file", "eds-pub", "ip", "address"}, // the pool
-	{"server", "token-file", "ca", "cert", "key"},                      // the API
-	{"eds", "tls-ca", "tls-cert", "tls-key"},                           // discovery
+	{"join", fleetFlag, "gossip-key-file", "eds-pub", "ip", "address"}, // The gossip pool.
+	{"server", "token-file", "ca", "cert", "key"},                      // The HTTP API.
+	{"eds", "tls-ca", "tls-cert", "tls-key"},                           // The xDS connection.
 }
 
-// FromMachine sets flags that have not been given to what the machine has of its fleet. They do not count as given.
+// FromMachine sets flags that were not given to the values that rollcall join saved on this machine. It does not mark
+// them as changed.
 //
-// A group of settings counts as a whole: none of it is used once the command is given another value for one of them, so that no key or
-// certificate of the fleet gets to where it does not belong. Servers that the machine knows are no other value.
+// If any flag in a group was given a different value, the saved values of the whole group are ignored. For example, if
+// --server points to another fleet, this machine's certificate is not sent there. Specifying a server that the machine
+// already knows does not count as a different value.
 func FromMachine(c *cobra.Command) {
 	folder := Machine(c)
 	if !folder.Joined() {
@@ -59,10 +62,10 @@ func FromMachine(c *cobra.Command) {
 	}
 	if c.Name() == "eds" {
 		if has.Role() != joinclient.EDS {
-			return // it is the user's own
+			return // This EDS server is the user's own and not part of the joined fleet.
 		}
-		delete(has, "eds-pub")         // it has the private key
-		delete(has, "gossip-key-file") // the one in its --data-dir is its own, and may be ahead
+		delete(has, "eds-pub")         // The server has the private key.
+		delete(has, "gossip-key-file") // The server keeps its own keys in --data-dir, and they may be newer.
 	}
 	if api := c.Flags().Lookup("api"); api != nil && api.Value.String() == "rest" {
 		has["eds"] = has.APIs()
@@ -78,9 +81,9 @@ func FromMachine(c *cobra.Command) {
 	}
 }
 
-// differs reports whether a flag was given a value that is none of the machine's.
+// differsFromSaved reports whether a flag was given a value that is not among the saved ones.
 func differs(f *pflag.Flag, has []string) bool {
-	if f == nil || !f.Changed || f.Name == "address" { // a machine may have several
+	if f == nil || !f.Changed || f.Name == "address" { // A machine may have several addresses.
 		return false
 	}
 	servers, ok := f.Value.(pflag.SliceValue)
@@ -92,25 +95,28 @@ func differs(f *pflag.Flag, has []string) bool {
 	})
 }
 
-// take sets a flag that was not given. One of the same name and another kind keeps its default, such as the ip:port of rollcall register.
+// setIfNotGiven sets f to values unless it was given. A flag with the same name but another type, such as the ip:port
+// of rollcall register, fails to parse the value and keeps its default.
 func take(f *pflag.Flag, values []string) {
 	if f == nil || f.Changed || len(values) == 0 {
 		return
 	}
 	if list, ok := f.Value.(pflag.SliceValue); ok {
-		_ = list.Replace(values) // never fails for texts
+		_ = list.Replace(values) // This never fails for strings.
 		return
 	}
 	_ = f.Value.Set(values[0])
 }
 
-// invitation is the variable with HOST/TOKEN, by which the first command that runs for long joins.
+// invitationEnv is the environment variable that holds HOST/TOKEN. The first long-running command uses it to join the
+// fleet.
 const invitation = "ROLLCALL_INVITATION"
 
-// accept joins by the invitation in the environment, if c is to run for long and the machine has not joined.
+// joinFromEnvironment joins the fleet with the invitation in the environment, if c is a long-running command and the
+// machine has not joined yet.
 func accept(c *cobra.Command) error {
 	text, _ := userinput.Unquote(strings.TrimSpace(os.Getenv(invitation)))
-	_ = os.Unsetenv(invitation) // it is a secret, which no program that this one starts is to have
+	_ = os.Unsetenv(invitation) // The token is a secret that child processes must not inherit.
 	folder := Machine(c)
 	if text == "" || !runs(c) || folder == "" || folder.Joined() {
 		return nil
@@ -135,7 +141,7 @@ func accept(c *cobra.Command) error {
 	return nil
 }
 
-// runs reports whether c runs until it is stopped.
+// isLongRunning reports whether c will run until it is stopped.
 func runs(c *cobra.Command) bool {
 	check := c.Flags().Lookup(checkFlag)
 	return c.Annotations["service"] != "" && (check == nil || check.Value.String() != "true")
@@ -143,7 +149,8 @@ func runs(c *cobra.Command) bool {
 
 const refreshWithin = 2 * time.Second
 
-// refresh renews once a day what a person's machine has. It is for commands that ask an EDS server.
+// renewIfStale renews the machine's saved settings and certificate once a day, when a short-lived command calls an EDS
+// server. An operator's machine has no long-running process to do that.
 func refresh(c *cobra.Command) {
 	folder := Machine(c)
 	if runs(c) || c.Flags().Lookup("server") == nil || !folder.Stale() {
@@ -151,12 +158,13 @@ func refresh(c *cobra.Command) {
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), refreshWithin)
 	defer cancel()
-	if _, err := folder.Renew(ctx); err == nil { // else what c does next says what is wrong
+	if _, err := folder.Renew(ctx); err == nil { // On failure, the command's own request reports what is wrong.
 		FromMachine(c)
 	}
 }
 
-// keepMachine has commands that run for long renew what the machine has, as long as they run.
+// renewWhileRunning makes the long-running commands at and below c keep the machine's saved settings and certificate up
+// to date while they run.
 func keepMachine(c *cobra.Command) {
 	if run := c.RunE; run != nil && c.Annotations["service"] != "" {
 		c.RunE = func(c *cobra.Command, args []string) error {

@@ -12,8 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// mistakes annotates a flag with what is wrong with its value, although it counts: each has the name by which the value
-// was given, what is wrong, and what to do. What started with an earlier version starts with this one, too.
+// mistakesAnnotation records problems with a flag's value that are tolerated, so that a configuration that worked with
+// an earlier version still starts. Each problem takes three strings: the flag or variable that gave the value, what is
+// wrong, and what to do.
 const mistakes = "rollcall-mistakes"
 
 func mistaken(f *pflag.Flag, name, said, do string) {
@@ -23,7 +24,7 @@ func mistaken(f *pflag.Flag, name, said, do string) {
 	f.Annotations[mistakes] = append(f.Annotations[mistakes], name, said, do)
 }
 
-// tolerate warns of the mistakes in the values of flags. With --check they are errors.
+// reportMistakes logs a warning for each recorded mistake in a flag's value. With --check, it returns them as errors.
 func tolerate(c *cobra.Command) error {
 	check := c.Flags().Lookup(checkFlag)
 	var refused []error
@@ -45,19 +46,20 @@ func tolerate(c *cobra.Command) error {
 
 const fleetFlag = "fleet"
 
-// keepsQuotes has the flags to whose values quotes may belong: the names in certificates may have commas, an ETag has
-// quotes, a reason may cite, and the members of a fleet have to agree on its name, however it is written.
+// keepsQuotes lists the flags whose values may contain meaningful quotes. Names in certificates may need quoting
+// because of commas, an ETag includes quotes, a reason may quote something, and all members must agree on the fleet's
+// name, however it is written.
 var keepsQuotes = map[string]bool{"http-operators": true, "http-viewers": true, "http-registrars": true, "if-match": true, "reason": true, fleetFlag: true}
 
-// setTyped sets a flag to what was typed, without space and quotes around it. name is the variable or the flag as it was
-// given. A variable that has nothing else is not given.
+// setFromUserInput sets a flag to text, without surrounding spaces and quotes. name is the variable or flag that gave
+// the value. A variable with nothing but spaces and quotes is treated as unset.
 func setTyped(c *cobra.Command, f *pflag.Flag, name, text string) error {
 	value, quoted := userinput.Unquote(strings.TrimSpace(text))
 	keeps := keepsQuotes[f.Name]
 	switch {
 	case f.Name != fleetFlag && value == "" && !f.Changed:
 		return nil
-	case keeps || takesPaths(f): // which looks for what an earlier version has there
+	case keeps || takesPaths(f): // pathValue needs the literal text to find data from earlier versions.
 		value = text
 	}
 	if err := c.Flags().Set(f.Name, value); err != nil {
@@ -79,7 +81,7 @@ const (
 	leaveQuotes = "leave them out: docker run --env-file and the args of Kubernetes keep them"
 )
 
-// unquoteArguments takes quotes off texts that were given on the command line.
+// unquoteArguments removes surrounding quotes from the string flags given on the command line.
 func unquoteArguments(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if _, quoted := userinput.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !takesPaths(f) && err == nil {

@@ -1,12 +1,15 @@
-// Package cli is what all commands share: the root command, flags and their environment
-// variables, exit codes, usage errors, files that flags name, and logging.
+// Package cli provides what all commands of rollcall and rollcall-eds share: the root command and its help, flag types,
+// exit codes, usage errors, checks of file permissions, and logging.
+//
+// A flag takes its value from the first of these that has one: the command line, the environment, the --config file,
+// and the settings that rollcall join saved on this machine.
 package cli
 
 import (
 	"github.com/spf13/cobra"
 )
 
-// Root returns the command rollcall, with these below it.
+// Root returns the rollcall command with the given subcommands.
 func Root(commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "rollcall",
@@ -27,7 +30,7 @@ rollcall join has written on this machine.`,
 		PersistentPreRunE: prepare,
 		Args:              NoArgs,
 	}
-	// Cobra's own flag needs text/template, with which the linker keeps every exported method.
+	// Cobra's own version flag needs text/template, which makes the linker keep every exported method.
 	version := root.Flags().BoolP("version", "v", false, "version for rollcall")
 	root.RunE = func(c *cobra.Command, args []string) error {
 		if *version {

@@ -8,10 +8,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Service marks a command that runs until it is stopped, even if its log is not read.
+// LongRunning is the annotation for a command that runs until it is stopped. Such a command keeps running even if the
+// reader of its log goes away.
 var Service = map[string]string{"service": "yes"}
 
-// prepare runs before each command.
+// prepare runs before every command. It resolves the flags, and joins the fleet or renews the machine's settings if
+// necessary.
 func prepare(c *cobra.Command, _ []string) error {
 	if c.Annotations["service"] != "" {
 		outliveLogReader()
@@ -23,8 +25,9 @@ func prepare(c *cobra.Command, _ []string) error {
 	return accept(c)
 }
 
-// Complete sets the flags that are not on the command line from the variables that getenv returns, then
-// from the file of --config, and then from what the machine has of its fleet. It reads the others as people mean them.
+// ResolveFlags sets the flags that are not on the command line: first from the variables that getenv returns, then from
+// the --config file, and then from the settings that rollcall join saved. It also removes stray quotes from values, and
+// reports tolerated mistakes.
 func Complete(c *cobra.Command, getenv func(string) string) error {
 	environment := func(c *cobra.Command) error { return fromEnvironment(c, getenv) }
 	for _, set := range []func(*cobra.Command) error{unquoteArguments, environment, fromConfig, tolerate} {
@@ -36,14 +39,14 @@ func Complete(c *cobra.Command, getenv func(string) string) error {
 	return nil
 }
 
-// outliveLogReader makes a write to a closed pipe an error, which slog ignores; by
-// default SIGPIPE would end the process. It is caught and not ignored, because the
-// programs that run and envoy run start inherit an ignored signal.
+// surviveSIGPIPE turns a write to a closed pipe into an error, which slog ignores. By default, SIGPIPE would kill the
+// process. The signal is caught instead of ignored, because the child processes of rollcall run and rollcall envoy run
+// would inherit an ignored signal.
 func outliveLogReader() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 }
 
-// Parse returns the command that args name, with its flags set as before a run.
+// Parse returns the command that args select, with its flags resolved as they would be before it runs.
 func Parse(root *cobra.Command, args []string) (*cobra.Command, error) {
 	c, rest, err := root.Find(args)
 	if err != nil {

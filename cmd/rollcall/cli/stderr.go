@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	// stderrWait is how long a line waits while the reader of standard error hangs. Later
-	// lines do not wait until it reads again.
+	// stderrTimeout is how long a Write waits if the reader of standard error is stuck. After one timeout, later writes
+	// do not wait at all until the reader makes progress.
 	stderrWait = 100 * time.Millisecond
 
-	// stderrLines is how many lines are queued for it.
+	// maxQueuedLines is how many lines are queued for a stuck reader.
 	stderrLines = 256
 )
 
-// Stderr is where logs and messages go.
+// Stderr is where logs and messages go. It never blocks for long.
 var Stderr = newUnblocked(os.Stderr)
 
-// unblocked writes to a writer that may block forever, such as a pipe whose reader hangs.
-// Write waits for a bounded time; lines that do not fit into the queue are dropped and counted.
+// nonBlockingWriter wraps a writer that may block forever, such as a pipe whose reader is stuck. Write waits for a
+// limited time, and lines that do not fit in the queue are dropped and counted.
 type unblocked struct {
 	to      io.Writer
 	lines   chan line
@@ -35,7 +35,7 @@ type line struct {
 	written chan struct{}
 }
 
-// newUnblocked starts a goroutine that lives as long as the process.
+// newNonBlockingWriter starts a goroutine that runs for the life of the process.
 func newUnblocked(to io.Writer) *unblocked {
 	u := &unblocked{to: to, lines: make(chan line, stderrLines)}
 	go u.run()
@@ -44,19 +44,19 @@ func newUnblocked(to io.Writer) *unblocked {
 
 func (u *unblocked) run() {
 	for l := range u.lines {
-		_, _ = u.to.Write(l.text) // there is no other place to report it
+		_, _ = u.to.Write(l.text) // There is nowhere else to report an error.
 		u.blocked.Store(false)
 		close(l.written)
 		if len(u.lines) > 0 {
 			continue
 		}
-		if n := u.dropped.Swap(0); n > 0 { // after all queued lines
+		if n := u.dropped.Swap(0); n > 0 { // Report the dropped lines once the queue is empty.
 			fmt.Fprintln(u.to, inJournal(slog.LevelWarn, fmt.Sprintf("rollcall: %d log lines were dropped, since their reader did not read", n)))
 		}
 	}
 }
 
-// Write returns no error.
+// Write queues text and never returns an error.
 func (u *unblocked) Write(text []byte) (int, error) {
 	l := line{append([]byte(nil), text...), make(chan struct{})}
 	select {

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// readTyped has all lists, durations and sizes of c, and of the commands below it, read by package typed in place of
-// pflag: on the command line, in variables and in the file of --config.
+// useLenientParsers makes the list, duration and size flags of c and its subcommands parse their values with package
+// userinput instead of pflag. That applies to the command line, the environment and the --config file.
 func readTyped(c *cobra.Command) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		v := readerOf(f)
@@ -22,7 +22,7 @@ func readTyped(c *cobra.Command) {
 			return
 		}
 		if f.Value = v; f.DefValue == "[]" || f.DefValue == "0s" {
-			f.DefValue = "" // help leaves it out: of its own types alone, pflag knows that this is none
+			f.DefValue = "" // Hide the default in the help. pflag recognizes zero values only for its own types.
 		}
 	})
 	for _, sub := range c.Commands() {
@@ -30,7 +30,7 @@ func readTyped(c *cobra.Command) {
 	}
 }
 
-// readerOf returns the value of f with the reader of what people type, or nil where pflag's own will do.
+// lenientValue wraps the value of f in a more forgiving parser, or returns nil if pflag's own is good enough.
 func readerOf(f *pflag.Flag) pflag.Value {
 	many, isList := f.Value.(sliceValue)
 	switch {
@@ -49,11 +49,11 @@ type sliceValue interface {
 	pflag.SliceValue
 }
 
-// list is a flag for several values. The first Set replaces the default.
+// listValue is a flag value for a list of strings. The first Set replaces the default, and later ones append.
 type list struct {
 	sliceValue
-	quotes bool // those around the whole text make one value of it, which may have commas
-	paths  bool // ~ is the home folder
+	quotes bool // Quotes around the whole text make it a single item, which may contain commas.
+	paths  bool // The items are paths, in which ~ is expanded.
 	given  bool
 }
 
@@ -89,7 +89,7 @@ func (d duration) Set(text string) error {
 	return d.Value.Set(v.String())
 }
 
-// size is a flag for a number of bytes.
+// sizeValue is a flag value for a number of bytes.
 type size struct{ pflag.Value }
 
 func (s size) Set(text string) error {
@@ -100,19 +100,19 @@ func (s size) Set(text string) error {
 	return s.Value.Set(strconv.FormatInt(n, 10))
 }
 
-// tags is a flag for pairs. The first Set replaces the default.
+// tagsValue is a flag value for key=value pairs. The first Set replaces the default, and later ones add to it.
 type tags struct {
 	v     *map[string]string
 	given bool
 }
 
-// TagsVar adds a flag that takes key=value, several separated by commas or repeated.
+// TagsVar adds a flag that takes key=value pairs, comma-separated or repeated.
 func TagsVar(fs *pflag.FlagSet, v *map[string]string, name, usage string) {
 	fs.Var(&tags{v: v}, name, usage)
-	fs.Lookup(name).DefValue = "" // help leaves it out
+	fs.Lookup(name).DefValue = "" // Hide the empty default in the help.
 }
 
-// Set reads a text with one = as one pair, whose value may have commas.
+// Set parses comma-separated pairs. A text with only one = is a single pair, whose value may contain commas.
 func (t *tags) Set(text string) error {
 	pairs := []string{strings.TrimSpace(text)}
 	if strings.Count(text, "=") != 1 || strings.HasPrefix(pairs[0], `"`) {
@@ -124,7 +124,7 @@ func (t *tags) Set(text string) error {
 		if !ok {
 			return errors.New("want key=value, such as version=2")
 		}
-		if bare := strings.TrimRight(key, " "); bare != key { // version = 2
+		if bare := strings.TrimRight(key, " "); bare != key { // Allow spaces around the =, as in "version = 2".
 			key, value = bare, strings.TrimLeft(value, " ")
 		}
 		read[key] = value
@@ -147,7 +147,7 @@ func (t *tags) String() string {
 	return "[" + strings.Join(pairs, ",") + "]"
 }
 
-// asWritten returns a text that the reader of a list takes for this one value.
+// quoteListItem quotes value if necessary, so that the list parser reads it back as a single item.
 func asWritten(value string) string {
 	if !strings.ContainsAny(value, "\",\n") && value == strings.TrimSpace(value) {
 		return value

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// takes describes the values of flags of pflag's own types, whose errors are Go's. Those of other types say
-// themselves what they want.
+// expectedValues describes what the flags of pflag's built-in types accept, to replace Go's parse errors. rollcall's
+// own flag types produce readable errors themselves.
 var takes = map[string]string{
-	"":        "debug, info, warn or error", // of a TextVar, which --log-level alone is
+	"":        "debug, info, warn or error", // A TextVar has no type name, and --log-level is the only one.
 	"bool":    "true or false",
 	"float64": "a number, such as 0.5",
 	"int":     "a whole number, such as 10",
@@ -20,8 +20,8 @@ var takes = map[string]string{
 	"uint32":  "a whole number, such as 50",
 }
 
-// FlagError adds the values that a flag takes to an error of the command line, and flags of
-// similar spelling to an unknown one.
+// FlagError turns a flag parsing error into a usage error. It describes the accepted values for an invalid value, and
+// suggests similar flags for an unknown one.
 func FlagError(c *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		if near := similarFlags(c, unknown.GetSpecifiedName()); len(near) > 0 {
@@ -31,8 +31,8 @@ func FlagError(c *cobra.Command, err error) error {
 	return Usage(fmt.Errorf("%w (see %s --help)", valueError("", err), c.CommandPath()))
 }
 
-// valueError rewrites an error about a flag's value without Go's internal terms. variable is
-// the variable that set it, or "".
+// valueError rewrites an error about a flag's value without Go's internal terms. variable is the environment variable
+// or config key that gave the value, or "" for the command line.
 func valueError(variable string, err error) error {
 	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
 	if !ok {
@@ -42,7 +42,7 @@ func valueError(variable string, err error) error {
 	if variable != "" {
 		name = variable
 	}
-	_, ours := invalid.GetFlag().Value.(size) // of a whole number
+	_, ours := invalid.GetFlag().Value.(size) // A sizeValue reports the type of the integer that it wraps.
 	if want, ok := takes[invalid.GetFlag().Value.Type()]; ok && !ours {
 		return fmt.Errorf("%s is %q: want %s", name, invalid.GetValue(), want)
 	}
@@ -56,7 +56,7 @@ var completionExamples = map[string]string{
 	"powershell": "  rollcall completion powershell | Out-String | Invoke-Expression",
 }
 
-// strictCompletion refuses unknown shells, for which cobra would print its help.
+// rejectUnknownShells makes rollcall completion fail for an unknown shell, where cobra would just print its help.
 func strictCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Set by the linker (make build). If empty, the build information is used.
+// These are set by the linker (see make build). If they are empty, Go's build information is used.
 var version, commit, date string
 
 func newVersion() *cobra.Command {
@@ -27,7 +27,7 @@ func printVersion(c *cobra.Command, _ []string) error {
 	return err
 }
 
-// ThisBuild is that of this binary.
+// ThisBuild returns the version information of the running binary.
 func ThisBuild() Build {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -36,12 +36,12 @@ func ThisBuild() Build {
 	return buildOf(info)
 }
 
-// Build identifies the source of a binary. What is not known is "", but for the version.
+// Build identifies the source of a binary. An unknown Version is "unknown", and other unknown fields are empty.
 type Build struct{ Version, Commit, Date string }
 
 const unknown = "unknown"
 
-// String leaves out what is not known: go install MODULE@VERSION knows the version alone.
+// String omits unknown fields. For example, go install MODULE@VERSION records only the version.
 func (b Build) String() string {
 	text := "rollcall"
 	if b.Version != unknown {
@@ -56,14 +56,14 @@ func (b Build) String() string {
 	return fmt.Sprintf("%s, %s %s/%s", text, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// buildOf prefers the values of the linker to the build information.
+// buildFromInfo returns the values set by the linker, falling back to those in info.
 func buildOf(info *debug.BuildInfo) Build {
 	settings := make(map[string]string)
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value
 	}
 	v := info.Main.Version
-	if v == "(devel)" { // built without version control
+	if v == "(devel)" { // The binary was built without version control information.
 		v = ""
 	}
 	b := Build{

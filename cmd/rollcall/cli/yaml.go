@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// maxYAML is the length of the longest file that is read, in bytes.
+// maxYAMLBytes limits the size of a YAML file.
 const maxYAML = 1 << 20
 
-// ReadYAML returns the value in a YAML file, with its lines; an empty mapping where the file has none.
-// "-" stands for stdin, unless that is nil.
+// ReadYAML parses a YAML file into nodes with line numbers. An empty file yields an empty mapping. The path "-" means
+// stdin, unless stdin is nil.
 func ReadYAML(path string, stdin io.Reader) (*yaml.Node, error) {
 	if path != "-" || stdin == nil {
 		f, err := os.Open(path) // #nosec G304 -- the caller names it
@@ -40,7 +40,8 @@ func ReadYAML(path string, stdin io.Reader) (*yaml.Node, error) {
 	return root, nil
 }
 
-// InFile names the file in which err is, as FILE:LINE where the line is known: editors and terminals open that.
+// FileError prefixes err with the path of the file, as FILE:LINE if the line is known. Editors and terminals can open
+// that form.
 func InFile(path string, err error) error {
 	if e, ok := errors.AsType[*textfile.LineError](err); ok {
 		return fmt.Errorf("%s:%d: %w", path, e.Line, e.Err)
