@@ -14,7 +14,7 @@ func newDemo() *cobra.Command {
 	var opts demo.Options
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: cli.InEDS["demo"],
+		Short: cli.EDSCommands["demo"],
 		Long: `Starts an EDS server, three upstreams and Envoy on loopback, prints what happens, and runs
 until you press Ctrl-C. With --once it runs every step, verifies each one, and exits.
 
@@ -38,6 +38,6 @@ for the upstreams, and 10000 and 9901 for Envoy.`,
 	c.Flags().BoolVar(&opts.Once, "once", false, "run every step, verify each one, and exit")
 	c.Flags().StringVar(&opts.API, "api", "grpc", "discovery transport: rest, grpc, delta, ads or delta-ads")
 	c.Flags().StringVar(&opts.Envoy, "envoy", "", "path to the Envoy binary (default: the one that rollcall envoy run finds)")
-	cli.TakesPath(c.Flags(), "envoy")
+	cli.MarkPathFlag(c.Flags(), "envoy")
 	return c
 }

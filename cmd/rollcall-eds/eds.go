@@ -28,8 +28,8 @@ func newEDS() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:         "eds",
-		Annotations: cli.Service,
-		Short:       cli.InEDS["eds"],
+		Annotations: cli.LongRunning,
+		Short:       cli.EDSCommands["eds"],
 		Long: `Runs rollcall's control plane. The EDS server joins the gossip pool, checks the health of
 every registered endpoint, and serves the endpoints to Envoy over gRPC and REST. The
 --http address also serves the operator API and, at its root, the web console.`,
@@ -43,14 +43,14 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 				return err
 			}
 			defer stop()
-			if err := prepareInvitations(&opts, cli.Machine(c)); err != nil {
+			if err := prepareInvitations(&opts, cli.MachineDir(c)); err != nil {
 				return err
 			}
 			if check {
 				if err := opts.CheckFiles(); err != nil {
 					return explainEDSError(opterr.Rename(err, edsFlagByOption))
 				}
-				return cli.WouldStart(c)
+				return cli.PrintCheckOK(c)
 			}
 			opts.Notify = true
 			gctune.CollectEarly()
@@ -90,7 +90,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 		"address that serves only the Consul API, such as 127.0.0.1:8500 (the default of Consul clients); "+
 			"implies --consul")
 	cli.AddrPortVar(fs, &opts.Debug, "debug", "", "loopback address for Go profiling (pprof) and gRPC channelz")
-	cli.FolderVar(fs, &opts.DataDir, "data-dir", defaultDataDir(),
+	cli.DirVar(fs, &opts.DataDir, "data-dir", defaultDataDir(),
 		"directory for the database, which stores overrides, the audit trail, history and known members", database.File)
 	fs.BoolVar(&opts.Recover, "recover", false, "if the database in --data-dir is damaged, move it aside and start with a new one")
 	fs.DurationVar(&opts.ProbeInterval, "probe-interval", defaults.ProbeInterval, "interval between health checks of each endpoint")
@@ -220,8 +220,8 @@ func explainEDSError(err error) error {
 // notifyFile wraps the value of --notify so that the files it refers to get their permissions checked too.
 type notifyFile struct{ pflag.Value }
 
-// Named implements cli.Naming.
-func (n notifyFile) Named() (files []cli.File) {
+// ReferencedFiles implements cli.Naming.
+func (n notifyFile) ReferencedFiles() (files []cli.File) {
 	secrets, others := eds.Options{Notifications: n.String()}.NamedFiles()
 	for _, path := range secrets {
 		files = append(files, cli.File{Flag: "--notify", Path: path, Kind: cli.Secret})

@@ -30,7 +30,7 @@ import (
 func newEnvoy() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "envoy",
-		Short: cli.InEDS["envoy"],
+		Short: cli.EDSCommands["envoy"],
 		Example: `  rollcall envoy bootstrap --api delta-ads > envoy.yaml
   rollcall envoy run`,
 		Args: cli.NoArgs,
@@ -91,7 +91,7 @@ func newEnvoyRun() *cobra.Command {
 	var r envoyRunCommand
 	c := &cobra.Command{
 		Use:         "run",
-		Annotations: cli.Service,
+		Annotations: cli.LongRunning,
 		Short:       "Run Envoy with a bootstrap",
 		Long: `Runs Envoy with the bootstrap that rollcall envoy bootstrap would write. It looks for the
 Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, and the cache that make
@@ -108,7 +108,7 @@ envoy fills.`,
 	c.Flags().BoolVar(&r.insecure, "insecure", false,
 		"let other machines reach Envoy's admin interface, which has no authentication")
 	c.Flags().StringVar(&r.path, "envoy", "", "path to the Envoy binary")
-	cli.TakesPath(c.Flags(), "envoy")
+	cli.MarkPathFlag(c.Flags(), "envoy")
 	c.Flags().StringSliceVar(&r.apis, "server", nil,
 		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
@@ -170,7 +170,7 @@ func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err err
 		if err := validateBootstrap(c.Context(), opts); err != nil {
 			return err
 		}
-		return cli.WouldStart(c)
+		return cli.PrintCheckOK(c)
 	}
 	// cli.Stderr never blocks. A blocked log would stall Envoy's main thread.
 	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr

@@ -23,7 +23,7 @@ import (
 func newGRPC() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "grpc",
-		Short: cli.InEDS["grpc"],
+		Short: cli.EDSCommands["grpc"],
 		Example: `  eval "$(rollcall grpc env)"
   rollcall grpc bootstrap --eds 10.0.0.5:18000 > xds.json`,
 		Args: cli.NoArgs,

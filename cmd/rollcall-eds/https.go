@@ -29,8 +29,8 @@ func (c *certDirFlag) Set(text string) error { *c = certDirFlag(text); return ni
 func (c *certDirFlag) String() string        { return string(*c) }
 func (c *certDirFlag) Type() string          { return "string" }
 
-// Named implements cli.Naming.
-func (c *certDirFlag) Named() (files []cli.File) {
+// ReferencedFiles implements cli.Naming.
+func (c *certDirFlag) ReferencedFiles() (files []cli.File) {
 	if *c == "" {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
 func (h *httpsFlags) add(fs *pflag.FlagSet) {
 	fs.Var(&h.dir, "tls-dir", "serve HTTPS with the certificates in this directory, as written by certbot, lego or "+
 		"Kubernetes")
-	cli.TakesPath(fs, "tls-dir")
+	cli.MarkPathFlag(fs, "tls-dir")
 	cli.ListenerVar(fs, &h.https.Redirect, "redirect", "",
 		"address on which to redirect HTTP to HTTPS, such as :80 (requires --tls-dir)")
 	fs.DurationVar(&h.https.HSTS, "hsts", 0, "how long browsers should use only HTTPS for a host, such as 365d "+

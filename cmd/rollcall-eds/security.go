@@ -26,7 +26,7 @@ const expiryWarningPeriod = 30 * 24 * time.Hour
 func newSecurity() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "security",
-		Short:   cli.InEDS["security"],
+		Short:   cli.EDSCommands["security"],
 		Example: "  rollcall security check eds --http 10.0.0.5:8080",
 		Args:    cli.NoArgs,
 		RunE:    cli.Help,
@@ -67,7 +67,7 @@ The exit code is 1 if there are any findings.`,
 			if err != nil {
 				return err
 			}
-			s := &securityScan{flags: command.Flags(), command: command.Name(), machine: cli.Machine(command), now: time.Now()}
+			s := &securityScan{flags: command.Flags(), command: command.Name(), machine: cli.MachineDir(command), now: time.Now()}
 			s.run()
 			for _, line := range s.findings {
 				fmt.Fprintln(c.OutOrStdout(), line)
@@ -116,7 +116,7 @@ func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Comm
 	if err := command.ParseFlags(rest); err != nil {
 		return nil, cli.FlagError(command, err)
 	}
-	return command, cli.Complete(command, getenv)
+	return command, cli.ResolveFlags(command, getenv)
 }
 
 // securityScan collects the findings of rollcall security check for one command.
@@ -241,7 +241,7 @@ func (s *securityScan) checkFile(f cli.File) {
 		return
 	}
 	s.files++
-	group, everyone := f.Open(info.Mode())
+	group, everyone := f.UnsafeAccess(info.Mode())
 	if filepath.Dir(f.Path) == string(s.machine) {
 		group.Read = false
 	}

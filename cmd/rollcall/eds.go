@@ -22,7 +22,7 @@ func edsCommandName(root *cobra.Command, args []string) string {
 		args = args[1:]
 	}
 	c, _, err := root.Find(args)
-	if err != nil || cli.InEDS[c.Name()] == "" {
+	if err != nil || cli.EDSCommands[c.Name()] == "" {
 		return ""
 	}
 	return c.Name()

@@ -43,7 +43,7 @@ func main() {
 
 func newRoot() *cobra.Command {
 	commands := slices.Concat(member.Commands(), operator.Commands(), setup.Commands())
-	for name := range cli.InEDS {
+	for name := range cli.EDSCommands {
 		commands = append(commands, placeholderCommand(name))
 	}
 	return cli.Root(commands...)
@@ -51,5 +51,5 @@ func newRoot() *cobra.Command {
 
 // placeholderCommand returns an entry that makes a rollcall-eds command appear in this binary's help.
 func placeholderCommand(name string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: cli.InEDS[name], Run: func(*cobra.Command, []string) {}}
+	return &cobra.Command{Use: name, Short: cli.EDSCommands[name], Run: func(*cobra.Command, []string) {}}
 }

@@ -12,9 +12,9 @@ import (
 
 // NArgs returns a validator that reports a usage error unless there are between minArgs and maxArgs arguments. A
 // negative maxArgs means no upper limit.
-func NArgs(least, most int) cobra.PositionalArgs {
+func NArgs(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
-		if len(args) < least || (most >= 0 && len(args) > most) {
+		if len(args) < minArgs || (maxArgs >= 0 && len(args) > maxArgs) {
 			return Usage(fmt.Errorf("wrong number of arguments: want %s (see %s --help)", strings.TrimSuffix(c.UseLine(), " [flags]"), c.CommandPath()))
 		}
 		return nil
@@ -42,15 +42,15 @@ func UnknownSubcommand(root *cobra.Command, args []string) error {
 // unknownCommand returns a usage error that suggests commands with a similar spelling.
 func unknownCommand(c *cobra.Command, name string) error {
 	err := fmt.Errorf("unknown command %q for %q", name, c.CommandPath())
-	if near := similar(c, name); len(near) > 0 {
-		return Usage(fmt.Errorf("%w: did you mean %s?", err, Quoted(near, " or ")))
+	if suggestions := similarCommands(c, name); len(suggestions) > 0 {
+		return Usage(fmt.Errorf("%w: did you mean %s?", err, JoinQuoted(suggestions, " or ")))
 	}
 	return Usage(fmt.Errorf("%w (see %s --help)", err, c.CommandPath()))
 }
 
 // similarCommands returns the subcommands of c whose names are similar to name. At most half of the name may differ,
 // because otherwise any two-letter name would match any other.
-func similar(c *cobra.Command, name string) []string {
+func similarCommands(c *cobra.Command, name string) []string {
 	c.SuggestionsMinimumDistance = min(2, len(name)/2)
 	return c.SuggestionsFor(name)
 }
@@ -62,16 +62,16 @@ func similarFlags(c *cobra.Command, name string) []string {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		flags.AddCommand(&cobra.Command{Use: f.Name, Run: func(*cobra.Command, []string) {}})
 	})
-	return similar(&flags, name)
+	return similarCommands(&flags, name)
 }
 
 // JoinQuoted quotes each name and joins them with sep.
-func Quoted(names []string, between string) string {
+func JoinQuoted(names []string, sep string) string {
 	var quoted []string
 	for _, n := range names {
 		quoted = append(quoted, strconv.Quote(n))
 	}
-	return strings.Join(quoted, between)
+	return strings.Join(quoted, sep)
 }
 
 // NoArgs rejects all arguments. It reports the first one as an unknown command, because it may be a typo.

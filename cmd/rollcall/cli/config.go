@@ -15,7 +15,7 @@ import (
 // configFlag is the flag that specifies a YAML file of flag values.
 const configFlag = "config"
 
-func addConfig(fs *pflag.FlagSet) {
+func addConfigFlag(fs *pflag.FlagSet) {
 	FileVar(fs, new(string), configFlag, "YAML file of flags, such as data-dir: /var/lib/rollcall; the command line and the environment win", Plain)
 	// This fails only for an unknown flag.
 	_ = fs.SetAnnotation(configFlag, cobra.BashCompFilenameExt, []string{"yaml", "yml"})
@@ -23,7 +23,7 @@ func addConfig(fs *pflag.FlagSet) {
 
 // applyConfigFile reads the --config file, which maps flag names to values, and sets each flag that is neither on the
 // command line nor in the environment. It reports all errors in the file at once.
-func fromConfig(c *cobra.Command) error {
+func applyConfigFile(c *cobra.Command) error {
 	f := c.Flags().Lookup(configFlag)
 	if f == nil || f.Value.String() == "" {
 		return nil
@@ -34,18 +34,18 @@ func fromConfig(c *cobra.Command) error {
 		return Usage(fmt.Errorf("--%s: %w", configFlag, err))
 	}
 	if settings.Kind != yaml.MappingNode {
-		return Usage(fmt.Errorf("--%s: %w", configFlag, InFile(path, yamlfile.Wrong(settings, "want lines such as data-dir: /var/lib/rollcall"))))
+		return Usage(fmt.Errorf("--%s: %w", configFlag, FileError(path, yamlfile.Wrong(settings, "want lines such as data-dir: /var/lib/rollcall"))))
 	}
 	var errs []error
-	given := make(map[string]bool)
+	seen := make(map[string]bool)
 	for i := 0; i+1 < len(settings.Content); i += 2 {
 		name := settings.Content[i]
-		values, err := settingOf(settings.Content[i+1])
-		if err == nil && given[name.Value] {
+		values, err := yamlFlagValues(settings.Content[i+1])
+		if err == nil && seen[name.Value] {
 			err = fmt.Errorf("%s is given twice", name.Value)
 		}
-		if given[name.Value] = true; err == nil {
-			err = setFrom(c, name.Value, values)
+		if seen[name.Value] = true; err == nil {
+			err = setFlagFromConfig(c, name.Value, values)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s:%d: %w", path, name.Line, err))
@@ -60,7 +60,7 @@ func fromConfig(c *cobra.Command) error {
 // yamlFlagValues converts a YAML scalar, list or mapping to flag values as they would be given on the command line. It
 // keeps their spelling, so that off does not become false and 1.10 does not become 1.1. It returns nil for a null
 // value.
-func settingOf(n *yaml.Node) ([]string, error) {
+func yamlFlagValues(n *yaml.Node) ([]string, error) {
 	if yamlfile.IsNull(n) {
 		return nil, nil
 	}
@@ -73,7 +73,7 @@ func settingOf(n *yaml.Node) ([]string, error) {
 			return nil, errors.New("a value is neither text, nor a list of texts, nor pairs of these")
 		}
 		if n.Kind == yaml.MappingNode && i%2 == 1 {
-			values[len(values)-1] = asWritten(values[len(values)-1] + "=" + v.Value)
+			values[len(values)-1] = quoteListItem(values[len(values)-1] + "=" + v.Value)
 		} else {
 			values = append(values, v.Value)
 		}
@@ -82,27 +82,27 @@ func settingOf(n *yaml.Node) ([]string, error) {
 }
 
 // setFlagFromConfig sets a flag of c to values, unless the flag has already been set.
-func setFrom(c *cobra.Command, name string, values []string) error {
+func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
 	f := c.Flags().Lookup(name)
 	if name == configFlag || name == "help" || name == "version" {
 		return fmt.Errorf("%s is for the command line alone", name)
 	}
 	if f == nil {
 		err := fmt.Errorf("%s has no flag %q", c.CommandPath(), name)
-		if near := similarFlags(c, name); len(near) > 0 {
-			err = fmt.Errorf("%w: did you mean %s?", err, strings.Join(near, " or "))
+		if suggestions := similarFlags(c, name); len(suggestions) > 0 {
+			err = fmt.Errorf("%w: did you mean %s?", err, strings.Join(suggestions, " or "))
 		}
 		return err
 	}
-	list, many := f.Value.(pflag.SliceValue)
+	list, slice := f.Value.(pflag.SliceValue)
 	switch {
 	case values == nil:
 		return fmt.Errorf("%s has no value", name)
-	case len(values) != 1 && !many && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
+	case len(values) != 1 && !slice && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
 		return fmt.Errorf("%s takes one value, not %d", name, len(values))
 	case f.Changed:
 		return nil
-	case many && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
+	case slice && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
 		f.Changed = true
 		return list.Replace(values)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
-// configured is what a command gets from the file text, after its own args.
-type configured struct {
+// configuredFlags is what a command gets from the file text, after its own args.
+type configuredFlags struct {
 	near     string
 	interval time.Duration
 	guard    float64
@@ -24,7 +24,7 @@ type configured struct {
 	check    bool
 }
 
-func configure(t *testing.T, text string, args ...string) (got configured, path string, err error) {
+func configure(t *testing.T, text string, args ...string) (got configuredFlags, path string, err error) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "rollcall.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -58,7 +58,7 @@ allow:
 - 192.168.0.0/16
 check: true
 `, "--interval", "3s")
-	want := configured{near: "off", interval: 3 * time.Second, guard: 0.7, seeds: []string{"10.0.0.1", "10.0.0.2"}, check: true}
+	want := configuredFlags{near: "off", interval: 3 * time.Second, guard: 0.7, seeds: []string{"10.0.0.1", "10.0.0.2"}, check: true}
 	if err != nil || got.near != want.near || got.interval != want.interval || got.guard != want.guard || !got.check || strings.Join(got.seeds, " ") != strings.Join(want.seeds, " ") {
 		t.Errorf("%+v, %v, want %+v", got, err, want)
 	}
@@ -68,7 +68,7 @@ check: true
 }
 
 func TestFlagsAreTheSameHoweverTheirFileIsSaved(t *testing.T) {
-	textfiletest.Check(t, "# für alle\nnear: off\ninterval: 2s\njoin: [10.0.0.1, 10.0.0.2]\ntag:\n  version: 1.10\n  stage: on\nallow:\n  - 10.0.0.0/8\n", func(file string) (configured, error) {
+	textfiletest.Check(t, "# für alle\nnear: off\ninterval: 2s\njoin: [10.0.0.1, 10.0.0.2]\ntag:\n  version: 1.10\n  stage: on\nallow:\n  - 10.0.0.0/8\n", func(file string) (configuredFlags, error) {
 		got, _, err := configure(t, file)
 		if err == nil && (got.near != "off" || got.tags["version"] != "1.10") {
 			t.Errorf("%q sets %+v", file, got)
@@ -87,16 +87,16 @@ func TestAFileThatSetsNothingChangesNothing(t *testing.T) {
 
 func TestMistakesInAFileAreNamedWithTheirLines(t *testing.T) {
 	for text, want := range map[string]string{
-		"near: off\n\nintervall: 2s":    `FILE:3: rollcall serve has no flag "intervall": did you mean interval?`,
-		"interval: soon\nguard: much":   "FILE:1: interval is \"soon\": want a duration with its unit, such as 500ms, 10s, 1h30m or 7d\nFILE:2: guard is \"much\": want a number, such as 0.5",
-		"near: [zone, off]":             "FILE:1: near takes one value, not 2",
-		"interval:":                     "FILE:1: interval has no value",
-		"config: other.yaml":            `FILE:1: config is for the command line alone`,
-		"help: true":                    `FILE:1: help is for the command line alone`,
-		"guard: 0.1\nguard: 0.2":        `FILE:2: guard is given twice`,
-		"join: [{a: b}]":                "FILE:1: a value is neither text, nor a list of texts",
-		"just words":                    "want lines such as data-dir: /var/lib/rollcall",
-		strings.Repeat("#", maxYAML+10): "longer than",
+		"near: off\n\nintervall: 2s":         `FILE:3: rollcall serve has no flag "intervall": did you mean interval?`,
+		"interval: soon\nguard: much":        "FILE:1: interval is \"soon\": want a duration with its unit, such as 500ms, 10s, 1h30m or 7d\nFILE:2: guard is \"much\": want a number, such as 0.5",
+		"near: [zone, off]":                  "FILE:1: near takes one value, not 2",
+		"interval:":                          "FILE:1: interval has no value",
+		"config: other.yaml":                 `FILE:1: config is for the command line alone`,
+		"help: true":                         `FILE:1: help is for the command line alone`,
+		"guard: 0.1\nguard: 0.2":             `FILE:2: guard is given twice`,
+		"join: [{a: b}]":                     "FILE:1: a value is neither text, nor a list of texts",
+		"just words":                         "want lines such as data-dir: /var/lib/rollcall",
+		strings.Repeat("#", maxYAMLBytes+10): "longer than",
 	} {
 		_, path, err := configure(t, text)
 		if err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), path, "FILE"), want) || ExitCode(err) != ExitUsage {

@@ -22,17 +22,17 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := EnvName(f.Name)
 		value := getenv(name)
-		if f.Changed || value == "" || value == ofProgram(getenv, f.Name) || f.Name == "help" || f.Name == "version" || err != nil {
+		if f.Changed || value == "" || value == valueFromRun(getenv, f.Name) || f.Name == "help" || f.Name == "version" || err != nil {
 			return
 		}
-		if fromKubernetes(name, value) {
+		if isKubernetesServiceLink(name, value) {
 			ignored = append(ignored, f)
 			return
 		}
-		err = setTyped(c, f, name, value)
+		err = setFromUserInput(c, f, name, value)
 	})
 	for _, f := range ignored {
-		loggerOf(c).Warn("variable ignored: Kubernetes sets it for a Service of this name", "variable", EnvName(f.Name), "value", getenv(EnvName(f.Name)),
+		flagLogger(c).Warn("variable ignored: Kubernetes sets it for a Service of this name", "variable", EnvName(f.Name), "value", getenv(EnvName(f.Name)),
 			"do", "pass --"+f.Name+", rename the Service, or set enableServiceLinks: false")
 	}
 	return err
@@ -41,19 +41,21 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 // valueFromRun returns the value that a parent rollcall run process put in a flag's variable for its application, or
 // "". rollcall run also stores a copy in ROLLCALL_RUN_*. That tells an inherited value apart from one that the
 // application's own script has set, which does count as a setting.
-func ofProgram(getenv func(string) string, flag string) string { return getenv(EnvName("run-" + flag)) }
+func valueFromRun(getenv func(string) string, flag string) string {
+	return getenv(EnvName("run-" + flag))
+}
 
 // InheritedFromRun reports whether all the given flags have the values that a parent rollcall run process set for its
 // application.
-func OfProgram(c *cobra.Command, flags ...string) bool {
+func InheritedFromRun(c *cobra.Command, flags ...string) bool {
 	return !slices.ContainsFunc(flags, func(name string) bool {
-		return c.Flags().Lookup(name).Value.String() != ofProgram(os.Getenv, name)
+		return c.Flags().Lookup(name).Value.String() != valueFromRun(os.Getenv, name)
 	})
 }
 
 // isKubernetesServiceLink reports whether a variable was injected by Kubernetes. For a Service named rollcall,
 // Kubernetes sets a variable such as ROLLCALL_PORT=tcp://10.0.0.1:80 in every pod.
-func fromKubernetes(name, value string) bool {
+func isKubernetesServiceLink(name, value string) bool {
 	scheme, addr, ok := strings.Cut(value, "://")
 	if !ok || !strings.HasSuffix(name, "_PORT") || !slices.Contains([]string{"tcp", "udp", "sctp"}, scheme) {
 		return false

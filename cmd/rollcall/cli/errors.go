@@ -41,19 +41,19 @@ func (e NotFoundError) Unwrap() error { return e.err }
 
 // ExitError makes rollcall exit with a specific code, such as that of a child process.
 type ExitError struct {
-	Code int
-	Why  error // The error to print, or nil if it is already in the log or the output.
+	Code  int
+	Cause error // The error to print, or nil if it is already in the log or the output.
 }
 
 func (e ExitError) Error() string {
-	if e.Why != nil {
-		return e.Why.Error()
+	if e.Cause != nil {
+		return e.Cause.Error()
 	}
 	return fmt.Sprintf("the program ended with code %d", e.Code)
 }
 
 // Unwrap returns the cause, if any.
-func (e ExitError) Unwrap() error { return e.Why }
+func (e ExitError) Unwrap() error { return e.Cause }
 
 // ExitCode returns the exit code for err, which must not be nil.
 func ExitCode(err error) int {

@@ -31,8 +31,8 @@ func Execute(root *cobra.Command) int {
 	if err == nil {
 		return 0
 	}
-	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Why != nil {
-		fmt.Fprintln(Stderr, inJournal(slog.LevelError, "rollcall: "+err.Error()))
+	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Cause != nil {
+		fmt.Fprintln(Stderr, withJournalLevel(slog.LevelError, "rollcall: "+err.Error()))
 	}
 	return ExitCode(err)
 }

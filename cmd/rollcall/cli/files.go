@@ -28,21 +28,21 @@ type File struct {
 }
 
 // FileReferrer is a flag value for a file that refers to other files, whose permissions also need checking.
-type Naming interface {
+type FileReferrer interface {
 	pflag.Value
-	Named() []File
+	ReferencedFiles() []File
 }
 
 // FileVar, FilesVar and DirVar mark their flags with these annotations.
 const (
-	fileAnnotation   = "rollcall-file"
-	folderAnnotation = "rollcall-folder"
+	fileAnnotation = "rollcall-file"
+	dirAnnotation  = "rollcall-folder"
 )
 
 // FileVar adds a flag that takes the path of a file. It is empty by default.
 func FileVar(flags *pflag.FlagSet, v *string, name, usage string, kind FileKind) {
 	flags.StringVar(v, name, "", usage)
-	TakesPath(flags, name)
+	MarkPathFlag(flags, name)
 	// This cannot fail, because the flag exists.
 	_ = flags.SetAnnotation(name, fileAnnotation, []string{string(kind)})
 }
@@ -56,10 +56,10 @@ func FilesVar(flags *pflag.FlagSet, v *[]string, name, usage string, kind FileKi
 
 // DirVar adds a flag that takes the path of a directory. secret is the name of a secret file that the command creates
 // in it.
-func FolderVar(flags *pflag.FlagSet, v *string, name, def, usage, secret string) {
+func DirVar(flags *pflag.FlagSet, v *string, name, def, usage, secret string) {
 	flags.StringVar(v, name, def, usage)
-	takesPath(flags, name, secret)
-	_ = flags.SetAnnotation(name, folderAnnotation, []string{secret})
+	markPathFlag(flags, name, secret)
+	_ = flags.SetAnnotation(name, dirAnnotation, []string{secret})
 }
 
 // Files returns the files that the flags refer to, directly or through another file. It includes each file's directory,
@@ -68,18 +68,18 @@ func FolderVar(flags *pflag.FlagSet, v *string, name, def, usage, secret string)
 func Files(flags *pflag.FlagSet) (files []File) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if kind := f.Annotations[fileAnnotation]; len(kind) == 1 {
-			for _, path := range pathsIn(f.Value) {
-				files = withFolder(files, File{"--" + f.Name, path, FileKind(kind[0])})
+			for _, path := range flagPaths(f.Value) {
+				files = appendWithDir(files, File{"--" + f.Name, path, FileKind(kind[0])})
 			}
 		}
-		if of, ok := f.Value.(Naming); ok {
-			for _, file := range of.Named() {
-				files = withFolder(files, file)
+		if referrer, ok := f.Value.(FileReferrer); ok {
+			for _, file := range referrer.ReferencedFiles() {
+				files = appendWithDir(files, file)
 			}
 		}
 	})
 	flags.VisitAll(func(f *pflag.Flag) {
-		secret := f.Annotations[folderAnnotation]
+		secret := f.Annotations[dirAnnotation]
 		if len(secret) != 1 {
 			return
 		}
@@ -94,9 +94,9 @@ func Files(flags *pflag.FlagSet) (files []File) {
 }
 
 // flagPaths returns the paths in a flag's value.
-func pathsIn(v pflag.Value) []string {
-	if many, ok := v.(pflag.SliceValue); ok {
-		return many.GetSlice()
+func flagPaths(v pflag.Value) []string {
+	if slice, ok := v.(pflag.SliceValue); ok {
+		return slice.GetSlice()
 	}
 	if v.String() == "" {
 		return nil
@@ -105,7 +105,7 @@ func pathsIn(v pflag.Value) []string {
 }
 
 // appendWithDir appends file to files, followed by its directory unless that is already there.
-func withFolder(files []File, file File) []File {
+func appendWithDir(files []File, file File) []File {
 	files = append(files, file)
 	if dir := filepath.Dir(file.Path); !slices.ContainsFunc(files, func(f File) bool { return f.Path == dir }) {
 		files = append(files, File{file.Flag, dir, Plain})
@@ -120,24 +120,24 @@ func StrictVar(flags *pflag.FlagSet, strict *bool) {
 
 // CheckFiles returns an error if a file that the flags refer to does not exist. It warns about world-writable files and
 // world-readable secrets, or returns them as errors if strict is set.
-func CheckFiles(warn func(said string, _ ...any), strict bool, flags *pflag.FlagSet) error {
-	var open []error
+func CheckFiles(warn func(message string, _ ...any), strict bool, flags *pflag.FlagSet) error {
+	var problems []error
 	for _, f := range Files(flags) {
 		info, err := os.Stat(f.Path)
 		if err != nil {
 			return Usage(fmt.Errorf("%s: %w", f.Flag, err))
 		}
-		said := exposed(f, info.Mode())
+		message := permissionProblem(f, info.Mode())
 		switch {
-		case said == "":
+		case message == "":
 		case strict:
-			open = append(open, errors.New(said))
+			problems = append(problems, errors.New(message))
 		default:
-			warn(said)
+			warn(message)
 		}
 	}
-	if len(open) > 0 {
-		return Usage(errors.Join(open...))
+	if len(problems) > 0 {
+		return Usage(errors.Join(problems...))
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ type Access struct{ Write, Read bool }
 // UnsafeAccess returns the permissions that the file's group and all other users have but should not: writing to the
 // file, or reading a secret. Write access to a directory with the sticky bit is safe, because users can then change
 // only their own files.
-func (f File) Open(mode fs.FileMode) (group, everyone Access) {
+func (f File) UnsafeAccess(mode fs.FileMode) (group, everyone Access) {
 	access := func(bits fs.FileMode) Access {
 		return Access{
 			Write: bits&0o2 != 0 && mode&fs.ModeSticky == 0 && (mode.IsRegular() || mode.IsDir()),
@@ -159,8 +159,8 @@ func (f File) Open(mode fs.FileMode) (group, everyone Access) {
 }
 
 // permissionProblem describes what is wrong with a file's mode, or returns "" if nothing is.
-func exposed(f File, mode fs.FileMode) string {
-	switch _, everyone := f.Open(mode); {
+func permissionProblem(f File, mode fs.FileMode) string {
+	switch _, everyone := f.UnsafeAccess(mode); {
 	case f.Kind == Secret && (everyone.Read || everyone.Write):
 		return fmt.Sprintf("every user of this machine has access to %s %s, a secret: chmod 600 %[2]s", f.Flag, f.Path)
 	case everyone.Write:

@@ -17,7 +17,7 @@ func flagSet(t *testing.T, kinds map[string]FileKind, args ...string) *pflag.Fla
 	for name, kind := range kinds {
 		FileVar(flags, new(string), name, "", kind)
 	}
-	FolderVar(flags, new(string), "data-dir", "", "", "rollcall.db")
+	DirVar(flags, new(string), "data-dir", "", "", "rollcall.db")
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 // addrPortValue is a flag value for an ip:port.
-type addrPort struct{ v *netip.AddrPort }
+type addrPortValue struct{ v *netip.AddrPort }
 
-func (a addrPort) Set(s string) error {
+func (a addrPortValue) Set(s string) error {
 	v, err := netip.ParseAddrPort(s)
 	if err != nil {
 		if strings.HasPrefix(s, ":") {
@@ -30,8 +30,8 @@ func (a addrPort) Set(s string) error {
 	return nil
 }
 
-func (a addrPort) Type() string { return "ip:port" }
-func (a addrPort) String() string {
+func (a addrPortValue) Type() string { return "ip:port" }
+func (a addrPortValue) String() string {
 	if a.v == nil || !a.v.IsValid() {
 		return ""
 	}
@@ -39,9 +39,9 @@ func (a addrPort) String() string {
 }
 
 // ipValue is a flag value for an IP address.
-type ipAddr struct{ v *netip.Addr }
+type ipValue struct{ v *netip.Addr }
 
-func (a ipAddr) Set(s string) error {
+func (a ipValue) Set(s string) error {
 	v, err := netip.ParseAddr(s)
 	if err != nil {
 		return errors.New("want an IP address, such as 127.0.0.1")
@@ -50,8 +50,8 @@ func (a ipAddr) Set(s string) error {
 	return nil
 }
 
-func (a ipAddr) Type() string { return "ip" }
-func (a ipAddr) String() string {
+func (a ipValue) Type() string { return "ip" }
+func (a ipValue) String() string {
 	if a.v == nil || !a.v.IsValid() {
 		return ""
 	}
@@ -59,21 +59,21 @@ func (a ipAddr) String() string {
 }
 
 // choiceValue is a flag value that must be one of a fixed set of strings.
-type choice struct {
-	v  *string
-	of []string
+type choiceValue struct {
+	v       *string
+	choices []string
 }
 
-func (c choice) Set(s string) error {
-	if !slices.Contains(c.of, s) {
-		return fmt.Errorf("want one of %s", strings.Join(c.of, ", "))
+func (c choiceValue) Set(s string) error {
+	if !slices.Contains(c.choices, s) {
+		return fmt.Errorf("want one of %s", strings.Join(c.choices, ", "))
 	}
 	*c.v = s
 	return nil
 }
 
-func (c choice) Type() string { return "string" }
-func (c choice) String() string {
+func (c choiceValue) Type() string { return "string" }
+func (c choiceValue) String() string {
 	if c.v == nil {
 		return ""
 	}
@@ -81,9 +81,9 @@ func (c choice) String() string {
 }
 
 // ChoiceVar adds a flag whose value must be one of choices.
-func ChoiceVar(fs *pflag.FlagSet, v *string, name, def, usage string, of ...string) {
+func ChoiceVar(fs *pflag.FlagSet, v *string, name, def, usage string, choices ...string) {
 	*v = def
-	fs.Var(choice{v, of}, name, usage)
+	fs.Var(choiceValue{v, choices}, name, usage)
 }
 
 // AddrPortVar adds a flag that takes an ip:port. An empty def means that there is no default.
@@ -91,35 +91,35 @@ func AddrPortVar(fs *pflag.FlagSet, v *netip.AddrPort, name, def, usage string) 
 	if def != "" {
 		*v = netip.MustParseAddrPort(def)
 	}
-	fs.Var(addrPort{v}, name, usage)
+	fs.Var(addrPortValue{v}, name, usage)
 }
 
 // listenerValue is an ip:port that other machines are expected to connect to. It accepts :443 as short for 0.0.0.0:443.
-type listener struct{ addrPort }
+type listenerValue struct{ addrPortValue }
 
-func (l listener) Set(s string) error {
+func (l listenerValue) Set(s string) error {
 	if strings.HasPrefix(s, ":") {
 		s = "0.0.0.0" + s
 	}
-	return l.addrPort.Set(s)
+	return l.addrPortValue.Set(s)
 }
 
 // ListenerVar is like AddrPortVar, but is meant for a public port, so it also accepts :PORT for all IPv4 addresses.
 func ListenerVar(fs *pflag.FlagSet, v *netip.AddrPort, name, def, usage string) {
 	AddrPortVar(fs, v, name, def, usage)
-	fs.Lookup(name).Value = listener{addrPort{v}}
+	fs.Lookup(name).Value = listenerValue{addrPortValue{v}}
 }
 
 // ShutdownTimeoutVar adds --shutdown-timeout, which limits the last step of a graceful shutdown.
 func ShutdownTimeoutVar(fs *pflag.FlagSet, v *time.Duration, def time.Duration, usage string) {
 	*v = def
-	fs.Var(positive{v}, "shutdown-timeout", usage)
+	fs.Var(positiveDurationValue{v}, "shutdown-timeout", usage)
 }
 
 // positiveDurationValue is a flag value for a duration above zero.
-type positive struct{ v *time.Duration }
+type positiveDurationValue struct{ v *time.Duration }
 
-func (p positive) Set(s string) error {
+func (p positiveDurationValue) Set(s string) error {
 	d, err := userinput.Duration(s)
 	if err != nil || d <= 0 {
 		return errors.New("want a duration above 0, such as 500ms or 10s")
@@ -128,8 +128,8 @@ func (p positive) Set(s string) error {
 	return nil
 }
 
-func (p positive) Type() string { return "timeout" }
-func (p positive) String() string {
+func (p positiveDurationValue) Type() string { return "timeout" }
+func (p positiveDurationValue) String() string {
 	if p.v == nil {
 		return ""
 	}
@@ -137,20 +137,20 @@ func (p positive) String() string {
 }
 
 // aliasValue is the value of a duration flag under its old name. The current name wins if both are given.
-type former struct {
-	positive
-	fs *pflag.FlagSet
-	of string
+type aliasValue struct {
+	positiveDurationValue
+	fs          *pflag.FlagSet
+	currentName string
 }
 
-func (f former) Set(s string) error {
-	if f.fs.Changed(f.of) {
+func (f aliasValue) Set(s string) error {
+	if f.fs.Changed(f.currentName) {
 		return nil
 	}
-	if err := f.positive.Set(s); err != nil {
+	if err := f.positiveDurationValue.Set(s); err != nil {
 		return err
 	}
-	f.fs.Lookup(f.of).Changed = true
+	f.fs.Lookup(f.currentName).Changed = true
 	return nil
 }
 
@@ -162,28 +162,28 @@ func Required(c *cobra.Command, names ...string) error {
 		if c.Flags().Changed(name) {
 			continue
 		}
-		value := ofProgram(os.Getenv, name)
+		value := valueFromRun(os.Getenv, name)
 		if value == "" || c.Flags().Set(name, value) != nil {
 			return Usage(fmt.Errorf("--%s is missing", name))
 		}
-		loggerOf(c).Info("flag not given: it is that of the program under rollcall run", "flag", "--"+name, "value", value)
+		flagLogger(c).Info("flag not given: it is that of the program under rollcall run", "flag", "--"+name, "value", value)
 	}
 	return nil
 }
 
 // IPVar adds a flag that takes an IP address.
-func IPVar(fs *pflag.FlagSet, v *netip.Addr, name, usage string) { fs.Var(ipAddr{v}, name, usage) }
+func IPVar(fs *pflag.FlagSet, v *netip.Addr, name, usage string) { fs.Var(ipValue{v}, name, usage) }
 
 // AliasVar adds the old name of the duration flag currentName. The current name wins if both are given.
-func FormerVar(fs *pflag.FlagSet, v *time.Duration, name, of, usage string) {
-	fs.Var(former{positive{v}, fs, of}, name, usage)
+func AliasVar(fs *pflag.FlagSet, v *time.Duration, name, currentName, usage string) {
+	fs.Var(aliasValue{positiveDurationValue{v}, fs, currentName}, name, usage)
 }
 
 // networksValue is a flag value for a list of IP networks.
-type networks struct{ v *[]netip.Prefix }
+type networksValue struct{ v *[]netip.Prefix }
 
 // Set appends a comma-separated list of networks, because an environment variable cannot be repeated like a flag.
-func (p networks) Set(s string) error {
+func (p networksValue) Set(s string) error {
 	for _, text := range userinput.List(s) {
 		v, err := netip.ParsePrefix(text)
 		if err != nil {
@@ -198,8 +198,8 @@ func (p networks) Set(s string) error {
 	return nil
 }
 
-func (p networks) Type() string { return "cidr" }
-func (p networks) String() string {
+func (p networksValue) Type() string { return "cidr" }
+func (p networksValue) String() string {
 	if p.v == nil || len(*p.v) == 0 {
 		return ""
 	}
@@ -208,7 +208,7 @@ func (p networks) String() string {
 
 // NetworksVar adds a flag that takes IP networks and may be repeated.
 func NetworksVar(fs *pflag.FlagSet, v *[]netip.Prefix, name, usage string) {
-	fs.Var(networks{v}, name, usage)
+	fs.Var(networksValue{v}, name, usage)
 }
 
 const checkFlag = "check"
@@ -219,7 +219,7 @@ func CheckVar(fs *pflag.FlagSet, check *bool) {
 }
 
 // PrintCheckOK prints the message for a successful --check.
-func WouldStart(c *cobra.Command) error {
+func PrintCheckOK(c *cobra.Command) error {
 	_, err := fmt.Fprintf(c.OutOrStdout(), "ok: %s would start\n", c.CommandPath())
 	return err
 }

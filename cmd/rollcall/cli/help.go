@@ -16,7 +16,7 @@ type commandGroup struct {
 }
 
 // groupsInShortHelp is the number of groups that rollcall --help shows. rollcall help all shows every group.
-const inHelp = 3
+const groupsInShortHelp = 3
 
 var commandGroups = []commandGroup{
 	{"Something is wrong:", []string{"status", "why", "hosts", "history", "watch", "drain", "undrain", "undo"}},
@@ -45,7 +45,7 @@ func setHelp(root *cobra.Command) {
 			return usage(c)
 		}
 		w := c.OutOrStderr()
-		listCommands(w, root, commandGroups[:inHelp])
+		listCommands(w, root, commandGroups[:groupsInShortHelp])
 		_, err := fmt.Fprintf(w, `
 Usage:
   rollcall COMMAND [flags]
@@ -60,17 +60,17 @@ rollcall help all lists all commands, rollcall COMMAND --help explains one.
 `, c.Example, c.LocalFlags().FlagUsages())
 		return err
 	})
-	helpAll(root)
+	addHelpAll(root)
 }
 
 // addHelpAll makes rollcall help all list every command.
-func helpAll(root *cobra.Command) {
+func addHelpAll(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	for _, c := range root.Commands() {
 		if c.Name() != "help" {
 			continue
 		}
-		one, complete := c.Run, c.ValidArgsFunction
+		defaultRun, complete := c.Run, c.ValidArgsFunction
 		c.Use, c.Short, c.Example = "help [COMMAND | all]", "Explain a command, or list all", "  rollcall help drain\n  rollcall help all"
 		c.Long = ""
 		c.Run = func(c *cobra.Command, args []string) {
@@ -78,7 +78,7 @@ func helpAll(root *cobra.Command) {
 				listCommands(c.OutOrStdout(), root, commandGroups)
 				return
 			}
-			one(c, args)
+			defaultRun(c, args)
 		}
 		c.ValidArgsFunction = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective) {
 			names, directive := complete(c, args, toComplete)
@@ -96,15 +96,15 @@ func listCommands(w io.Writer, root *cobra.Command, groups []commandGroup) {
 	for _, c := range root.Commands() {
 		byName[c.Name()] = c
 	}
-	between := ""
+	separator := ""
 	for _, g := range groups {
-		fmt.Fprintln(w, between+g.title)
+		fmt.Fprintln(w, separator+g.title)
 		for _, name := range g.commands {
 			if c := byName[name]; c != nil {
 				fmt.Fprintf(w, "  %-15s  %s\n", name, c.Short)
 			}
 		}
-		between = "\n"
+		separator = "\n"
 	}
 }
 

@@ -41,16 +41,16 @@ func (l *LogFlags) handler(w io.Writer) slog.Handler {
 }
 
 // withJournalLevel prefixes each line of text with its priority if standard error is the systemd journal.
-func inJournal(level slog.Level, text string) string {
+func withJournalLevel(level slog.Level, text string) string {
 	if !systemd.IsJournal(os.Stderr) {
 		return text
 	}
-	begin := systemd.Level(level)
-	return begin + strings.ReplaceAll(text, "\n", "\n"+begin)
+	prefix := systemd.Level(level)
+	return prefix + strings.ReplaceAll(text, "\n", "\n"+prefix)
 }
 
 // flagLogger returns a logger configured by the flags of c, for use before the command runs.
-func loggerOf(c *cobra.Command) *slog.Logger {
+func flagLogger(c *cobra.Command) *slog.Logger {
 	var l LogFlags
 	if f := c.Flags().Lookup("log-level"); f != nil {
 		// Ignore errors: rollcall envoy run takes Envoy's level names.

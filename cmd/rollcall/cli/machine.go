@@ -20,14 +20,14 @@ import (
 // and certificates.
 const joinedFlag = "joined"
 
-func addJoined(fs *pflag.FlagSet) {
+func addJoinedFlag(fs *pflag.FlagSet) {
 	fs.String(joinedFlag, "", "folder that rollcall join has written, from which come flags that are not given, or none (default /etc/rollcall/machine, or your own)")
-	TakesPath(fs, joinedFlag)
+	MarkPathFlag(fs, joinedFlag)
 	_ = fs.SetAnnotation(joinedFlag, cobra.BashCompSubdirsInDir, []string{}) // This fails only for an unknown flag.
 }
 
 // MachineDir returns the machine directory that c uses.
-func Machine(c *cobra.Command) joinclient.Folder {
+func MachineDir(c *cobra.Command) joinclient.Folder {
 	f := c.Flag(joinedFlag)
 	if f == nil {
 		return ""
@@ -37,7 +37,7 @@ func Machine(c *cobra.Command) joinclient.Folder {
 
 // machineFlagGroups lists the flags whose saved values belong together. A command uses a group only if it has the
 // group's first flag.
-var machineGroups = [][]string{
+var machineFlagGroups = [][]string{
 	{"join", fleetFlag, "gossip-key-file", "eds-pub", "ip", "address"}, // The gossip pool.
 	{"server", "token-file", "ca", "cert", "key"},                      // The HTTP API.
 	{"eds", "tls-ca", "tls-cert", "tls-key"},                           // The xDS connection.
@@ -50,54 +50,54 @@ var machineGroups = [][]string{
 // --server points to another fleet, this machine's certificate is not sent there. Specifying a server that the machine
 // already knows does not count as a different value.
 func FromMachine(c *cobra.Command) {
-	folder := Machine(c)
-	if !folder.Joined() {
+	dir := MachineDir(c)
+	if !dir.Joined() {
 		return
 	}
-	has, err := folder.Settings()
+	saved, err := dir.Settings()
 	if err != nil {
-		loggerOf(c).Warn("what this machine has of its fleet cannot be read; continuing as if it had not joined", "err", err,
+		flagLogger(c).Warn("what this machine has of its fleet cannot be read; continuing as if it had not joined", "err", err,
 			"do", "join again after `rollcall leave`, or become a member of the group rollcall")
 		return
 	}
 	if c.Name() == "eds" {
-		if has.Role() != joinclient.EDS {
+		if saved.Role() != joinclient.EDS {
 			return // This EDS server is the user's own and not part of the joined fleet.
 		}
-		delete(has, "eds-pub")         // The server has the private key.
-		delete(has, "gossip-key-file") // The server keeps its own keys in --data-dir, and they may be newer.
+		delete(saved, "eds-pub")         // The server has the private key.
+		delete(saved, "gossip-key-file") // The server keeps its own keys in --data-dir, and they may be newer.
 	}
 	if api := c.Flags().Lookup("api"); api != nil && api.Value.String() == "rest" {
-		has["eds"] = has.APIs()
+		saved["eds"] = saved.APIs()
 	}
-	for _, group := range machineGroups {
-		differ := func(name string) bool { return differs(c.Flags().Lookup(name), has[name]) }
-		if len(has[group[0]]) == 0 || c.Flags().Lookup(group[0]) == nil || slices.ContainsFunc(group, differ) {
+	for _, group := range machineFlagGroups {
+		differ := func(name string) bool { return differsFromSaved(c.Flags().Lookup(name), saved[name]) }
+		if len(saved[group[0]]) == 0 || c.Flags().Lookup(group[0]) == nil || slices.ContainsFunc(group, differ) {
 			continue
 		}
 		for _, name := range group {
-			take(c.Flags().Lookup(name), has[name])
+			setIfNotGiven(c.Flags().Lookup(name), saved[name])
 		}
 	}
 }
 
 // differsFromSaved reports whether a flag was given a value that is not among the saved ones.
-func differs(f *pflag.Flag, has []string) bool {
+func differsFromSaved(f *pflag.Flag, saved []string) bool {
 	if f == nil || !f.Changed || f.Name == "address" { // A machine may have several addresses.
 		return false
 	}
 	servers, ok := f.Value.(pflag.SliceValue)
 	if !ok {
-		return !slices.Contains(has, f.Value.String())
+		return !slices.Contains(saved, f.Value.String())
 	}
 	return slices.ContainsFunc(servers.GetSlice(), func(given string) bool {
-		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(has, func(known string) bool { return userinput.Host(known) == userinput.Host(given) })
+		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(saved, func(known string) bool { return userinput.Host(known) == userinput.Host(given) })
 	})
 }
 
 // setIfNotGiven sets f to values unless it was given. A flag with the same name but another type, such as the ip:port
 // of rollcall register, fails to parse the value and keeps its default.
-func take(f *pflag.Flag, values []string) {
+func setIfNotGiven(f *pflag.Flag, values []string) {
 	if f == nil || f.Changed || len(values) == 0 {
 		return
 	}
@@ -110,27 +110,27 @@ func take(f *pflag.Flag, values []string) {
 
 // invitationEnv is the environment variable that holds HOST/TOKEN. The first long-running command uses it to join the
 // fleet.
-const invitation = "ROLLCALL_INVITATION"
+const invitationEnv = "ROLLCALL_INVITATION"
 
 // joinFromEnvironment joins the fleet with the invitation in the environment, if c is a long-running command and the
 // machine has not joined yet.
-func accept(c *cobra.Command) error {
-	text, _ := userinput.Unquote(strings.TrimSpace(os.Getenv(invitation)))
-	_ = os.Unsetenv(invitation) // The token is a secret that child processes must not inherit.
-	folder := Machine(c)
-	if text == "" || !runs(c) || folder == "" || folder.Joined() {
+func joinFromEnvironment(c *cobra.Command) error {
+	text, _ := userinput.Unquote(strings.TrimSpace(os.Getenv(invitationEnv)))
+	_ = os.Unsetenv(invitationEnv) // The token is a secret that child processes must not inherit.
+	dir := MachineDir(c)
+	if text == "" || !isLongRunning(c) || dir == "" || dir.Joined() {
 		return nil
 	}
 	i := strings.LastIndex(text, "/")
 	if i < 0 {
-		return Usage(errors.New(invitation + ": want HOST/TOKEN, such as 10.0.0.5/rollcall_join_…"))
+		return Usage(errors.New(invitationEnv + ": want HOST/TOKEN, such as 10.0.0.5/rollcall_join_…"))
 	}
-	r, err := folder.Join(c.Context(), joinclient.Options{Server: text[:i], Token: text[i+1:]})
+	r, err := dir.Join(c.Context(), joinclient.Options{Server: text[:i], Token: text[i+1:]})
 	if err != nil {
-		return fmt.Errorf("%s: %w", invitation, err)
+		return fmt.Errorf("%s: %w", invitationEnv, err)
 	}
-	log := loggerOf(c)
-	log.Info("this machine has joined", "fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", folder)
+	log := flagLogger(c)
+	log.Info("this machine has joined", "fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", dir)
 	if r.Unreached != "" && r.Role.Member() {
 		log.Warn("the EDS server does not reach this machine", "server", r.Server, "reason", r.Unreached, "do", "open the ports of gossip and of the programs here")
 	}
@@ -142,39 +142,39 @@ func accept(c *cobra.Command) error {
 }
 
 // isLongRunning reports whether c will run until it is stopped.
-func runs(c *cobra.Command) bool {
+func isLongRunning(c *cobra.Command) bool {
 	check := c.Flags().Lookup(checkFlag)
 	return c.Annotations["service"] != "" && (check == nil || check.Value.String() != "true")
 }
 
-const refreshWithin = 2 * time.Second
+const renewTimeout = 2 * time.Second
 
 // renewIfStale renews the machine's saved settings and certificate once a day, when a short-lived command calls an EDS
 // server. An operator's machine has no long-running process to do that.
-func refresh(c *cobra.Command) {
-	folder := Machine(c)
-	if runs(c) || c.Flags().Lookup("server") == nil || !folder.Stale() {
+func renewIfStale(c *cobra.Command) {
+	dir := MachineDir(c)
+	if isLongRunning(c) || c.Flags().Lookup("server") == nil || !dir.Stale() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), refreshWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), renewTimeout)
 	defer cancel()
-	if _, err := folder.Renew(ctx); err == nil { // On failure, the command's own request reports what is wrong.
+	if _, err := dir.Renew(ctx); err == nil { // On failure, the command's own request reports what is wrong.
 		FromMachine(c)
 	}
 }
 
 // renewWhileRunning makes the long-running commands at and below c keep the machine's saved settings and certificate up
 // to date while they run.
-func keepMachine(c *cobra.Command) {
+func renewWhileRunning(c *cobra.Command) {
 	if run := c.RunE; run != nil && c.Annotations["service"] != "" {
 		c.RunE = func(c *cobra.Command, args []string) error {
-			if runs(c) {
-				defer Machine(c).Keep(loggerOf(c))()
+			if isLongRunning(c) {
+				defer MachineDir(c).Keep(flagLogger(c))()
 			}
 			return run(c, args)
 		}
 	}
 	for _, sub := range c.Commands() {
-		keepMachine(sub)
+		renewWhileRunning(sub)
 	}
 }

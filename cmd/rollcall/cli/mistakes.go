@@ -15,31 +15,31 @@ import (
 // mistakesAnnotation records problems with a flag's value that are tolerated, so that a configuration that worked with
 // an earlier version still starts. Each problem takes three strings: the flag or variable that gave the value, what is
 // wrong, and what to do.
-const mistakes = "rollcall-mistakes"
+const mistakesAnnotation = "rollcall-mistakes"
 
-func mistaken(f *pflag.Flag, name, said, do string) {
+func recordMistake(f *pflag.Flag, name, message, advice string) {
 	if f.Annotations == nil {
 		f.Annotations = make(map[string][]string)
 	}
-	f.Annotations[mistakes] = append(f.Annotations[mistakes], name, said, do)
+	f.Annotations[mistakesAnnotation] = append(f.Annotations[mistakesAnnotation], name, message, advice)
 }
 
 // reportMistakes logs a warning for each recorded mistake in a flag's value. With --check, it returns them as errors.
-func tolerate(c *cobra.Command) error {
+func reportMistakes(c *cobra.Command) error {
 	check := c.Flags().Lookup(checkFlag)
-	var refused []error
+	var errs []error
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		for m := range slices.Chunk(f.Annotations[mistakes], 3) {
-			name, said, do := m[0], m[1], m[2]
+		for m := range slices.Chunk(f.Annotations[mistakesAnnotation], 3) {
+			name, message, advice := m[0], m[1], m[2]
 			if check != nil && check.Value.String() == "true" {
-				refused = append(refused, fmt.Errorf("%s: %s: %s", name, said, do))
+				errs = append(errs, fmt.Errorf("%s: %s: %s", name, message, advice))
 				continue
 			}
-			loggerOf(c).Warn(said, "setting", name, "value", f.Value.String(), "do", do)
+			flagLogger(c).Warn(message, "setting", name, "value", f.Value.String(), "do", advice)
 		}
 	})
-	if len(refused) > 0 {
-		return Usage(errors.Join(refused...))
+	if len(errs) > 0 {
+		return Usage(errors.Join(errs...))
 	}
 	return nil
 }
@@ -53,13 +53,13 @@ var keepsQuotes = map[string]bool{"http-operators": true, "http-viewers": true, 
 
 // setFromUserInput sets a flag to text, without surrounding spaces and quotes. name is the variable or flag that gave
 // the value. A variable with nothing but spaces and quotes is treated as unset.
-func setTyped(c *cobra.Command, f *pflag.Flag, name, text string) error {
+func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error {
 	value, quoted := userinput.Unquote(strings.TrimSpace(text))
-	keeps := keepsQuotes[f.Name]
+	keepQuotes := keepsQuotes[f.Name]
 	switch {
 	case f.Name != fleetFlag && value == "" && !f.Changed:
 		return nil
-	case keeps || takesPaths(f): // pathValue needs the literal text to find data from earlier versions.
+	case keepQuotes || isPathFlag(f): // pathValue needs the literal text to find data from earlier versions.
 		value = text
 	}
 	if err := c.Flags().Set(f.Name, value); err != nil {
@@ -67,25 +67,25 @@ func setTyped(c *cobra.Command, f *pflag.Flag, name, text string) error {
 	}
 	switch {
 	case f.Name == fleetFlag && (quoted || value != strings.TrimSpace(value)):
-		mistaken(f, name, "the name of the fleet has quotes or space around it", "leave them out, on all members at the same time, since members of different fleets ignore each other")
-	case quoted && !keeps && !takesPaths(f):
-		mistaken(f, name, quotesOff, leaveQuotes)
+		recordMistake(f, name, "the name of the fleet has quotes or space around it", "leave them out, on all members at the same time, since members of different fleets ignore each other")
+	case quoted && !keepQuotes && !isPathFlag(f):
+		recordMistake(f, name, quotesRemovedMessage, quotesAdvice)
 	case quoted && f.Value.Type() == "stringSlice" && strings.Contains(value, ","):
-		loggerOf(c).Info("the quotes make one name of the value: leave them out if it has several", "setting", name, "value", value)
+		flagLogger(c).Info("the quotes make one name of the value: leave them out if it has several", "setting", name, "value", value)
 	}
 	return nil
 }
 
 const (
-	quotesOff   = "quotes around the value are taken off"
-	leaveQuotes = "leave them out: docker run --env-file and the args of Kubernetes keep them"
+	quotesRemovedMessage = "quotes around the value are taken off"
+	quotesAdvice         = "leave them out: docker run --env-file and the args of Kubernetes keep them"
 )
 
 // unquoteArguments removes surrounding quotes from the string flags given on the command line.
 func unquoteArguments(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if _, quoted := userinput.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !takesPaths(f) && err == nil {
-			err = setTyped(c, f, "--"+f.Name, f.Value.String())
+		if _, quoted := userinput.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !isPathFlag(f) && err == nil {
+			err = setFromUserInput(c, f, "--"+f.Name, f.Value.String())
 		}
 	})
 	return err

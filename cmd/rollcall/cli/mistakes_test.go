@@ -11,7 +11,7 @@ import (
 // What starts with an earlier version starts with this one, and says what to change.
 func TestAMistakenValueIsWarnedOfAtAStartAndRefusedByCheck(t *testing.T) {
 	var log bytes.Buffer
-	was, u := Stderr, newUnblocked(&log)
+	was, u := Stderr, newNonBlockingWriter(&log)
 	Stderr = u
 	defer func() {
 		Stderr = was

@@ -38,13 +38,13 @@ rollcall join has written on this machine.`,
 		}
 		return Help(c, args)
 	}
-	addConfig(root.PersistentFlags())
-	addJoined(root.PersistentFlags())
+	addConfigFlag(root.PersistentFlags())
+	addJoinedFlag(root.PersistentFlags())
 	root.SetFlagErrorFunc(FlagError)
 	root.AddCommand(append(commands, newVersion())...)
-	strictCompletion(root)
+	rejectUnknownShells(root)
 	setHelp(root)
-	readTyped(root)
-	keepMachine(root)
+	useLenientParsers(root)
+	renewWhileRunning(root)
 	return root
 }

@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// hanging blocks each Write until release is closed.
-type hanging struct {
+// blockingWriter blocks each Write until release is closed.
+type blockingWriter struct {
 	release chan struct{}
 	mu      sync.Mutex
 	got     bytes.Buffer
 }
 
-func (h *hanging) Write(p []byte) (int, error) {
+func (h *blockingWriter) Write(p []byte) (int, error) {
 	<-h.release
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.got.Write(p)
 }
 
-func (h *hanging) text() string {
+func (h *blockingWriter) text() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.got.String()
@@ -33,19 +33,19 @@ func (h *hanging) text() string {
 
 func TestAReaderThatHangsHoldsUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &hanging{release: make(chan struct{})}
-		u := newUnblocked(h)
+		h := &blockingWriter{release: make(chan struct{})}
+		u := newNonBlockingWriter(h)
 		defer close(u.lines)
 		began := time.Now()
 		for n := range 1000 {
 			fmt.Fprintf(u, "line %d\n", n)
 		}
-		if took := time.Since(began); took != stderrWait {
-			t.Errorf("1000 lines took %s, want %s for the first one", took, stderrWait)
+		if took := time.Since(began); took != stderrTimeout {
+			t.Errorf("1000 lines took %s, want %s for the first one", took, stderrTimeout)
 		}
 		close(h.release)
 		synctest.Wait()
-		kept := 1 + stderrLines
+		kept := 1 + maxQueuedLines
 		missing := fmt.Sprintf("%d log lines were dropped", 1000-kept)
 		if got := h.text(); !strings.HasPrefix(got, "line 0\nline 1\n") || !strings.Contains(got, fmt.Sprintf("line %d\n", kept-1)) || strings.Count(got, missing) != 1 {
 			t.Errorf("written:\n%s", got)
@@ -57,13 +57,13 @@ func TestAReaderThatHangsHoldsUpNobody(t *testing.T) {
 	})
 }
 
-type failing struct{}
+type failingWriter struct{}
 
-func (failing) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (failingWriter) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 
 func TestAReaderThatHasGoneHoldsUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newUnblocked(failing{})
+		u := newNonBlockingWriter(failingWriter{})
 		defer close(u.lines)
 		for range 1000 {
 			if _, err := fmt.Fprintln(u, "line"); err != nil {

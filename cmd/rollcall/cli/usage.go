@@ -11,7 +11,7 @@ import (
 
 // expectedValues describes what the flags of pflag's built-in types accept, to replace Go's parse errors. rollcall's
 // own flag types produce readable errors themselves.
-var takes = map[string]string{
+var expectedValues = map[string]string{
 	"":        "debug, info, warn or error", // A TextVar has no type name, and --log-level is the only one.
 	"bool":    "true or false",
 	"float64": "a number, such as 0.5",
@@ -24,8 +24,8 @@ var takes = map[string]string{
 // suggests similar flags for an unknown one.
 func FlagError(c *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if near := similarFlags(c, unknown.GetSpecifiedName()); len(near) > 0 {
-			err = fmt.Errorf("%w: did you mean --%s?", err, strings.Join(near, " or --"))
+		if suggestions := similarFlags(c, unknown.GetSpecifiedName()); len(suggestions) > 0 {
+			err = fmt.Errorf("%w: did you mean --%s?", err, strings.Join(suggestions, " or --"))
 		}
 	}
 	return Usage(fmt.Errorf("%w (see %s --help)", valueError("", err), c.CommandPath()))
@@ -42,8 +42,8 @@ func valueError(variable string, err error) error {
 	if variable != "" {
 		name = variable
 	}
-	_, ours := invalid.GetFlag().Value.(size) // A sizeValue reports the type of the integer that it wraps.
-	if want, ok := takes[invalid.GetFlag().Value.Type()]; ok && !ours {
+	_, isSize := invalid.GetFlag().Value.(sizeValue) // A sizeValue reports the type of the integer that it wraps.
+	if want, ok := expectedValues[invalid.GetFlag().Value.Type()]; ok && !isSize {
 		return fmt.Errorf("%s is %q: want %s", name, invalid.GetValue(), want)
 	}
 	return fmt.Errorf("%s is %q: %w", name, invalid.GetValue(), errors.Unwrap(invalid))
@@ -57,7 +57,7 @@ var completionExamples = map[string]string{
 }
 
 // rejectUnknownShells makes rollcall completion fail for an unknown shell, where cobra would just print its help.
-func strictCompletion(root *cobra.Command) {
+func rejectUnknownShells(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
 		if c.Name() == "completion" {

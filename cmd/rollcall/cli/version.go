@@ -33,18 +33,18 @@ func ThisBuild() Build {
 	if !ok {
 		info = &debug.BuildInfo{}
 	}
-	return buildOf(info)
+	return buildFromInfo(info)
 }
 
 // Build identifies the source of a binary. An unknown Version is "unknown", and other unknown fields are empty.
 type Build struct{ Version, Commit, Date string }
 
-const unknown = "unknown"
+const unknownVersion = "unknown"
 
 // String omits unknown fields. For example, go install MODULE@VERSION records only the version.
 func (b Build) String() string {
 	text := "rollcall"
-	if b.Version != unknown {
+	if b.Version != unknownVersion {
 		text += " " + b.Version
 	}
 	if b.Commit != "" {
@@ -57,7 +57,7 @@ func (b Build) String() string {
 }
 
 // buildFromInfo returns the values set by the linker, falling back to those in info.
-func buildOf(info *debug.BuildInfo) Build {
+func buildFromInfo(info *debug.BuildInfo) Build {
 	settings := make(map[string]string)
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value
@@ -67,7 +67,7 @@ func buildOf(info *debug.BuildInfo) Build {
 		v = ""
 	}
 	b := Build{
-		Version: cmp.Or(version, v, unknown),
+		Version: cmp.Or(version, v, unknownVersion),
 		Commit:  cmp.Or(commit, settings["vcs.revision"]),
 		Date:    cmp.Or(date, settings["vcs.time"]),
 	}

@@ -22,7 +22,7 @@ func TestVersionComesFromTheLinkerOrTheBuildInformation(t *testing.T) {
 		"linker":            {Build{"v2", "fedcba", "today"}, stamped, "rollcall v2, commit fedcba of today, go"},
 	} {
 		version, commit, date = tt.linked.Version, tt.linked.Commit, tt.linked.Date
-		if got := buildOf(tt.info).String(); !strings.HasPrefix(got, tt.want) || !strings.Contains(got, runtime.Version()) {
+		if got := buildFromInfo(tt.info).String(); !strings.HasPrefix(got, tt.want) || !strings.Contains(got, runtime.Version()) {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}

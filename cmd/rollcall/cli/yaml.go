@@ -13,7 +13,7 @@ import (
 )
 
 // maxYAMLBytes limits the size of a YAML file.
-const maxYAML = 1 << 20
+const maxYAMLBytes = 1 << 20
 
 // ReadYAML parses a YAML file into nodes with line numbers. An empty file yields an empty mapping. The path "-" means
 // stdin, unless stdin is nil.
@@ -26,23 +26,23 @@ func ReadYAML(path string, stdin io.Reader) (*yaml.Node, error) {
 		defer f.Close()
 		stdin = f
 	}
-	file, err := io.ReadAll(io.LimitReader(stdin, maxYAML+1))
-	if err == nil && len(file) > maxYAML {
-		err = fmt.Errorf("it is longer than %d bytes", maxYAML)
+	file, err := io.ReadAll(io.LimitReader(stdin, maxYAMLBytes+1))
+	if err == nil && len(file) > maxYAMLBytes {
+		err = fmt.Errorf("it is longer than %d bytes", maxYAMLBytes)
 	}
 	var root *yaml.Node
 	if err == nil {
 		root, err = yamlfile.Parse(file)
 	}
 	if err != nil {
-		return nil, InFile(path, err)
+		return nil, FileError(path, err)
 	}
 	return root, nil
 }
 
 // FileError prefixes err with the path of the file, as FILE:LINE if the line is known. Editors and terminals can open
 // that form.
-func InFile(path string, err error) error {
+func FileError(path string, err error) error {
 	if e, ok := errors.AsType[*textfile.LineError](err); ok {
 		return fmt.Errorf("%s:%d: %w", path, e.Line, e.Err)
 	}

@@ -33,7 +33,7 @@ func newAgent() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:         "agent",
-		Annotations: cli.Service,
+		Annotations: cli.LongRunning,
 		Short:       "Register this machine's containers and applications",
 		Long: `Run one agent on each machine. It registers every container that has the label
 rollcall.service=NAME. A container gets traffic once its health check passes, and is
@@ -96,7 +96,7 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 		"--gossip address)")
 	fs.StringVar(&a.socket, "containers", "",
 		"container engine socket, or none (default: DOCKER_HOST, then Docker's socket, then Podman's)")
-	cli.TakesPath(fs, "containers")
+	cli.MarkPathFlag(fs, "containers")
 	cli.AddrPortVar(fs, &a.ports.HTTP, "http", "",
 		"loopback address where local applications register, such as 127.0.0.1:8080 (a local EDS server uses "+
 			"that port by default)")
@@ -207,7 +207,7 @@ func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 // listContainers implements --check: it prints which containers would be served.
 func listContainers(c *cobra.Command, o agent.Options) error {
 	if o.Socket == "" || o.Socket == containers.AnySocket {
-		return cli.WouldStart(c)
+		return cli.PrintCheckOK(c)
 	}
 	served, refused, err := containers.List(c.Context(), containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger})
 	if err != nil {

@@ -121,7 +121,7 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 		return err
 	}
 	if problem != "" {
-		return cli.ExitError{Code: cli.ExitProblem, Why: errors.New(problem)}
+		return cli.ExitError{Code: cli.ExitProblem, Cause: errors.New(problem)}
 	}
 	_, err = fmt.Fprintf(out, "nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err

@@ -26,7 +26,7 @@ func newRegister() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:         "register",
-		Annotations: cli.Service,
+		Annotations: cli.LongRunning,
 		Short:       "Register a program that is already running",
 		Long: `Registers an endpoint once its health check passes, which must happen within
 --start-timeout. It then keeps checking: two failures in a row make the endpoint
@@ -49,7 +49,7 @@ it, because a member cannot prove that it owns another machine's address.`,
 				return err
 			}
 			defer stop()
-			duplicate := cli.OfProgram(c, "service", "address")
+			duplicate := cli.InheritedFromRun(c, "service", "address")
 			switch {
 			case check && duplicate:
 				return cli.Usage(fmt.Errorf("%s: %s", duplicateEndpointMessage, duplicateEndpointHint))
@@ -83,7 +83,7 @@ func reportCheckResult(c *cobra.Command, checkErr error) error {
 	if checkErr != nil {
 		return cli.Usage(checkErr)
 	}
-	return cli.WouldStart(c)
+	return cli.PrintCheckOK(c)
 }
 
 // programFlags holds the flags of the commands that register an endpoint on behalf of another process.

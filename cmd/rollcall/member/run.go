@@ -30,7 +30,7 @@ func newRun() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:         "run [flags] -- PROGRAM [ARGUMENT]...",
-		Annotations: cli.Service,
+		Annotations: cli.LongRunning,
 		Short:       "Run any program as an upstream",
 		Long: `Starts a program and registers it once its health check passes. The program must run in
 the foreground. Two failed checks in a row make it unhealthy, and one success makes it
@@ -67,7 +67,7 @@ The health check is one of:
 			defer stop()
 			opts.Endpoint, opts.RestartOnFailure = endpoint, restart == restartOnFailure
 			opts.Program, opts.DrainTimeout = append(program, args...), flags.drainTimeout
-			opts.Program[0] = cli.Program(opts.Program[0])
+			opts.Program[0] = cli.ExpandProgramPath(opts.Program[0])
 			if check {
 				return reportCheckResult(c, withRunFlagNames(opts.Check()))
 			}
@@ -88,7 +88,7 @@ The health check is one of:
 		"the program and its arguments, one per flag, instead of after --; a list in the --config file")
 	cli.ShutdownTimeoutVar(fs, &opts.StopTimeout, run.DefaultStopTimeout,
 		"how long the program has to exit after the drain, between SIGTERM and SIGKILL")
-	cli.FormerVar(fs, &opts.StopTimeout, "stop-timeout", "shutdown-timeout", "former name of --shutdown-timeout")
+	cli.AliasVar(fs, &opts.StopTimeout, "stop-timeout", "shutdown-timeout", "former name of --shutdown-timeout")
 	_ = fs.MarkDeprecated("stop-timeout", "use --shutdown-timeout")
 	cli.ChoiceVar(fs, &restart, "restart", "never",
 		"restart policy: never, or on-failure to restart the program when it exits with a non-zero code", "never", restartOnFailure)
@@ -112,7 +112,7 @@ func runProgram(ctx context.Context, opts run.Options) error {
 	}
 	code, err := run.Run(ctx, opts)
 	if err != nil || code != 0 {
-		return cli.ExitError{Code: code, Why: withRunFlagNames(err)}
+		return cli.ExitError{Code: code, Cause: withRunFlagNames(err)}
 	}
 	return nil
 }

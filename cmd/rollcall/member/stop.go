@@ -65,7 +65,7 @@ Exit codes:
 	fs := c.Flags()
 	fs.StringVar(&o.Engine, "containers", "",
 		"container engine socket (default: DOCKER_HOST, then Docker's socket, then Podman's)")
-	cli.TakesPath(fs, "containers")
+	cli.MarkPathFlag(fs, "containers")
 	fs.DurationVar(&o.Drain, "drain-timeout", upstream.DefaultDrainTimeout,
 		"maximum time to wait for requests in flight before stopping the container anyway")
 	fs.VarP(secondsFlag{&o.Ends}, "timeout", "t",
@@ -151,7 +151,7 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 	if len(failed) > 0 {
 		return fmt.Errorf("%w\n%v", errors.Join(failed...), why)
 	}
-	return cli.ExitError{Code: cli.ExitProblem, Why: why}
+	return cli.ExitError{Code: cli.ExitProblem, Cause: why}
 }
 
 func stopError(name string, err error) error {
@@ -160,7 +160,7 @@ func stopError(name string, err error) error {
 	case errors.Is(err, stop.ErrUnknown):
 		return cli.NotFound(err)
 	case errors.Is(err, stop.ErrNotNow):
-		return cli.ExitError{Code: cli.ExitConflict, Why: err}
+		return cli.ExitError{Code: cli.ExitConflict, Cause: err}
 	default:
 		return err
 	}

@@ -27,7 +27,7 @@ func newUpstream() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:         "upstream",
-		Annotations: cli.Service,
+		Annotations: cli.LongRunning,
 		Short:       "Run a sample upstream that registers itself",
 		Long: `Runs a sample HTTP server that registers itself in the gossip pool. It returns its UUID at
 / and reports its health at /healthz and over gRPC (grpc.health.v1). On SIGTERM it drains

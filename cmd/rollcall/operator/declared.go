@@ -30,7 +30,7 @@ func (d *declareFlags) add(c *cobra.Command) {
 	d.remoteFlags.add(c)
 	d.addActor(c.Flags())
 	c.Flags().StringVarP(&d.file, "file", "f", "", "YAML or JSON file with overrides; - for standard input")
-	cli.TakesPath(c.Flags(), "file")
+	cli.MarkPathFlag(c.Flags(), "file")
 	_ = c.MarkFlagFilename("file", "yaml", "yml", "json")
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 }
@@ -233,7 +233,7 @@ func (d *declareFlags) apply(ctx context.Context, c *client.Client, stdin io.Rea
 }
 
 // errConflict is returned when other operators have set overrides that differ from those in the file.
-var errConflict = cli.ExitError{Code: cli.ExitConflict, Why: errors.New("nothing was changed: other operators have " +
+var errConflict = cli.ExitError{Code: cli.ExitConflict, Cause: errors.New("nothing was changed: other operators have " +
 	"set overrides that conflict with the file; update the file, or overwrite them with apply --force")}
 
 // confirmPlan asks for confirmation at a terminal. A script is not asked, but must pass --yes for a dangerous plan.

@@ -44,7 +44,7 @@ func suggestNames(kind, name string, names []string) string {
 	slices.SortFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(spelling.Distance(name, a), spelling.Distance(name, b)), cmp.Compare(a, b))
 	})
-	known := "known " + kind + "s are " + cli.Quoted(names[:min(len(names), maxListedNames)], ", ")
+	known := "known " + kind + "s are " + cli.JoinQuoted(names[:min(len(names), maxListedNames)], ", ")
 	if more := len(names) - maxListedNames; more > 0 {
 		known += fmt.Sprintf(" and %d more", more)
 	}

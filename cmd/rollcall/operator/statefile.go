@@ -39,11 +39,11 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 		return nil, err
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, cli.InFile(path, yamlfile.Wrong(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
+		return nil, cli.FileError(path, yamlfile.Wrong(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
 	}
 	var b bytes.Buffer
 	if err := encodeJSON(&b, root, "", "", 0); err != nil {
-		return nil, cli.InFile(path, err)
+		return nil, cli.FileError(path, err)
 	}
 	return &stateFile{path, root, b.Bytes()}, nil
 }
@@ -154,7 +154,7 @@ func (d *stateFile) withLineNumbers(err error) error {
 	slices.SortStableFunc(errs, func(a, b *textfile.LineError) int { return a.Line - b.Line })
 	var shown []error
 	for _, e := range errs[:min(len(errs), maxShownErrors)] {
-		shown = append(shown, cli.InFile(d.path, e))
+		shown = append(shown, cli.FileError(d.path, e))
 	}
 	if more := len(errs) - maxShownErrors; more > 0 {
 		shown = append(shown, fmt.Errorf("and %d more", more))

@@ -18,7 +18,7 @@ func TestStatusEndsWithTheExitCodeOfWhatItFinds(t *testing.T) {
 	if got.code != cli.ExitProblem || !strings.Contains(got.out, "problem: payments: 1 member refused: no service key → rollcall members\n") {
 		t.Errorf("with a refused member it ends with %d, %v:\n%s", got.code, got.err, got.out)
 	}
-	if exit, ok := errors.AsType[cli.ExitError](got.err); !ok || exit.Why != nil {
+	if exit, ok := errors.AsType[cli.ExitError](got.err); !ok || exit.Cause != nil {
 		t.Errorf("the error repeats what the output says: %v", got.err)
 	}
 	if lines := strings.Count(got.out, "\n"); lines > 24 {

@@ -75,7 +75,7 @@ func (d *overrideFlags) withClient(run func(ctx context.Context, c *client.Clien
 func (d *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
 	if !d.waitResult.Acked {
 		behind := cmp.Or(strings.Join(d.waitResult.Behind, "; "), "the timeout was too short to confirm it")
-		return cli.ExitError{Code: cli.ExitProblem, Why: fmt.Errorf("the change is active, but not every Envoy has "+
+		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the change is active, but not every Envoy has "+
 			"acknowledged it within %v: %s", d.effectiveWait(), client.Printable(behind))}
 	}
 	text := "acknowledged by every Envoy"

@@ -48,7 +48,7 @@ rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[
 		},
 	}
 	c.Flags().StringVar(&opts.Dir, "dir", "certs", "directory to write to; created if missing")
-	cli.TakesPath(c.Flags(), "dir")
+	cli.MarkPathFlag(c.Flags(), "dir")
 	c.Flags().StringSliceVar(&opts.Hosts, "host", nil, "IP addresses and DNS names of all EDS servers, in addition to loopback")
 	c.Flags().DurationVar(&opts.Life, "life", 90*24*time.Hour, "how long the certificates are valid")
 	return c

@@ -40,7 +40,7 @@ directory.`,
 			return cli.NArgs(2, 2)(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			folder, out := cli.Machine(c), c.OutOrStdout()
+			folder, out := cli.MachineDir(c), c.OutOrStdout()
 			if len(args) == 0 {
 				r, err := folder.Renew(c.Context())
 				if err != nil {
@@ -130,7 +130,7 @@ machines revoke.`,
 		Example: "  rollcall leave",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			folder := cli.Machine(c)
+			folder := cli.MachineDir(c)
 			wasJoined := folder.Joined()
 			if wasJoined && folder.System() {
 				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.

@@ -14,66 +14,66 @@ import (
 
 // pathValue is a flag value for the path of a file or directory. It expands ~ to the home directory, because shells do
 // not expand it in --flag=~/path, and nothing expands it in an environment file.
-type path struct {
+type pathValue struct {
 	pflag.Value
 	flag *pflag.Flag
 	// A file in the directory that shows that an earlier run has used it. If empty, the path itself is checked.
-	has string
+	markerFile string
 }
 
 // pathAnnotation marks the flags whose value is a path.
 const pathAnnotation = "rollcall-path"
 
-func takesPaths(f *pflag.Flag) bool { return f.Annotations[pathAnnotation] != nil }
+func isPathFlag(f *pflag.Flag) bool { return f.Annotations[pathAnnotation] != nil }
 
 // MarkPathFlag makes an existing string flag treat its value as the path of a file or directory.
-func TakesPath(flags *pflag.FlagSet, name string) { takesPath(flags, name, "") }
+func MarkPathFlag(flags *pflag.FlagSet, name string) { markPathFlag(flags, name, "") }
 
-func takesPath(flags *pflag.FlagSet, name, has string) {
+func markPathFlag(flags *pflag.FlagSet, name, saved string) {
 	f := flags.Lookup(name)
-	f.Value = &path{f.Value, f, has}
+	f.Value = &pathValue{f.Value, f, saved}
 	_ = flags.SetAnnotation(name, pathAnnotation, []string{}) // This cannot fail, because the flag exists.
 }
 
 // ReferencedFiles implements FileReferrer if the wrapped value does.
-func (p *path) Named() []File {
-	if of, ok := p.Value.(Naming); ok {
-		return of.Named()
+func (p *pathValue) ReferencedFiles() []File {
+	if referrer, ok := p.Value.(FileReferrer); ok {
+		return referrer.ReferencedFiles()
 	}
 	return nil
 }
 
 // Set removes quotes and expands ~, unless something already exists at the literal path. Earlier versions treated ~ and
 // quotes as part of the name, so they may have stored data there.
-func (p *path) Set(text string) error {
-	delete(p.flag.Annotations, mistakes)
+func (p *pathValue) Set(text string) error {
+	delete(p.flag.Annotations, mistakesAnnotation)
 	name := "--" + p.flag.Name
 	plain, quoted := userinput.Unquote(strings.TrimSpace(text))
-	in := userinput.AtHome(plain)
-	if _, err := os.Stat(filepath.Join(text, p.has)); err == nil && in != text && text != "" {
-		was, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
-		mistaken(p.flag, name, "earlier versions took ~ and quotes for parts of a name, and what they have there is used",
-			fmt.Sprintf("stop this process, then mv '%s' '%s'", was, in))
+	expanded := userinput.AtHome(plain)
+	if _, err := os.Stat(filepath.Join(text, p.markerFile)); err == nil && expanded != text && text != "" {
+		literal, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
+		recordMistake(p.flag, name, "earlier versions took ~ and quotes for parts of a name, and what they have there is used",
+			fmt.Sprintf("stop this process, then mv '%s' '%s'", literal, expanded))
 		return p.Value.Set(text)
 	}
 	if quoted {
-		mistaken(p.flag, name, quotesOff, leaveQuotes)
+		recordMistake(p.flag, name, quotesRemovedMessage, quotesAdvice)
 	}
-	if strings.HasPrefix(in, "~/") {
-		mistaken(p.flag, name, "no home folder is known: ~ is taken for the name of a folder", "set HOME, or give the whole path")
+	if strings.HasPrefix(expanded, "~/") {
+		recordMistake(p.flag, name, "no home folder is known: ~ is taken for the name of a folder", "set HOME, or give the whole path")
 	}
-	if variable.MatchString(in) {
-		mistaken(p.flag, name, "variables in a path are not replaced: $ is taken for a part of a name", "write the whole path, or ~ for the home folder")
+	if shellVariablePattern.MatchString(expanded) {
+		recordMistake(p.flag, name, "variables in a path are not replaced: $ is taken for a part of a name", "write the whole path, or ~ for the home folder")
 	}
-	return p.Value.Set(in)
+	return p.Value.Set(expanded)
 }
 
 // shellVariablePattern matches a variable or command substitution that a shell would have expanded. Environment files,
 // YAML and systemd do not use a shell.
-var variable = regexp.MustCompile(`\$(\{?[A-Za-z_]|\()`)
+var shellVariablePattern = regexp.MustCompile(`\$(\{?[A-Za-z_]|\()`)
 
 // ExpandProgramPath expands ~ in the path of an executable, unless the literal path exists.
-func Program(path string) string {
+func ExpandProgramPath(path string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}

@@ -15,9 +15,9 @@ import (
 
 // useLenientParsers makes the list, duration and size flags of c and its subcommands parse their values with package
 // userinput instead of pflag. That applies to the command line, the environment and the --config file.
-func readTyped(c *cobra.Command) {
+func useLenientParsers(c *cobra.Command) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		v := readerOf(f)
+		v := lenientValue(f)
 		if v == nil {
 			return
 		}
@@ -26,20 +26,20 @@ func readTyped(c *cobra.Command) {
 		}
 	})
 	for _, sub := range c.Commands() {
-		readTyped(sub)
+		useLenientParsers(sub)
 	}
 }
 
 // lenientValue wraps the value of f in a more forgiving parser, or returns nil if pflag's own is good enough.
-func readerOf(f *pflag.Flag) pflag.Value {
-	many, isList := f.Value.(sliceValue)
+func lenientValue(f *pflag.Flag) pflag.Value {
+	slice, isList := f.Value.(sliceValue)
 	switch {
 	case isList && f.Value.Type() == "stringSlice":
-		return &list{sliceValue: many, quotes: keepsQuotes[f.Name], paths: f.Annotations[fileAnnotation] != nil}
+		return &listValue{sliceValue: slice, keepQuotes: keepsQuotes[f.Name], expandHome: f.Annotations[fileAnnotation] != nil}
 	case f.Value.Type() == "duration":
-		return duration{f.Value}
+		return durationValue{f.Value}
 	case strings.HasSuffix(f.Name, "-bytes"):
-		return size{f.Value}
+		return sizeValue{f.Value}
 	}
 	return nil
 }
@@ -50,25 +50,25 @@ type sliceValue interface {
 }
 
 // listValue is a flag value for a list of strings. The first Set replaces the default, and later ones append.
-type list struct {
+type listValue struct {
 	sliceValue
-	quotes bool // Quotes around the whole text make it a single item, which may contain commas.
-	paths  bool // The items are paths, in which ~ is expanded.
-	given  bool
+	keepQuotes bool // Quotes around the whole text make it a single item, which may contain commas.
+	expandHome bool // The items are paths, in which ~ is expanded.
+	given      bool
 }
 
 // Replace implements pflag.SliceValue.
-func (l *list) Replace(values []string) error {
+func (l *listValue) Replace(values []string) error {
 	for i, value := range values {
-		if l.paths {
+		if l.expandHome {
 			values[i] = userinput.AtHome(value)
 		}
 	}
 	return l.sliceValue.Replace(values)
 }
 
-func (l *list) Set(text string) error {
-	if !l.quotes || strings.HasPrefix(text, "'") {
+func (l *listValue) Set(text string) error {
+	if !l.keepQuotes || strings.HasPrefix(text, "'") {
 		text, _ = userinput.Unquote(text)
 	}
 	values := userinput.List(text)
@@ -79,9 +79,9 @@ func (l *list) Set(text string) error {
 	return l.Replace(values)
 }
 
-type duration struct{ pflag.Value }
+type durationValue struct{ pflag.Value }
 
-func (d duration) Set(text string) error {
+func (d durationValue) Set(text string) error {
 	v, err := userinput.Duration(text)
 	if err != nil {
 		return err
@@ -90,9 +90,9 @@ func (d duration) Set(text string) error {
 }
 
 // sizeValue is a flag value for a number of bytes.
-type size struct{ pflag.Value }
+type sizeValue struct{ pflag.Value }
 
-func (s size) Set(text string) error {
+func (s sizeValue) Set(text string) error {
 	n, err := userinput.Size(text)
 	if err != nil {
 		return err
@@ -101,24 +101,24 @@ func (s size) Set(text string) error {
 }
 
 // tagsValue is a flag value for key=value pairs. The first Set replaces the default, and later ones add to it.
-type tags struct {
+type tagsValue struct {
 	v     *map[string]string
 	given bool
 }
 
 // TagsVar adds a flag that takes key=value pairs, comma-separated or repeated.
 func TagsVar(fs *pflag.FlagSet, v *map[string]string, name, usage string) {
-	fs.Var(&tags{v: v}, name, usage)
+	fs.Var(&tagsValue{v: v}, name, usage)
 	fs.Lookup(name).DefValue = "" // Hide the empty default in the help.
 }
 
 // Set parses comma-separated pairs. A text with only one = is a single pair, whose value may contain commas.
-func (t *tags) Set(text string) error {
+func (t *tagsValue) Set(text string) error {
 	pairs := []string{strings.TrimSpace(text)}
 	if strings.Count(text, "=") != 1 || strings.HasPrefix(pairs[0], `"`) {
 		pairs = userinput.List(text)
 	}
-	read := make(map[string]string, len(pairs))
+	parsed := make(map[string]string, len(pairs))
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -127,28 +127,28 @@ func (t *tags) Set(text string) error {
 		if bare := strings.TrimRight(key, " "); bare != key { // Allow spaces around the =, as in "version = 2".
 			key, value = bare, strings.TrimLeft(value, " ")
 		}
-		read[key] = value
+		parsed[key] = value
 	}
 	if t.given {
-		maps.Copy(*t.v, read)
+		maps.Copy(*t.v, parsed)
 		return nil
 	}
-	*t.v, t.given = read, true
+	*t.v, t.given = parsed, true
 	return nil
 }
 
-func (t *tags) Type() string { return "stringToString" }
+func (t *tagsValue) Type() string { return "stringToString" }
 
-func (t *tags) String() string {
+func (t *tagsValue) String() string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(*t.v)) {
-		pairs = append(pairs, asWritten(key+"="+(*t.v)[key]))
+		pairs = append(pairs, quoteListItem(key+"="+(*t.v)[key]))
 	}
 	return "[" + strings.Join(pairs, ",") + "]"
 }
 
 // quoteListItem quotes value if necessary, so that the list parser reads it back as a single item.
-func asWritten(value string) string {
+func quoteListItem(value string) string {
 	if !strings.ContainsAny(value, "\",\n") && value == strings.TrimSpace(value) {
 		return value
 	}
