@@ -14,10 +14,10 @@ func TestHelpBeginsWithWhatIsNeededFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := strings.Split(short, "\n")
-	if len(lines) < 5 || lines[2] != "Something is wrong:" || !strings.HasPrefix(lines[3], "  status ") || strings.Contains(short, "\n  keygen ") {
+	if len(lines) < 5 || lines[2] != "Diagnose and fix problems:" || !strings.HasPrefix(lines[3], "  status ") || strings.Contains(short, "\n  keygen ") {
 		t.Errorf("it is\n%s", short)
 	}
-	for _, part := range []string{"\nRelease a version:\n  split ", "\n  eds ", "\nrollcall help all lists all commands"} {
+	for _, part := range []string{"\nRelease a version:\n  split ", "\n  eds ", "\nRun \"rollcall help all\" to list all commands"} {
 		if !strings.Contains(short, part) {
 			t.Errorf("%q is not in\n%s", part, short)
 		}

@@ -16,7 +16,8 @@ import (
 const configFlag = "config"
 
 func addConfigFlag(fs *pflag.FlagSet) {
-	FileVar(fs, new(string), configFlag, "YAML file of flags, such as data-dir: /var/lib/rollcall; the command line and the environment win", Plain)
+	FileVar(fs, new(string), configFlag, "YAML file of flag values, such as data-dir: /var/lib/rollcall; the command "+
+		"line and the environment take precedence", Plain)
 	// This fails only for an unknown flag.
 	_ = fs.SetAnnotation(configFlag, cobra.BashCompFilenameExt, []string{"yaml", "yml"})
 }
@@ -70,7 +71,7 @@ func yamlFlagValues(n *yaml.Node) ([]string, error) {
 	values := make([]string, 0, len(n.Content))
 	for i, v := range n.Content {
 		if v = yamlfile.Value(v); v.Kind != yaml.ScalarNode {
-			return nil, errors.New("a value is neither text, nor a list of texts, nor pairs of these")
+			return nil, errors.New("a value must be a string, a list of strings or a mapping of strings")
 		}
 		if n.Kind == yaml.MappingNode && i%2 == 1 {
 			values[len(values)-1] = quoteListItem(values[len(values)-1] + "=" + v.Value)
@@ -85,7 +86,7 @@ func yamlFlagValues(n *yaml.Node) ([]string, error) {
 func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
 	f := c.Flags().Lookup(name)
 	if name == configFlag || name == "help" || name == "version" {
-		return fmt.Errorf("%s is for the command line alone", name)
+		return fmt.Errorf("%s can only be given on the command line", name)
 	}
 	if f == nil {
 		err := fmt.Errorf("%s has no flag %q", c.CommandPath(), name)

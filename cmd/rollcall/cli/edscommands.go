@@ -6,7 +6,7 @@ package cli
 var EDSCommands = map[string]string{
 	"eds":      "Run an EDS server, which sends Envoys their endpoints",
 	"envoy":    "Write a bootstrap for Envoy, or run Envoy with it",
-	"grpc":     "Write a bootstrap for gRPC programs that need no proxy",
-	"demo":     "Show how a fleet works, on this machine",
-	"security": "Check the locks of a rollcall process",
+	"grpc":     "Write a bootstrap for proxyless gRPC applications",
+	"demo":     "Run a demo fleet on this machine",
+	"security": "Check the security settings of a rollcall process",
 }

@@ -49,7 +49,7 @@ func (e ExitError) Error() string {
 	if e.Cause != nil {
 		return e.Cause.Error()
 	}
-	return fmt.Sprintf("the program ended with code %d", e.Code)
+	return fmt.Sprintf("the program exited with code %d", e.Code)
 }
 
 // Unwrap returns the cause, if any.

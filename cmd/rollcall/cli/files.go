@@ -115,7 +115,8 @@ func appendWithDir(files []File, file File) []File {
 
 // StrictVar adds --strict-files, which makes CheckFiles treat unsafe permissions as errors.
 func StrictVar(flags *pflag.FlagSet, strict *bool) {
-	flags.BoolVar(strict, "strict-files", false, "refuse to start with files that every user of this machine can write, or secrets that every user can read")
+	flags.BoolVar(strict, "strict-files", false, "refuse to start if a file is world-writable or a secret is "+
+		"world-readable")
 }
 
 // CheckFiles returns an error if a file that the flags refer to does not exist. It warns about world-writable files and

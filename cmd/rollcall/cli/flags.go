@@ -166,7 +166,7 @@ func Required(c *cobra.Command, names ...string) error {
 		if value == "" || c.Flags().Set(name, value) != nil {
 			return Usage(fmt.Errorf("--%s is missing", name))
 		}
-		flagLogger(c).Info("flag not given: it is that of the program under rollcall run", "flag", "--"+name, "value", value)
+		flagLogger(c).Info("flag not given; using the value of the application under rollcall run", "flag", "--"+name, "value", value)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ const checkFlag = "check"
 
 // CheckVar adds --check, which makes a command validate its configuration and exit. See [PrintCheckOK].
 func CheckVar(fs *pflag.FlagSet, check *bool) {
-	fs.BoolVar(check, checkFlag, false, "say what would be refused of the flags, the file of --config and the files that they name, and start nothing")
+	fs.BoolVar(check, checkFlag, false, "validate the flags and configuration files, then exit")
 }
 
 // PrintCheckOK prints the message for a successful --check.

@@ -19,11 +19,11 @@ type commandGroup struct {
 const groupsInShortHelp = 3
 
 var commandGroups = []commandGroup{
-	{"Something is wrong:", []string{"status", "why", "hosts", "history", "watch", "drain", "undrain", "undo"}},
+	{"Diagnose and fix problems:", []string{"status", "why", "hosts", "history", "watch", "drain", "undrain", "undo"}},
 	{"Release a version:", []string{"split", "ramp", "weight", "rolling-restart", "stop"}},
 	{"Run:", []string{"demo", "eds", "join", "upstream", "run", "agent", "envoy"}},
-	{"Look closer:", []string{"services", "members", "clients", "guards", "overrides", "audit", "routes", "ping", "console"}},
-	{"Override gossip and probes:", []string{"exclude", "force", "pin", "merge", "unpin"}},
+	{"Inspect the fleet:", []string{"services", "members", "clients", "guards", "overrides", "audit", "routes", "ping", "console"}},
+	{"Override which endpoints are served:", []string{"exclude", "force", "pin", "merge", "unpin"}},
 	{"Set how requests reach a service:", []string{"route", "near", "warmup", "aperture", "lb-policy", "protocol"}},
 	{"Keep overrides in a file:", []string{"apply", "diff", "export", "import"}},
 	{"Set up:", []string{"invite", "machines", "register", "doctor", "grpc", "keygen", "keys", "certs", "leave", "security", "completion", "help", "version"}},
@@ -55,8 +55,11 @@ Examples:
 
 Flags:
 %s
-Each flag is also a variable, --data-dir is ROLLCALL_DATA_DIR, and a line in the file of --config.
-rollcall help all lists all commands, rollcall COMMAND --help explains one.
+Every flag can also be set in the environment (--data-dir as ROLLCALL_DATA_DIR)
+or in the --config file.
+
+Run "rollcall help all" to list all commands.
+Run "rollcall COMMAND --help" for details about one command.
 `, c.Example, c.LocalFlags().FlagUsages())
 		return err
 	})
@@ -71,7 +74,7 @@ func addHelpAll(root *cobra.Command) {
 			continue
 		}
 		defaultRun, complete := c.Run, c.ValidArgsFunction
-		c.Use, c.Short, c.Example = "help [COMMAND | all]", "Explain a command, or list all", "  rollcall help drain\n  rollcall help all"
+		c.Use, c.Short, c.Example = "help [COMMAND | all]", "Show help for a command, or list all commands", "  rollcall help drain\n  rollcall help all"
 		c.Long = ""
 		c.Run = func(c *cobra.Command, args []string) {
 			if len(args) == 1 && args[0] == "all" {

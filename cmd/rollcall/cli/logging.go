@@ -21,7 +21,7 @@ type LogFlags struct {
 // Add adds --log-level and --log-format.
 func (l *LogFlags) Add(fs *pflag.FlagSet) {
 	fs.TextVar(&l.level, "log-level", new(slog.LevelVar), "minimum level to log: debug, info, warn or error")
-	ChoiceVar(fs, &l.format, "log-format", "text", "format of the log: text or json", "text", "json")
+	ChoiceVar(fs, &l.format, "log-format", "text", "log format: text or json", "text", "json")
 }
 
 // Logger returns a logger configured by the flags.

@@ -21,7 +21,8 @@ import (
 const joinedFlag = "joined"
 
 func addJoinedFlag(fs *pflag.FlagSet) {
-	fs.String(joinedFlag, "", "folder that rollcall join has written, from which come flags that are not given, or none (default /etc/rollcall/machine, or your own)")
+	fs.String(joinedFlag, "", "directory written by rollcall join, which provides defaults for other flags, or none "+
+		"(default /etc/rollcall/machine, or your user's own)")
 	MarkPathFlag(fs, joinedFlag)
 	_ = fs.SetAnnotation(joinedFlag, cobra.BashCompSubdirsInDir, []string{}) // This fails only for an unknown flag.
 }
@@ -56,7 +57,7 @@ func FromMachine(c *cobra.Command) {
 	}
 	saved, err := dir.Settings()
 	if err != nil {
-		flagLogger(c).Warn("what this machine has of its fleet cannot be read; continuing as if it had not joined", "err", err,
+		flagLogger(c).Warn("cannot read this machine's saved fleet settings; continuing as if it had not joined", "err", err,
 			"do", "join again after `rollcall leave`, or become a member of the group rollcall")
 		return
 	}
@@ -132,10 +133,10 @@ func joinFromEnvironment(c *cobra.Command) error {
 	log := flagLogger(c)
 	log.Info("this machine has joined", "fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", dir)
 	if r.Unreached != "" && r.Role.Member() {
-		log.Warn("the EDS server does not reach this machine", "server", r.Server, "reason", r.Unreached, "do", "open the ports of gossip and of the programs here")
+		log.Warn("the EDS server cannot reach this machine", "server", r.Server, "reason", r.Unreached, "do", "open the gossip port and the applications' ports on this machine")
 	}
 	if r.ClockWrong() {
-		log.Warn("the clock of this machine differs from that of the EDS server", "ahead", r.Ahead.Round(time.Second), "do", "set it: certificates may be refused")
+		log.Warn("the clock of this machine differs from that of the EDS server", "ahead", r.Ahead.Round(time.Second), "do", "correct the clock, or certificates may be rejected")
 	}
 	FromMachine(c)
 	return nil

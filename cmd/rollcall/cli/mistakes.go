@@ -71,14 +71,14 @@ func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error 
 	case quoted && !keepQuotes && !isPathFlag(f):
 		recordMistake(f, name, quotesRemovedMessage, quotesAdvice)
 	case quoted && f.Value.Type() == "stringSlice" && strings.Contains(value, ","):
-		flagLogger(c).Info("the quotes make one name of the value: leave them out if it has several", "setting", name, "value", value)
+		flagLogger(c).Info("the quotes make this value a single name; leave them out if it lists several", "setting", name, "value", value)
 	}
 	return nil
 }
 
 const (
-	quotesRemovedMessage = "quotes around the value are taken off"
-	quotesAdvice         = "leave them out: docker run --env-file and the args of Kubernetes keep them"
+	quotesRemovedMessage = "quotes around the value were removed"
+	quotesAdvice         = "leave them out, because docker run --env-file and Kubernetes args pass them on literally"
 )
 
 // unquoteArguments removes surrounding quotes from the string flags given on the command line.

@@ -52,7 +52,8 @@ func (p *pathValue) Set(text string) error {
 	expanded := userinput.AtHome(plain)
 	if _, err := os.Stat(filepath.Join(text, p.markerFile)); err == nil && expanded != text && text != "" {
 		literal, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
-		recordMistake(p.flag, name, "earlier versions took ~ and quotes for parts of a name, and what they have there is used",
+		recordMistake(p.flag, name, "using the existing path with a literal ~ or quotes, which earlier versions treated as "+
+			"part of the name",
 			fmt.Sprintf("stop this process, then mv '%s' '%s'", literal, expanded))
 		return p.Value.Set(text)
 	}
@@ -60,10 +61,10 @@ func (p *pathValue) Set(text string) error {
 		recordMistake(p.flag, name, quotesRemovedMessage, quotesAdvice)
 	}
 	if strings.HasPrefix(expanded, "~/") {
-		recordMistake(p.flag, name, "no home folder is known: ~ is taken for the name of a folder", "set HOME, or give the whole path")
+		recordMistake(p.flag, name, "the home directory is unknown, so ~ is treated as a directory name", "set HOME, or give the full path")
 	}
 	if shellVariablePattern.MatchString(expanded) {
-		recordMistake(p.flag, name, "variables in a path are not replaced: $ is taken for a part of a name", "write the whole path, or ~ for the home folder")
+		recordMistake(p.flag, name, "variables in a path are not expanded, so $ is treated as part of the name", "give the full path, or use ~ for the home directory")
 	}
 	return p.Value.Set(expanded)
 }

@@ -14,13 +14,13 @@ func Root(commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "rollcall",
 		Short: "A self-registering upstream fleet for Envoy",
-		Long: `Upstream servers join a gossip pool and publish what they serve; EDS servers in the
-same pool add them to every Envoy and remove them again.
+		Long: `Upstream servers join a gossip pool and publish what they serve. EDS servers in
+the same pool add them to every Envoy, and remove them when they stop.
 
-Every flag can be given in the environment: --data-dir as ROLLCALL_DATA_DIR. A
-flag on the command line wins over the environment; an empty variable is ignored.
-Flags that neither has are read from the YAML file of --config, and then from what
-rollcall join has written on this machine.`,
+Every flag can also be set in the environment, for example --data-dir as
+ROLLCALL_DATA_DIR. Empty variables are ignored. The command line takes
+precedence, followed by the environment, the YAML file given by --config, and
+the settings that "rollcall join" saved on this machine.`,
 		Example: `  rollcall status --server 10.0.0.5
   rollcall eds
   rollcall upstream -p 8081

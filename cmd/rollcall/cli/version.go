@@ -15,7 +15,7 @@ var version, commit, date string
 func newVersion() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
-		Short:   "Print version, commit, date and Go version of this binary",
+		Short:   "Print the version, commit, date and Go version of this binary",
 		Example: "  rollcall version",
 		Args:    NoArgs,
 		RunE:    printVersion,
