@@ -8,8 +8,9 @@ import (
 
 const addressEvery = 10 * time.Second
 
-// watchAddress warns while this machine lacks the address at which this member gossips: no other member can
-// reach it then. An address that was another machine's from the start is that of a published port.
+// watchAddress logs a warning when this machine loses the IP address that this member gossips on, because no other
+// member can reach it then. If the address did not belong to this machine at startup, it is assumed to be a published
+// (translated) address and is not watched.
 func (p *Pool) watchAddress() {
 	addr := p.Self().Gossip.Addr()
 	if addr.IsLoopback() || !localaddr.Has(addr) {

@@ -17,19 +17,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// Bounds say who may be a member, as far as this process takes part in it.
+// Bounds limits which members this process accepts into its view of the pool, and how many resources their connections
+// may use.
 type Bounds struct {
-	// AllowCIDRs are where members may gossip from. None: from anywhere.
+	// AllowCIDRs lists the networks that members may gossip from. If it is empty, any address is allowed.
 	AllowCIDRs []netip.Prefix
 
-	// MaxMembers is how many live members are known at once, and how many new ones
-	// are let in a minute. MaxMembersPerAddr is how many of them may gossip at one IP
-	// address. 0 stands for the default.
+	// MaxMembers limits the number of live members, and also the number of new members accepted per minute.
+	// MaxMembersPerAddr limits the live members that gossip from one IP address. Zero selects the defaults, 10,000 and
+	// 1,000.
 	MaxMembers, MaxMembersPerAddr int
 
-	// MaxConnections to the gossip port are open at once, links apart, and messages of
-	// MaxBytes, 21 MiB or more, are read from them at once; others wait. One IP address
-	// has at most a quarter of each. 0 stands for the default.
+	// MaxConnections limits the open connections to the gossip port, not counting links. MaxBytes limits the total size
+	// of the messages being read from them at once, and should be at least 21 MiB so that the largest message fits.
+	// Connections over either limit wait, and one IP address may use at most a quarter of each. Zero selects the
+	// defaults, 512 and 64 MiB.
 	MaxConnections int
 	MaxBytes       int64
 }
@@ -59,8 +61,8 @@ func (b *Bounds) prepare() error {
 	return nil
 }
 
-// cidrs are the allowed networks and this member's own address as memberlist takes
-// them; nil allows all.
+// cidrs returns the allowed networks plus this member's own address, in the form that memberlist expects. A nil result
+// allows all addresses.
 func (b *Bounds) cidrs(self netip.Addr) []net.IPNet {
 	if len(b.AllowCIDRs) == 0 {
 		return nil
@@ -73,37 +75,37 @@ func (b *Bounds) cidrs(self netip.Addr) []net.IPNet {
 	return nets
 }
 
-// counts is what was refused since the start.
+// rejectionCounters counts rejections since startup. See [Refused] for the meaning of each counter.
 type counts struct {
 	conflicts, forged, strangers, crowded, crowdedAddr, hurried, connections atomic.Uint64
 }
 
-// Refused is how often this member refused something since its start.
+// Refused counts what this member has rejected since it started.
 type Refused struct {
-	Conflicts   uint64 // claims of an id that another member has
-	Forged      uint64 // messages and members without the signature they must have
-	Strangers   uint64 // gossip of members outside of the allowed networks
-	Crowded     uint64 // members over the bound
-	CrowdedAddr uint64 // members over the bound of one address
-	Hurried     uint64 // members that came faster than they may
-	Connections uint64 // connections without room for them or for what they send
+	Conflicts   uint64 // Claims of an ID that another member already has.
+	Forged      uint64 // Messages and members without a required signature, and replayed messages.
+	Strangers   uint64 // Gossip about members outside Bounds.AllowCIDRs.
+	Crowded     uint64 // Members over Bounds.MaxMembers.
+	CrowdedAddr uint64 // Members over Bounds.MaxMembersPerAddr.
+	Hurried     uint64 // New members over the per-minute rate limit.
+	Connections uint64 // Connections over Bounds.MaxConnections or Bounds.MaxBytes.
 }
 
-// Refused returns the counts. Any goroutine may call it.
+// Refused returns the current rejection counts. It is safe for concurrent use.
 func (p *Pool) Refused() Refused {
 	c := p.counts
 	return Refused{c.conflicts.Load(), c.forged.Load(), c.strangers.Load(), c.crowded.Load(), c.crowdedAddr.Load(), c.hurried.Load(), c.connections.Load()}
 }
 
-// admission decides whom members lets in.
+// admission holds the limits and keys that decide which members the memberTable accepts.
 type admission struct {
 	Bounds
 	fleet   string
 	edsKeys []ed25519.PublicKey
 	counts  *counts
 
-	// Guarded by the mutex of members.
-	room   float64 // how many new members may come at once
+	// Token bucket that rate-limits new members. It is guarded by memberTable.mu.
+	room   float64 // Number of new members that may join right now.
 	filled time.Time
 }
 
@@ -111,7 +113,7 @@ func (o *Options) admission(c *counts) admission {
 	return admission{Bounds: o.Bounds, fleet: o.Fleet, edsKeys: o.EDSKeys, counts: c, room: float64(o.MaxMembers), filled: time.Now()}
 }
 
-// vet returns why m is not what it says.
+// verifyRole returns an error if m claims to be an EDS server but lacks the required signature.
 func (a *admission) vet(m fleet.Member) error {
 	if m.Role == fleet.RoleEDS && len(a.edsKeys) > 0 && !fleet.Verify(a.fleet, m, a.edsKeys) {
 		a.counts.forged.Add(1)
@@ -120,7 +122,7 @@ func (a *admission) vet(m fleet.Member) error {
 	return nil
 }
 
-// allowed reports whether members may gossip from addr.
+// allowsAddr reports whether members may gossip from addr.
 func (b *Bounds) allowed(addr netip.Addr) bool {
 	return len(b.AllowCIDRs) == 0 || slices.ContainsFunc(b.AllowCIDRs, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
@@ -134,8 +136,8 @@ var (
 	errHurried     = errors.New("more members came within a minute than --max-members allows")
 )
 
-// NotifyAlive implements memberlist.AliveDelegate: it is asked before a member is
-// believed to be there. It runs under memberlist's write lock.
+// NotifyAlive implements memberlist.AliveDelegate. memberlist calls it, under its write lock, before it accepts that a
+// member is alive. Returning an error rejects the member.
 func (ms *members) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == ms.name {
 		return nil
@@ -159,15 +161,16 @@ func (ms *members) NotifyAlive(n *memberlist.Node) error {
 	case ms.perAddr[party] >= ms.MaxMembersPerAddr:
 		ms.counts.crowdedAddr.Add(1)
 		return errCrowdedAddr
-	case old == nil && !ms.takeRoom(time.Now()): // old news of known ones comes often, and is no news
+	case old == nil && !ms.takeRoom(time.Now()):
+		// Stale gossip about known members is frequent, so only new members use a token.
 		ms.counts.hurried.Add(1)
 		return errHurried
 	}
 	return nil
 }
 
-// takeRoom reports whether one more new member may come now. It bounds what
-// memberlist keeps of those that went again. The caller holds mu.
+// takeJoinToken reports whether the rate limit allows one more new member now. The limit caps the memory that
+// memberlist retains for members that joined and left again. The caller must hold mu.
 func (ms *members) takeRoom(now time.Time) bool {
 	most := float64(ms.MaxMembers)
 	ms.room = min(most, ms.room+now.Sub(ms.filled).Minutes()*most)
@@ -179,8 +182,8 @@ func (ms *members) takeRoom(now time.Time) bool {
 	return true
 }
 
-// encode writes m as it is announced. What leaves no room for its later states, such
-// as that it drains, is refused.
+// encode returns m's metadata, signed if there is a signing key. It rejects metadata that leaves no room for later
+// states, such as draining.
 func (o *Options) encode(m fleet.Member) ([]byte, error) {
 	if err := fleet.CheckRoom(m, o.SigningKey != nil); err != nil {
 		return nil, err
@@ -195,7 +198,7 @@ func (o *Options) encode(m fleet.Member) ([]byte, error) {
 	return fleet.Encode(m)
 }
 
-// envelopes are how o has messages signed and checked.
+// envelopes returns the signer and verifier for this member's direct messages.
 func (o *Options) envelopes() *message.Envelopes {
 	e := &message.Envelopes{Fleet: o.Fleet, Self: o.Member.ID, Trust: o.EDSKeys}
 	if o.Member.Role == fleet.RoleEDS {

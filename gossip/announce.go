@@ -8,16 +8,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// announceWait bounds one round of memberlist's announcing, which sends the message
-// as often as it will: that takes 0.5 s with 10 members, and 1.5 s with two.
+// announceTimeout limits the wait for memberlist to finish retransmitting an update. That takes 0.5 s with 10 members
+// and 1.5 s with two.
 const announceWait = 2 * time.Second
 
-// Announce publishes m in place of what this process announced before, and
-// returns at once with the revision that the announcement has. The id cannot
-// change. What was announced last is announced again only if m's own Revision is
-// higher than that of the last announcement. EDS servers receive it directly,
-// over TCP, all others by gossip within half a second or so. It returns an error,
-// and publishes nothing, when m is not valid or does not fit.
+// Announce replaces this process's metadata with m, and returns the revision of the announcement without waiting for
+// delivery. EDS servers receive it directly over TCP. Other members receive it by gossip, usually within half a second.
+//
+// The ID cannot change. If m is identical to the previous announcement, nothing is sent unless m.Revision is higher
+// than the previous revision. If m is invalid or too large, Announce returns an error and publishes nothing.
 func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 	if m.ID != p.id {
 		return 0, fmt.Errorf("announce: id %s is not this member's, which is %s", m.ID, p.id)
@@ -48,9 +47,9 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 	return p.revision, nil
 }
 
-// Reannounce publishes what was announced before again, under a higher
-// incarnation: members that wrongly hold this one for dead see it again, unless
-// the report of its death has an incarnation that none is higher than.
+// Reannounce publishes the current metadata again with a higher memberlist incarnation number, so that members that
+// wrongly consider this one dead see it as alive again. It cannot refute a death message that carries the highest
+// possible incarnation.
 func (p *Pool) Reannounce() error {
 	p.announcing.Lock()
 	defer p.announcing.Unlock()
@@ -61,7 +60,7 @@ func (p *Pool) Reannounce() error {
 	return nil
 }
 
-// usable returns why an announcement would reach no member.
+// checkUsable returns an error if the pool is closed or deadlocked, because an announcement would then reach nobody.
 func (p *Pool) usable() error {
 	select {
 	case <-p.ctx.Done():
@@ -73,13 +72,12 @@ func (p *Pool) usable() error {
 	}
 }
 
-// again has the announcer publish what is current. The caller holds announcing.
+// triggerAnnounce wakes announceLoop to publish the current metadata. The caller must hold announceMu.
 func (p *Pool) again() {
 	p.update.Set()
 }
 
-// announcer has memberlist announce the metadata, one update at a time, until the
-// pool is shut down.
+// announceLoop passes metadata updates to memberlist, one at a time, until the pool shuts down.
 func (p *Pool) announcer() {
 	for {
 		select {
@@ -88,7 +86,7 @@ func (p *Pool) announcer() {
 		case <-p.update:
 		}
 		sent := make(chan error, 1)
-		go func() { sent <- p.list.UpdateNode(announceWait) }() // a shutdown does not wait for it
+		go func() { sent <- p.list.UpdateNode(announceWait) }() // Shutdown does not wait for this goroutine.
 		select {
 		case <-p.ctx.Done():
 			return
@@ -100,9 +98,9 @@ func (p *Pool) announcer() {
 	}
 }
 
-// tellServers sends the metadata to every EDS server, which is quicker than
-// gossip. The caller holds announcing and has seen the pool open: shutdown waits for
-// that before it waits for the group.
+// sendUpdateToServers sends the metadata directly to every EDS server, which is faster than gossip. The caller must
+// hold announceMu and have checked that the pool is open. That makes it safe to add to p.wg, because shutdown acquires
+// announceMu before it waits for p.wg.
 func (p *Pool) tellServers(meta []byte) {
 	word := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: meta}
 	for _, m := range p.members.list() {

@@ -14,18 +14,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// answersAtOnce is how many questions of other EDS servers are answered at one time. Further
-// ones are dropped: those who ask ask again.
+// maxConcurrentAnswers limits how many queries from other EDS servers are answered at once. Further queries are
+// dropped, and their senders retry.
 const answersAtOnce = 256
 
-// maxQuestion is how long a question or an answer may be, in bytes.
+// maxQuerySize is the size limit of a query or its answer, in bytes.
 const maxQuestion = MaxShare - nonceSize
 
-// errNoAnswer is the error of Ask when the other member has not answered in time. One of an
-// earlier version never does.
+// errNoAnswer means that the other member did not answer a query in time. Members running older versions never answer.
 var errNoAnswer = errors.New("no answer")
 
-// queried are the questions that wait for the answer of another member.
+// pendingQueries tracks the queries that are waiting for an answer from another member, by nonce.
 type queried struct {
 	mu   sync.Mutex
 	open map[[nonceSize]byte]query
@@ -33,12 +32,13 @@ type queried struct {
 
 type query struct {
 	member uuid.UUID
-	kind   message.Kind // of the answer
-	answer chan []byte  // has room for one
+	kind   message.Kind // Kind of message expected as the answer.
+	answer chan []byte  // Buffered, with capacity one.
 }
 
-// Ask asks another EDS server, at its gossip address and over TCP, and returns its answer.
-// Both are signed where EDS servers have a key. It returns when ctx is done at the latest.
+// Ask sends a question to another EDS server, over TCP to its gossip address, and returns the answer from that server's
+// [Options.Answer]. Both messages are signed if the EDS servers have a signing key. Ask returns an error if ctx is done
+// before the answer arrives.
 func (p *Pool) Ask(ctx context.Context, m *fleet.Member, question []byte) ([]byte, error) {
 	if len(question) > maxQuestion {
 		return nil, fmt.Errorf("ask %s: %d bytes, at most %d can be sent", m.ID, len(question), maxQuestion)
@@ -46,10 +46,10 @@ func (p *Pool) Ask(ctx context.Context, m *fleet.Member, question []byte) ([]byt
 	return p.ask(ctx, m, message.ServerQuery, question)
 }
 
-// ask sends a question of a kind, over TCP. Its answer is of the next kind.
+// ask sends a query over TCP and waits for the answer, whose message kind must be kind+1.
 func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, question []byte) ([]byte, error) {
 	var nonce [nonceSize]byte
-	_, _ = rand.Read(nonce[:]) // it never fails
+	_, _ = rand.Read(nonce[:]) // crypto/rand.Read never fails.
 	answer := p.queried.add(nonce, m.ID, kind+1)
 	defer p.queried.remove(nonce)
 	sent := make(chan error, 1)
@@ -74,9 +74,10 @@ func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, ques
 	}
 }
 
-// inBackground runs f on a goroutine that the shutdown waits for; false after that began.
+// inBackground runs f in a goroutine that shutdown waits for. If shutdown has already begun, it returns false without
+// running f.
 func (p *Pool) inBackground(f func()) bool {
-	p.announcing.Lock() // shutdown waits for it before it waits for the group
+	p.announcing.Lock() // shutdown acquires this lock before it waits for p.wg.
 	defer p.announcing.Unlock()
 	if p.ctx.Err() != nil {
 		return false
@@ -85,7 +86,7 @@ func (p *Pool) inBackground(f func()) bool {
 	return true
 }
 
-// serverAsked answers another EDS server in the background. It never blocks.
+// onServerQuery answers another EDS server's query in the background. It never blocks.
 func (p *Pool) serverAsked(m message.Message) error {
 	if !p.hasJoined() || p.answer == nil || len(m.Body) < nonceSize {
 		return nil
@@ -125,7 +126,8 @@ func (q *queried) remove(nonce [nonceSize]byte) {
 	delete(q.open, nonce)
 }
 
-// answer takes the answer of the member that was asked. It never blocks.
+// deliver passes an answer to the query that is waiting for it, provided it comes from the member that was asked. It
+// never blocks.
 func (q *queried) answer(m message.Message) {
 	if len(m.Body) < nonceSize {
 		return
@@ -138,6 +140,6 @@ func (q *queried) answer(m message.Message) {
 	}
 	select {
 	case open.answer <- slices.Clone(m.Body[nonceSize:]):
-	default: // it was answered before
+	default: // This is a duplicate answer.
 	}
 }

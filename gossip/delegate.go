@@ -9,14 +9,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// delegate gives memberlist this process's metadata, and takes the messages that
-// other members send to it.
+// delegate implements memberlist.Delegate. It supplies this process's metadata and receives the messages that other
+// members send directly.
 type delegate struct {
 	panics  panics.Catcher
-	receive func([]byte) // called by memberlist from several goroutines; must not block or keep the bytes
+	receive func([]byte) // memberlist calls receive from several goroutines. It must not block or retain the bytes.
 
 	mu   sync.Mutex
-	meta []byte // replaced, never written: memberlist keeps the slice
+	meta []byte // meta is replaced but never modified, because memberlist retains the slice.
 }
 
 var _ memberlist.Delegate = (*delegate)(nil)
@@ -25,35 +25,34 @@ func newDelegate(meta []byte, receive func([]byte), catcher panics.Catcher) *del
 	return &delegate{meta: meta, receive: receive, panics: catcher}
 }
 
-// has reports whether meta is the present one.
+// hasMeta reports whether meta equals the current metadata.
 func (d *delegate) has(meta []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return bytes.Equal(d.meta, meta)
 }
 
-// setMeta replaces it.
 func (d *delegate) setMeta(meta []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.meta = meta
 }
 
-// NodeMeta implements memberlist.Delegate. fleet.Encode has seen to the limit.
+// NodeMeta implements memberlist.Delegate. It ignores the size limit, which fleet.Encode has already enforced.
 func (d *delegate) NodeMeta(int) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.meta
 }
 
-// NotifyMsg implements memberlist.Delegate. A message that makes it panic is dropped.
+// NotifyMsg implements memberlist.Delegate. A message that causes a panic is dropped.
 func (d *delegate) NotifyMsg(b []byte) {
 	defer d.panics.Catch(panics.Gossip, nil)
 	d.receive(b)
 }
 
-// GetBroadcasts implements memberlist.Delegate. There are none: memberlist's queue keeps a broadcast that is larger than
-// a packet for ever, and may lose any other one.
+// GetBroadcasts implements memberlist.Delegate. rollcall does not use broadcasts, because memberlist's queue keeps one
+// that is larger than a packet forever and may lose any other.
 func (*delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState implements memberlist.Delegate.

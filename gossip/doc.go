@@ -1,47 +1,56 @@
-// Package gossip is the pool: it announces this process to the others over memberlist, rejoins lost
-// seeds, and reports every member that it has seen as a fleet.Member. What a member says of itself
-// is not judged here, with one exception: a member that Envoy would reject is quarantined, since
-// one bad endpoint makes Envoy refuse all of its service.
+// Package gossip maintains a process's membership of a rollcall gossip pool. It is built on HashiCorp's memberlist,
+// which implements the SWIM membership protocol and failure detector. A [Pool] announces this process to the other
+// members, rejoins seeds and lost members after a partition, and reports every member that it has seen as a
+// [fleet.Member].
 //
-// Import it for a tool that watches the pool, or for a member that neither serves
-// ([github.com/rollcall-fleet/rollcall/upstream]) nor feeds Envoys
-// ([github.com/rollcall-fleet/rollcall/eds]).
+// The package does not judge what members announce, with one exception: a member whose metadata Envoy would reject is
+// quarantined, because one invalid endpoint makes Envoy reject the whole service.
 //
-// # Names
+// Import this package to write a tool that watches the pool, or a custom kind of member. To register a server, use
+// [github.com/rollcall-fleet/rollcall/upstream]. To run an EDS server, use [github.com/rollcall-fleet/rollcall/eds].
 //
-// A member's name in the pool is its id, a uuid that is new at each start. memberlist ignores,
-// without an error, a member that is back under its old name at another port.
+// # Member names
 //
-// # Beside memberlist
+// A member's memberlist name is its ID, a UUID that is new each time the process starts. Names are never reused,
+// because memberlist silently ignores a member that returns under its old name on a different port.
 //
-// Members also send messages to each other, whose bytes are in docs/internals/wire.md. With them an upstream
-// leaves within milliseconds, an EDS server that has restarted learns which members are alive, a
-// member is challenged from the addresses of others, and an EDS server notices at once that the
-// process of an upstream has ended. Members of earlier versions ignore what they do not know.
+// # Direct messages
 //
-// # What the pool withstands
+// In addition to gossip, members send each other direct messages, which are specified in docs/internals/wire.md. Older
+// versions ignore message kinds that they do not know. Direct messages allow:
+//   - an upstream to leave within milliseconds
+//   - a restarted EDS server to learn which members are alive
+//   - an EDS server to check a member indirectly, through other members
+//   - an EDS server to notice immediately that an upstream's process has exited
 //
-// The key encrypts all of gossip with AES-GCM. The name of the fleet is a label on every packet, so that pools stay apart where
-// addresses are used again. Of two members with one id the first keeps it; the claim is logged and counted.
+// # Security
 //
-// With keys of the EDS servers, such a server proves itself in its metadata, and signs what only it may say for its one
-// receiver. A member without that proof is not waited for in a drain, and not believed. Only a member that was picked to ask a
-// silent one can say that it answers, with the random number of that question. Its word keeps an endpoint in service, and never
-// takes one out.
+// The gossip key encrypts all gossip with AES-GCM. Every packet is labelled with the fleet's name, so that pools stay
+// separate when addresses are reused. If two members claim the same ID, the first keeps it, and the conflict is logged
+// and counted.
 //
-// Packets that are recorded and sent again change nothing that is served: announcements are counted, a member that was gone for
-// an hour proves its address again, and a signed message is believed once. They can have a member that has left listed as alive
-// for some seconds. An update that a holder of the key forges for a member whose service has no key is taken back when gossip
-// has not confirmed it within two minutes of the first one. Members that it declares dead come back by themselves.
+// If [Options.EDSKeys] is set, an EDS server must sign its metadata, and must sign each privileged message for its
+// specific receiver. A member that claims to be an EDS server without a valid signature is not trusted, and drains do
+// not wait for it. Only a member that was chosen to check an unreachable member can report that it responds, because
+// the report must echo the request's nonce. Such a report can keep an endpoint in service but can never remove one.
 //
-// # Rotation
+// Replaying recorded packets does not change which endpoints are served: announcements carry a revision number, a
+// member that has been gone for an hour must prove its address again, and a signed message is accepted only once. At
+// worst, a replay lists a departed member as alive for a few seconds. If a holder of the gossip key forges a direct
+// update for a member whose service has no key, the update is rolled back unless gossip confirms it within two minutes
+// of the first unconfirmed update. Members that such an attacker declares dead rejoin automatically.
 //
-// A member looks at its key file every second. It writes there which key comes first and that one is gone, with a mode by which
-// at most the group can read. A key that is taken out of the file is no longer accepted; if it was the one to encrypt with, the
-// first one in the file takes its place.
+// # Key rotation
 //
-// A member that is left behind hears nothing once the others use the new key, and is not heard once they have removed the old
-// one. Its endpoint is out although it may answer probes: each member then has to answer a challenge under a key that is left.
-// An EDS server that was down learns of the removal from the others within seconds. If each of them was restarted before, or
-// the key was taken out of files alone, an endpoint that it remembers stays in service while it answers.
+// A member checks its key file for changes every second. When an EDS server tells it to switch to another key or remove
+// one, it rewrites the file, which stays readable by at most its owner and group. A key that is deleted from the file
+// is no longer accepted. If that was the primary key, which is the one used for encryption, the first key in the file
+// becomes primary.
+//
+// A member that misses a rotation cannot decrypt the others' gossip once they use the new key, and they cannot decrypt
+// its gossip once they remove the old key. Its endpoint is then taken out of service even if it passes health checks,
+// because after a key is removed every member must answer a challenge encrypted with a remaining key. An EDS server
+// that was down during the removal learns of it from the other EDS servers within seconds. If all of those have
+// restarted since, or if the key was only deleted from the files, an endpoint that the server remembers stays in
+// service as long as it passes health checks.
 package gossip

@@ -11,31 +11,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
-// An upstream that leaves does not wait until gossip has spread that, which takes a second and a half:
-// each EDS server and some other members finish it, and the upstream ends once they have agreed. They
-// gossip what the upstream would have gossiped itself, first that it drains, then that it has left, so
-// that members of all versions understand it.
+// This file is the receiving side of a leave handoff. Gossiping a leave takes about 1.5 seconds, so an upstream does
+// not wait for that. It asks every EDS server and a few other members to finish the leave on its behalf, and exits once
+// they agree. They gossip the same two messages that the upstream would have sent (first draining, then left), so
+// members of every version understand them.
 
 const (
-	leaveAgreed, leaveDeclined = 1, 0 // in an answer, after its number
+	leaveAgreed, leaveDeclined = 1, 0 // The byte that follows the nonce in a LeaveAnswer.
 
-	leavesAtOnce = 1024 // that a member finishes at one time; it answers no further ones
+	leavesAtOnce = 1024 // Leave requests beyond this limit get no answer.
 
-	// gone is the time that the upstream takes to end. Until then it would refute what
-	// others gossip in its name.
+	// exitGracePeriod is the time allowed for the upstream to exit. While it is running, it would refute anything that
+	// others gossip on its behalf.
 	gone = 100 * time.Millisecond
 
-	// The incarnations of these messages are above those that a member reaches by itself, and
-	// leave room for it to refute them, if another one made the question up.
+	// These incarnation numbers are higher than any that a member reaches by itself, but leave room for it to refute
+	// the messages if the leave request was forged.
 	drainsAt, leftAt = 1 << 31, 1<<31 + 1<<20
 )
 
-// injector is a transport that can hand a packet to its own memberlist.
+// packetInjector is a transport that can deliver a packet to the local memberlist as if it came from the network.
 type injector interface {
 	Inject(packet []byte)
 }
 
-// leaveAsked answers a member that leaves, and finishes its leave. It never blocks.
+// onLeaveRequest answers a member that is leaving, and finishes its leave in the background unless this process is
+// draining too. It never blocks.
 func (p *Pool) leaveAsked(m message.Message) error {
 	if len(m.Body) < nonceSize {
 		return nil
@@ -69,7 +70,7 @@ func (p *Pool) leaveAsked(m message.Message) error {
 	return nil
 }
 
-// decodeLast reads the metadata with which an upstream leaves.
+// decodeFinalMeta decodes the metadata in a leave request, and checks that it describes a draining upstream.
 func decodeLast(from *fleet.Member, meta []byte) (last fleet.Member, err error) {
 	last, err = fleet.Decode(meta)
 	switch last.ID = from.ID; {
@@ -91,14 +92,15 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 	})
 }
 
-// finish gossips that m drains and, once all have that, that it has left.
+// finishLeave gossips that m is draining and then, once that has had time to reach every member, that m has left.
 func (p *Pool) finish(own injector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
 	drains, left := swimwire.Alive(label, name, m.Gossip, drainsAt, meta), swimwire.Death(label, name, name, leftAt)
 	for _, step := range []struct {
 		after  time.Duration
 		packet []byte
-	}{{gone, drains}, {spread, left}, {spread, left}} { // memberlist drops packets when it has no time
+	}{{gone, drains}, {spread, left}, {spread, left}} {
+		// The last packet is sent twice, because memberlist drops packets when it is overloaded.
 		select {
 		case <-time.After(step.after):
 		case <-p.ctx.Done():

@@ -22,11 +22,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// ErrClosed is returned by calls on a pool that was closed or left.
+// ErrClosed is returned by a Pool's methods after [Pool.Close] or [Pool.Leave].
 var ErrClosed = errors.New("gossip pool is closed")
 
-// Pool is this process's membership of the gossip pool. Its methods may be called
-// from any goroutine.
+// Pool is this process's membership of the gossip pool. Create one with [Start] or [Open], and end it with [Pool.Leave]
+// or [Pool.Close]. Its methods are safe for concurrent use.
 type Pool struct {
 	id           uuid.UUID
 	log          *slog.Logger
@@ -34,68 +34,70 @@ type Pool struct {
 	list         *memberlist.Memberlist
 	members      *members
 	delegate     *delegate
-	shared       func(*fleet.Member, []byte) // nil when nothing is shared
+	shared       func(*fleet.Member, []byte) // Options.Shared. May be nil.
 	probeTimeout time.Duration
-	encode       func(fleet.Member) ([]byte, error) // what to announce, signed if it is to be
+	encode       func(fleet.Member) ([]byte, error) // Encodes metadata, and signs it if there is a signing key.
 	envelopes    *message.Envelopes
-	handlers     map[message.Kind]handler // of what the envelopes let in
+	handlers     map[message.Kind]handler // Handlers for messages that passed the signature check.
 	challenges   challenges
 	relaying     relaying
 	queried      queried
 	answering    *semaphore.Weighted
-	finishing    *semaphore.Weighted                               // see finish.go
-	answer       func(ctx context.Context, question []byte) []byte // nil: no question of an EDS server is answered
-	transport    memberlist.Transport
-	sorted       *sorter // on top of it
-	links        *links
-	tunnels      *tunnels
-	reported     atomic.Pointer[Report] // what is announced, for the links
-	counts       *counts
-	queries      chan message.Message // bounded; never waited for
-	callers      chan netip.AddrPort  // bounded; never waited for
-	started      atomic.Bool          // what arrives earlier is dropped; see receive
-	joining      chan struct{}        // closed by Join
+	// Limits concurrent leave handoffs. See handoff.go.
+	finishing *semaphore.Weighted
+	answer    func(ctx context.Context, question []byte) []byte // Options.Answer. May be nil.
+	transport memberlist.Transport
+	sorted    *sorter // Wraps transport.
+	links     *links
+	tunnels   *tunnels
+	reported  atomic.Pointer[Report] // The announced revision and health, which are reported over links.
+	counts    *counts
+	queries   chan message.Message // Incoming key queries. They are dropped when the buffer is full.
+	callers   chan netip.AddrPort  // Addresses of members to join. They are dropped when the buffer is full.
+	started   atomic.Bool          // Messages that arrive before this is set are dropped. See receive.
+	joining   chan struct{}        // Closed by Join.
 
-	keying   sync.Mutex // guards keyring and removals
+	keying   sync.Mutex // Guards keyring and keyRemovals.
 	keyring  keyring
-	removals *removals     // nil but for an EDS server
-	removed  latest.Signal // see KeyRemoved
+	removals *removals     // Nil unless this is an EDS server.
+	removed  latest.Signal // See KeyRemoved.
 
-	asking   sync.Mutex // guards asked
+	asking   sync.Mutex // Guards keyAnswers.
 	asked    map[uuid.UUID]chan KeyAnswer
 	missing  latest.Signal
-	accuser  atomic.Pointer[fleet.Member] // who said last that this process is missing; nil: none did
-	receipts chan fleet.Receipt           // bounded; never waited for
-	update   latest.Signal                // asks the announcer to publish
+	accuser  atomic.Pointer[fleet.Member] // The member that most recently reported this one as missing, or nil.
+	receipts chan fleet.Receipt           // Receipts are dropped when the buffer is full.
+	update   latest.Signal                // Wakes announceLoop.
 
-	stale     latest.Signal // see Refresh
+	stale     latest.Signal // See Refresh.
 	refreshed atomic.Pointer[time.Time]
 
-	ctx    context.Context // done once the pool is to be shut down
+	ctx    context.Context // Done once shutdown begins.
 	cancel context.CancelFunc
-	stop   context.CancelFunc // ends the rejoin loop alone
-	rested chan struct{}      // closed once that has ended
-	wg     sync.WaitGroup     // the rejoin loop, the announcer, words on their way
+	stop   context.CancelFunc // Stops only the rejoin loop.
+	rested chan struct{}      // Closed when the rejoin loop has exited.
+	wg     sync.WaitGroup     // Tracks the background loops and the messages being sent.
 
-	failed chan error         // capacity one; written by the watchdog
-	wedged chan struct{}      // closed by the watchdog
-	rest   context.CancelFunc // ends the watchdog, which outlives all else
-	guard  sync.WaitGroup     // the watchdog
+	failed chan error         // Written by the watchdog. It has capacity one.
+	wedged chan struct{}      // Closed by the watchdog when memberlist has deadlocked.
+	rest   context.CancelFunc // The watchdog is stopped last, because shutdown itself may hang.
+	guard  sync.WaitGroup
 
-	announcing sync.Mutex // guards what follows
-	revision   uint64     // of the last announcement
-	announced  time.Time  // when that was
+	announcing sync.Mutex // Guards revision and announcedAt.
+	revision   uint64     // Revision of the latest announcement.
+	announced  time.Time  // Time of the latest announcement.
 
-	ending sync.Mutex // held by Leave and Close
-	ended  bool       // guarded by ending
+	ending sync.Mutex // Held for the duration of Leave and Close.
+	ended  bool       // Guarded by closeMu.
 }
 
-// Start listens and announces opts.Member. It does not wait for the seeds: they
-// are tried in the background for as long as the pool is open.
+// Start opens the gossip port and announces opts.Member. It does not wait for the seeds, which are tried in the
+// background for as long as the pool is open. Use [Pool.Joined] to wait for the first other member.
 func Start(opts Options) (*Pool, error) { return start(opts, lookup) }
 
-// Open is Start without its last step, for a program whose parts need the pool and answer others: it makes
-// them and then calls Join. Until then no seed is tried, and what other EDS servers share and ask is dropped.
+// Open is like [Start], but does not contact the seeds until [Pool.Join] is called. Use it when the handlers for
+// [Pool.Share] and [Pool.Ask] themselves need the Pool: open the pool, construct the handlers, then pass them to Join.
+// Until then, messages that other EDS servers send with Share and Ask are dropped.
 func Open(opts Options) (*Pool, error) { return begin(opts, lookup) }
 
 func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -110,14 +112,14 @@ func start(opts Options, lookup lookupFunc) (*Pool, error) {
 	return p, err
 }
 
-// Join ends what Open began. Its arguments are those of Options with these names. It is called once, before any
-// other method that asks members.
+// Join completes the startup of a pool created by [Open], and starts contacting the seeds. Its arguments have the same
+// meaning as [Options.Shared] and [Options.Answer]. Call it exactly once, before any method that queries other members.
 func (p *Pool) Join(shared func(from *fleet.Member, b []byte), answer func(ctx context.Context, question []byte) []byte) {
 	p.shared, p.answer = shared, answer
 	close(p.joining)
 }
 
-// hasJoined reports whether Join was called, which sets shared and answer.
+// hasJoined reports whether Join has been called. The fields shared and answer may be read only after that.
 func (p *Pool) hasJoined() bool {
 	select {
 	case <-p.joining:
@@ -127,6 +129,8 @@ func (p *Pool) hasJoined() bool {
 	}
 }
 
+// openPool validates opts, starts memberlist and starts the background goroutines. The rejoin loop waits until Join is
+// called.
 func begin(opts Options, lookup lookupFunc) (*Pool, error) {
 	meta, err := opts.prepare()
 	if err != nil {
@@ -190,28 +194,28 @@ func begin(opts Options, lookup lookupFunc) (*Pool, error) {
 	return p, nil
 }
 
-// Self returns this process as the others see it.
+// Self returns this process as the other members see it.
 func (p *Pool) Self() fleet.Member { return p.members.self() }
 
-// Members returns every member seen, this process, quarantined and departed ones
-// included, sorted by id. Those that left or died are kept for an hour. The list is
-// shared until something changes: it is read-only.
+// Members returns all known members, sorted by ID. The list includes this process, quarantined members, and members
+// that left or died within [Options.Forget] (an hour by default). The slice and its members are shared between callers
+// and must not be modified.
 func (p *Pool) Members() []*fleet.Member { return p.members.list() }
 
-// Changed receives after Members would answer differently. It holds one signal: a
-// reader that was away sees one, however many changes there were.
+// Changed returns a channel that receives a value whenever the result of [Pool.Members] changes. Notifications are
+// coalesced, so a slow reader receives one value for any number of changes.
 func (p *Pool) Changed() <-chan struct{} { return p.members.changed }
 
-// Urgent receives after a member that was healthy has said directly, ahead of gossip,
-// that it is not. It holds one signal, as Changed does, which receives as well.
+// Urgent returns a channel that receives a value when a healthy member reports directly, ahead of gossip, that it is no
+// longer healthy. Notifications are coalesced. [Pool.Changed] is also notified.
 func (p *Pool) Urgent() <-chan struct{} { return p.members.urgent }
 
-// Joined is closed once a member other than this process was seen, because a seed
-// or a remembered member let us in, or because another member joined us.
+// Joined returns a channel that is closed once this process has seen another member, either because it joined through a
+// seed or remembered member or because another member joined through it.
 func (p *Pool) Joined() <-chan struct{} { return p.members.joined }
 
-// Close shuts down without notice: to the others it is a crash. It waits for a
-// Leave that is under way and hurries it. Further calls do nothing.
+// Close shuts the pool down without notifying the other members, which see it as a crash. Use [Pool.Leave] for a
+// graceful exit. If a Leave is in progress, Close cuts it short and waits for it. Further calls do nothing.
 func (p *Pool) Close() error {
 	p.cancel()
 	p.ending.Lock()
@@ -222,11 +226,11 @@ func (p *Pool) Close() error {
 	return nil
 }
 
-// shutdown ends everything and waits for it. The caller holds ending.
+// shutdown stops all goroutines and waits for them. The caller must hold closeMu.
 func (p *Pool) shutdown() {
 	p.ended = true
 	p.members.close()
-	p.announcing.Lock() // announcements under way have finished, no other begins
+	p.announcing.Lock() // Wait for announcements in progress, and prevent new ones.
 	p.cancel()
 	p.announcing.Unlock()
 	p.links.close()
@@ -243,7 +247,7 @@ func (p *Pool) shutdown() {
 	}
 }
 
-// join exchanges the full state with the member at addr.
+// join exchanges the full member list with the member at addr (a memberlist push/pull).
 func (p *Pool) join(addr netip.AddrPort) error {
 	_, err := p.list.Join([]string{addr.String()})
 	return err

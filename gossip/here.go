@@ -18,43 +18,43 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// An EDS server that is lost may be back at its address a moment later, under another
-// id and with an empty table. Every member tells it there that it is still alive,
-// in a few bytes. The server joins those that it does not know, a few at a time: the
-// first one brings most others with it, so that a thousand members cost some joins.
+// This file helps a restarted EDS server rebuild its member list quickly. The server may be back at the same address a
+// moment after it was lost, with a new ID and no members. So every member sends a small StillAlive message to that
+// address, and the server joins the senders that it does not know, a few at a time. The first join brings in most other
+// members, so even a thousand members cost only a few joins.
 //
-// The message is not signed, since it makes a server open a connection to an address and no more: who
-// the member is, it learns by joining it, and believes as little as from any other.
+// The message is not signed, because all it does is make a server open a connection to an address. The server learns
+// the member's identity by joining it, and applies the usual checks.
 
 const (
-	hereFor   = 15 * time.Second // how long messages go to a lost server
+	hereFor   = 15 * time.Second // How long a member keeps notifying a lost server's address.
 	herePause = 100 * time.Millisecond
-	hereMost  = time.Second           // the pause doubles up to this
-	hereEach  = time.Millisecond      // of the first pause at random, for each member of the pool
-	hereLoad  = 2 * time.Second       // the first pause at most
-	hereLost  = 16                    // servers that receive messages at the same time
-	callers   = 64                    // addresses that a server keeps until it has joined them
-	callsAll  = 4                     // joins of callers at once
-	callPause = 20 * time.Millisecond // between two of one worker, which bounds what a flood of messages can do
+	hereMost  = time.Second           // The delay between notifications doubles up to this limit.
+	hereEach  = time.Millisecond      // The random initial delay grows by this much per member of the pool.
+	hereLoad  = 2 * time.Second       // Upper limit of the random initial delay.
+	hereLost  = 16                    // Limit on lost servers that are notified concurrently.
+	callers   = 64                    // Number of addresses that a server queues for joining.
+	callsAll  = 4                     // Number of concurrent joins.
+	callPause = 20 * time.Millisecond // Pause between one worker's joins, which limits the cost of a message flood.
 )
 
-// lostServer is an EDS server whose link to this process has ended, or that gossip lost: it
-// stopped, it crashed, or the connection to it broke.
+// lostServer is an EDS server whose link to this process has closed, or that gossip no longer considers alive. It may
+// have stopped or crashed, or only the connection may have broken.
 type lostServer struct {
 	id     uuid.UUID
-	gossip netip.AddrPort // where it gossiped
-	since  time.Time      // set by lose
+	gossip netip.AddrPort // Its last gossip address.
+	since  time.Time      // Set by markServerLost.
 }
 
-// lose has a lost server notified that this process is alive, and another one looked for. It
-// never blocks.
+// markServerLost starts sending StillAlive messages to a lost server's address, and wakes the rejoin loop to look for
+// another server. It never blocks.
 func (ms *members) lose(s lostServer) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	ms.loseLocked(s)
 }
 
-// loseLocked is lose for a caller that holds mu.
+// markServerLostLocked is markServerLost for a caller that holds mu.
 func (ms *members) loseLocked(s lostServer) {
 	s.since = time.Now()
 	ms.unsettled = s.since
@@ -65,7 +65,8 @@ func (ms *members) loseLocked(s lostServer) {
 	}
 }
 
-// tellLost tells lost servers until the pool is shut down.
+// notifyLostServersLoop runs notifyLostServer for each lost server, at most once per address at a time, until the pool
+// shuts down.
 func (p *Pool) tellLost() {
 	telling := make(map[netip.AddrPort]bool)
 	told := make(chan netip.AddrPort, hereLost)
@@ -80,15 +81,16 @@ func (p *Pool) tellLost() {
 				telling[s.gossip] = true
 				p.wg.Go(func() {
 					p.tellHere(s)
-					told <- s.gossip // there is room for each
+					told <- s.gossip // The buffer has room for every goroutine.
 				})
 			}
 		}
 	}
 }
 
-// tellHere sends to a lost server's address, until another server has joined
-// and was notified, or it takes too long. A pool that is large does not tell all at once.
+// notifyLostServer sends StillAlive messages to a lost server's address with exponential backoff, until a new server at
+// that address has received one and is known, or stillAliveTimeout passes. The initial jitter grows with the pool, so
+// that its members do not all send at once.
 func (p *Pool) tellHere(s lostServer) {
 	ctx, cancel := context.WithTimeout(p.ctx, hereFor)
 	defer cancel()
@@ -122,8 +124,8 @@ func (p *Pool) sendHere(addr netip.AddrPort) error {
 	return p.list.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.Here, Member: p.id, Sender: p.id, Body: self}))
 }
 
-// ended notes that a lost server has crashed, seconds before gossip says so: its link has ended, and
-// its port is closed or another process's.
+// markServerCrashed marks a lost server as dead, seconds before gossip would. The caller has evidence of the crash: the
+// link has closed, and the port either refuses connections or belongs to another process.
 func (ms *members) ended(s lostServer) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -139,14 +141,15 @@ func (ms *members) ended(s lostServer) {
 	ms.replace(r, m)
 }
 
-// replaced reports whether another EDS server is known at the address of a lost one.
+// isServerReplaced reports whether a different EDS server is alive at the lost server's address.
 func (ms *members) replaced(s lostServer) bool {
 	return slices.ContainsFunc(ms.list(), func(m *fleet.Member) bool {
 		return m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Gossip == s.gossip && m.ID != s.id
 	})
 }
 
-// called takes a member's message that it is alive. It does not block.
+// onStillAlive handles a StillAlive message. If this is an EDS server that does not know the sender as alive, it queues
+// the sender for joining. It never blocks.
 func (p *Pool) called(m message.Message) error {
 	var addr netip.AddrPort
 	if err := addr.UnmarshalBinary(m.Body); err != nil {
@@ -168,15 +171,15 @@ func (p *Pool) called(m message.Message) error {
 	return nil
 }
 
-// callBack has a member joined that said that it is alive. It does not block.
+// enqueueJoin asks a joinWorker to join the member at addr. It never blocks.
 func (p *Pool) callBack(addr netip.AddrPort) {
 	select {
 	case p.callers <- addr:
-	default: // it will call again
+	default: // The queue is full. The member will send another message.
 	}
 }
 
-// answerCalls joins members that said they are alive, until the pool is shut down.
+// joinWorker joins the members in joinQueue until the pool shuts down.
 func (p *Pool) answerCalls() {
 	for {
 		select {

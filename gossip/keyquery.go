@@ -9,18 +9,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// KeyOp is what to do with a key.
+// KeyOp is an operation on a member's gossip keys. See [Pool.AskKeys].
 type KeyOp byte
 
-// The operations.
+// The key operations. ListKeys only reports the keys and changes nothing.
 const (
-	ListKeys  KeyOp = 1
-	AddKey    KeyOp = 2 // accept it: of older versions, and refused
-	UseKey    KeyOp = 3 // encrypt with it
-	RemoveKey KeyOp = 4 // accept it no more
+	ListKeys KeyOp = 1
+	// Sent only by older versions. Members reject it, because keys are not sent over the network.
+	AddKey    KeyOp = 2
+	UseKey    KeyOp = 3 // Make the key primary, so that it is used for encryption.
+	RemoveKey KeyOp = 4 // Stop accepting the key.
 )
 
-// String is how it is logged.
+// String returns the operation's name as it appears in logs.
 func (o KeyOp) String() string {
 	switch o {
 	case ListKeys:
@@ -36,33 +37,33 @@ func (o KeyOp) String() string {
 	}
 }
 
-// KeyQuery says what members are to do with their keys.
+// KeyQuery asks members to perform an operation on their gossip keys.
 type KeyQuery struct {
 	Op          KeyOp
-	Fingerprint Fingerprint // with UseKey and RemoveKey
+	Fingerprint Fingerprint // The key to use or remove. Ignored by ListKeys.
 	nonce       uuid.UUID
 }
 
-// Saved says what became of a member's key file.
+// Saved reports whether a member wrote the result of a key operation to its key file.
 type Saved byte
 
-// The fates of a key file.
+// The values of Saved.
 const (
-	NoFile      Saved = 0 // there is none, or nothing was to be written
+	NoFile      Saved = 0 // The member has no key file, or there was nothing to write.
 	SavedToFile Saved = 1
-	NotSaved    Saved = 2 // a restart brings the old keys back
+	NotSaved    Saved = 2 // The write failed, so a restart restores the old keys.
 )
 
-// KeyAnswer is what a member says of its keys.
+// KeyAnswer is a member's response to a [KeyQuery].
 type KeyAnswer struct {
 	Member  uuid.UUID
-	Keys    []Fingerprint // the one that it encrypts with first; none: it does not encrypt
+	Keys    []Fingerprint // The member's keys, primary first. Empty if its gossip is not encrypted.
 	Saved   Saved
-	Problem string // why it did not do what it was asked to
+	Problem string // Why the operation failed, or empty on success.
 }
 
 const (
-	maxProblem    = 300 // bytes
+	maxProblem    = 300 // In bytes.
 	keyAnswerHead = 16 + 1 + 1
 )
 
@@ -90,7 +91,7 @@ func decodeKeyQuery(b []byte) (KeyQuery, error) {
 			return q, errors.New("key query is too long")
 		}
 	case AddKey:
-		// The key that it brings is not read.
+		// The key in the message is deliberately not read.
 	case UseKey, RemoveKey:
 		if len(rest) != len(q.Fingerprint) {
 			return q, errors.New("key query names no key")

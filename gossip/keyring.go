@@ -24,20 +24,20 @@ import (
 )
 
 const (
-	maxKeysHeld = 16 // in a keyring
-	keyQueries  = 16 // that wait for their turn; later ones are dropped
+	maxKeysHeld = 16
+	keyQueries  = 16 // Queries beyond this are dropped.
 )
 
-// Fingerprint names a gossip key without telling it.
+// Fingerprint identifies a gossip key without revealing it.
 type Fingerprint [8]byte
 
-// FingerprintOf names a key.
+// FingerprintOf returns the fingerprint of a gossip key.
 func FingerprintOf(key []byte) Fingerprint {
 	sum := sha256.Sum256(append([]byte("rollcall gossip key\x00"), key...))
 	return Fingerprint(sum[:8])
 }
 
-// ParseFingerprint reads what String writes.
+// ParseFingerprint parses the output of [Fingerprint.String].
 func ParseFingerprint(s string) (Fingerprint, error) {
 	b, err := hex.DecodeString(s)
 	if err != nil || len(b) != len(Fingerprint{}) {
@@ -46,24 +46,26 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 	return Fingerprint(b), nil
 }
 
-// String is in hexadecimal.
+// String returns the fingerprint as 16 hexadecimal digits.
 func (f Fingerprint) String() string { return hex.EncodeToString(f[:]) }
 
-// keyring is this member's keys, and the file that they come from, which it follows. Its
-// methods but fingerprints are called with Pool.keying held.
+// keyring holds this member's gossip keys and keeps them in sync with the key file. Except for fingerprints, its
+// methods must be called with Pool.keyMu held.
 type keyring struct {
-	ring *memberlist.Keyring // nil: gossip is not encrypted
-	file string              // "": there is none to follow or write to
+	ring *memberlist.Keyring // Nil if gossip is not encrypted.
+	file string              // Path of the key file. Empty if there is none to reload or write.
 
-	files    *reload.Follower        // of the file
-	keys     *reload.Value[[][]byte] // of the file; nil: there is none
-	followed [][]byte                // what the file had when it was followed last
+	files    *reload.Follower        // Detects changes to the key file.
+	keys     *reload.Value[[][]byte] // Current contents of the key file. Nil if there is no file.
+	followed [][]byte                // Contents of the key file at the last reload.
 }
 
-// newKeyring has ring follow a file. One that cannot be read yet is followed once it can.
+// newKeyring returns a keyring that keeps ring in sync with file. If the file cannot be read yet, it is loaded once it
+// becomes readable.
 func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyring {
 	k := keyring{ring: ring, files: &reload.Follower{Logger: logger}}
-	if ring == nil || file == "" || reload.IsPipe(file) { // ring has what was in a pipe
+	// A pipe can be read only once, and ring already has its keys.
+	if ring == nil || file == "" || reload.IsPipe(file) {
 		return k
 	}
 	k.file = file
@@ -84,14 +86,14 @@ func entriesOf(keys [][]byte) (all []string) {
 	return all
 }
 
-// followEvery is how often the key file is looked at.
+// keyReloadInterval is how often the key file is checked for changes.
 const followEvery = time.Second
 
 var errTravels = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it follows")
 
 var errNotEncrypted = errors.New("its gossip is not encrypted: start it with --gossip-key-file")
 
-// do carries out what q asks for and reports what became of the file.
+// apply performs the operation in q and reports whether the result was saved to the key file.
 func (k *keyring) do(q KeyQuery) (Saved, error) {
 	if k.ring == nil {
 		return NoFile, errNotEncrypted
@@ -101,7 +103,7 @@ func (k *keyring) do(q KeyQuery) (Saved, error) {
 	case ListKeys:
 		return NoFile, nil
 	case AddKey:
-		err = errTravels // an EDS server of an older version asks
+		err = errTravels // Only EDS servers running an older version send this.
 	case UseKey, RemoveKey:
 		var key []byte
 		if key, err = k.find(q.Fingerprint); err != nil {
@@ -144,7 +146,7 @@ func (k *keyring) find(f Fingerprint) ([]byte, error) {
 	return nil, fmt.Errorf("it does not have key %s", f)
 }
 
-// fingerprints are those of the keys, the one that encrypts first.
+// fingerprints returns the fingerprints of the keys, primary first.
 func (k *keyring) fingerprints() []Fingerprint {
 	if k.ring == nil {
 		return nil
@@ -156,9 +158,8 @@ func (k *keyring) fingerprints() []Fingerprint {
 	return all
 }
 
-// follow brings the keys in line with the file if that has changed, and reports whether it
-// has. A key that is no longer in the file is no longer accepted; the one to encrypt with
-// stays the same as long as the file has it.
+// reload updates the keys if the key file has changed, and reports whether they changed. A key that is no longer in the
+// file is no longer accepted. The primary key stays the same as long as the file contains it.
 func (k *keyring) follow() (changed bool, err error) {
 	if k.keys == nil {
 		return false, nil
@@ -175,12 +176,13 @@ func (k *keyring) follow() (changed bool, err error) {
 			return true, err
 		}
 	}
-	for _, key := range slices.Clone(k.ring.GetKeys()) { // RemoveKey moves the keys within the slice that GetKeys returns
+	// Clone, because RemoveKey modifies the slice that GetKeys returns.
+	for _, key := range slices.Clone(k.ring.GetKeys()) {
 		if !holdsKey(keys, key) {
 			err = errors.Join(err, k.ring.RemoveKey(key))
 		}
 	}
-	for _, key := range keys { // last: those removed have made room
+	for _, key := range keys { // Add keys last, after the removals have made room.
 		if err := k.add(key); err != nil {
 			return true, err
 		}
@@ -194,14 +196,15 @@ func holdsKey(keys [][]byte, key []byte) bool {
 
 func (k *keyring) save() error { return WriteKeyFile(k.file, k.ring.GetKeys()) }
 
-// WriteKeyFile writes what ReadKeyFile reads. It replaces the file at once or not at all, and whoever may read it still may: it may be for
-// several programs of a machine.
+// WriteKeyFile atomically replaces the file at path with keys, in the format that [ReadKeyFile] reads. It preserves the
+// file's group and the group's read permission, because several processes on a machine may share the file.
 func WriteKeyFile(path string, keys [][]byte) error {
 	text := bytes.NewBufferString("# The pool's keys, the one to encrypt with first. Written by rollcall keys.\n")
 	for _, key := range keys {
 		text.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".gossip-key-*") // for this user alone
+	// CreateTemp makes the file accessible only to this user.
+	f, err := os.CreateTemp(filepath.Dir(path), ".gossip-key-*")
 	if err != nil {
 		return err
 	}
@@ -217,7 +220,8 @@ func WriteKeyFile(path string, keys [][]byte) error {
 	return nil
 }
 
-// sameReaders gives a new file the group and the mode of the one that it replaces. A group that this user may not give gets nothing.
+// copyPermissions gives f the group and mode (at most 0640) of the file that it replaces. If this user may not assign
+// that group, f stays private.
 func sameReaders(f *os.File, old string) {
 	info, err := os.Stat(old)
 	if err != nil {
@@ -228,8 +232,7 @@ func sameReaders(f *os.File, old string) {
 	}
 }
 
-// keyKeeper follows the key file, and answers queries one after the other, until the pool
-// is shut down.
+// keyLoop reloads the key file and answers key queries, one at a time, until the pool shuts down.
 func (p *Pool) keyKeeper() {
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
@@ -246,7 +249,7 @@ func (p *Pool) keyKeeper() {
 	}
 }
 
-// followKeys reads the key file again if it has changed.
+// reloadKeys reloads the key file if it has changed.
 func (p *Pool) followKeys() {
 	p.keying.Lock()
 	defer p.keying.Unlock()
@@ -275,12 +278,12 @@ func (p *Pool) answerKeys(m message.Message) {
 	}
 }
 
-// KeyRemoved receives after an operator had a key removed from every member, whether this
-// one had it or not: a member that had no other key is locked out. A key that was taken out
-// of this member's file alone does not count, the others may still use it. It holds one signal.
+// KeyRemoved returns a channel that receives a value after an operator removes a key from the whole pool, whether or
+// not this member had the key. Any member that had no other key is now locked out. Deleting a key only from this
+// member's file does not trigger it, because other members may still use that key. Notifications are coalesced.
 func (p *Pool) KeyRemoved() <-chan struct{} { return p.removed }
 
-// KeyFileProblem returns why the key file has changed and is not followed; "" if it is.
+// KeyFileProblem returns the reason why a change to the key file could not be loaded, or "" if there is no problem.
 func (p *Pool) KeyFileProblem() string {
 	for _, problem := range p.keyring.files.Problems() {
 		return problem.Text
@@ -288,7 +291,7 @@ func (p *Pool) KeyFileProblem() string {
 	return ""
 }
 
-// carryOut does what q asks for here.
+// applyKeyQuery performs q on this member's keys.
 func (p *Pool) carryOut(q KeyQuery) KeyAnswer {
 	p.keying.Lock()
 	defer p.keying.Unlock()
@@ -311,9 +314,9 @@ func (p *Pool) carryOut(q KeyQuery) KeyAnswer {
 	return a
 }
 
-// AskKeys has every live member of the pool, this one too, do what q says with its
-// keys, and returns what each answered before ctx ended. A member that is missing in the
-// result did not answer.
+// AskKeys asks every live member of the pool, including this one, to perform q on its gossip keys. It returns the
+// answers that arrived before ctx was done, sorted by member ID. Members that did not answer are absent from the
+// result.
 func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 	q.nonce = uuid.New()
 	answers := make(chan KeyAnswer, p.members.MaxMembers)
@@ -351,12 +354,12 @@ func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 	return all
 }
 
-// sendQueries asks the other live members, a bounded number at once, and returns
-// whose answers are to come.
+// sendKeyQueries sends q to all other live members, with limited concurrency, and returns the set of members that are
+// expected to answer.
 func (p *Pool) sendQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
 	waiting := make(map[uuid.UUID]bool)
 	turns := make(chan struct{}, 64)
-	p.announcing.Lock() // shutdown waits for it before it waits for the group
+	p.announcing.Lock() // shutdown acquires this lock before it waits for p.wg.
 	defer p.announcing.Unlock()
 	if p.usable() != nil {
 		return waiting
@@ -381,7 +384,7 @@ func (p *Pool) sendQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
 	return waiting
 }
 
-// keysAnswered takes a member's answer. It never blocks.
+// onKeyAnswer passes a member's answer to the query that is waiting for it. It never blocks.
 func (p *Pool) keysAnswered(m message.Message) error {
 	a, nonce, err := decodeKeyAnswer(m.Body)
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	newKeySize = 32       // AES-256
-	maxKeyFile = 64 << 10 // bytes
+	newKeySize = 32       // In bytes, for AES-256.
+	maxKeyFile = 64 << 10 // In bytes.
 )
 
-// NewKey returns a fresh random key as base64, the form that a key file holds.
+// NewKey returns a new random gossip key, encoded in base64 as it appears in a key file.
 func NewKey() (string, error) {
 	key := make([]byte, newKeySize)
 	if _, err := rand.Read(key); err != nil {
@@ -26,9 +26,9 @@ func NewKey() (string, error) {
 	return base64.StdEncoding.EncodeToString(key), nil
 }
 
-// ReadKeyFile reads one base64 key of 16, 24 or 32 bytes from each line, the
-// first of them the one to send with. Empty lines, and what follows a #, are
-// skipped. No key at all is an error. Errors never hold a key.
+// ReadKeyFile reads gossip keys from a file with one base64-encoded key of 16, 24 or 32 bytes per line. The first key
+// is the primary key, which is used for encryption. Blank lines and comments starting with # are ignored. A file
+// without any key is an error. Errors never contain key material.
 func ReadKeyFile(path string) ([][]byte, error) {
 	file, err := reload.ReadFile(path, maxKeyFile)
 	if err != nil {

@@ -15,37 +15,40 @@ import (
 )
 
 const (
-	// spread is how long a change takes to reach all of 100 members: 0.35 s in the median, and
-	// 0.57 s at most in 300 simulations. The message of leaving overtakes an earlier one, so it
-	// waits: a member that receives it first takes the sender for dead.
+	// propagationDelay is how long a change takes to reach all members of a pool of 100. In 300 simulations the median
+	// was 0.35 s and the maximum 0.57 s. A member waits this long between announcing that it is draining and leaving,
+	// because the leave message could otherwise overtake the announcement, and its receivers would consider the sender
+	// dead.
 	spread = 600 * time.Millisecond
 
-	// joinWait is how long leaving waits for a join that is under way.
+	// pendingJoinTimeout is how long Leave waits for a join that is in progress.
 	joinWait = time.Second
 
-	// leaveWait bounds sending the message of leaving.
+	// leaveTimeout limits the time spent sending the leave message.
 	leaveWait = 5 * time.Second
 
-	// leaveLook is the interval at which a leaving member checks whether others remain.
+	// leavePollInterval is how often a leaving member checks whether any other members remain.
 	leaveLook = 50 * time.Millisecond
 
-	// linger is how long a leaving member stays to pass that message on.
+	// leaveLinger is how long a leaving member keeps running to retransmit the leave message.
 	linger = time.Second
 
-	// heirs are how many members, beside the EDS servers, are asked to finish a leave, and
-	// enoughHeirs how many of them must agree, unless the others leave too.
+	// handoffPeers is how many members, in addition to the EDS servers, are asked to finish a leave. handoffQuorum of
+	// them must agree, unless the rest are leaving too.
 	heirs, enoughHeirs = 6, 3
 
-	// answerWait is how long the first attempt to ask one of them waits. It doubles.
+	// initialHandoffTimeout is the timeout of the first handoff request to a member. It doubles with each retry.
 	answerWait = 50 * time.Millisecond
 )
 
-// Leave tells the pool that this process leaves, and shuts down. An upstream does so within
-// milliseconds, if each EDS server and three other members agree to spread the message. Otherwise
-// this process spreads it: that takes 1 s if draining was announced before, else up to 3 s. It is
-// final. Once ctx is done it hurries.
-// That the message may not have reached any member is logged and is no error: the
-// others then notice the end of this process as they do a crash.
+// Leave tells the other members that this process is leaving, and shuts the pool down permanently.
+//
+// An upstream leaves within milliseconds if every EDS server and three other members agree to spread the news on its
+// behalf. Otherwise this process gossips it, which takes 1 second if it has already announced that it is draining, and
+// up to 3 seconds if not. When ctx is done, Leave skips the remaining waits.
+//
+// If the leave message may not have reached any member, Leave logs a warning but does not return an error. The other
+// members then detect the exit as they would a crash.
 func (p *Pool) Leave(ctx context.Context) error {
 	p.ending.Lock()
 	defer p.ending.Unlock()
@@ -54,13 +57,13 @@ func (p *Pool) Leave(ctx context.Context) error {
 	}
 	p.stop()
 	select {
-	case <-p.rested: // whom it is just joining may know us before we know them
+	case <-p.rested: // A member that we are joining may know us before we know it.
 	case <-time.After(joinWait):
 	case <-ctx.Done():
 	}
 	var errs []error
 	if m := p.Self(); m.Endpoint.Health != fleet.Draining && ctx.Err() == nil {
-		m.Endpoint.Health = fleet.Draining // else the others take it for a crash
+		m.Endpoint.Health = fleet.Draining // Otherwise the other members would see the leave as a crash.
 		_, err := p.Announce(m)
 		errs = append(errs, err)
 	}
@@ -71,7 +74,8 @@ func (p *Pool) Leave(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// spreadLeave returns once the pool knows that this process has left, or once others spread it.
+// propagateLeave returns once the pool knows that this process has left, or once other members have agreed to spread
+// the news.
 func (p *Pool) spreadLeave(ctx context.Context) error {
 	stay, handedOver := context.WithCancel(ctx)
 	defer handedOver()
@@ -94,8 +98,8 @@ func (p *Pool) spreadLeave(ctx context.Context) error {
 	return err
 }
 
-// tellAllOfDrain sends each member a packet with this process's last metadata. Gossip alone misses a member about once in
-// some thousand leaves, and that one would take the process for dead.
+// broadcastDraining sends this process's final metadata to every member over UDP. Gossip alone misses a member about
+// once in a few thousand leaves, and that member would then consider this process dead.
 func (p *Pool) tellAllOfDrain(ctx context.Context) {
 	word := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: p.delegate.NodeMeta(0)}
 	for _, m := range p.members.list() {
@@ -105,9 +109,9 @@ func (p *Pool) tellAllOfDrain(ctx context.Context) {
 	}
 }
 
-// handOver asks the EDS servers and some others to finish this upstream's leave, and reports
-// whether enough of them do. A member of an older version does not answer. An EDS server is no
-// upstream: the others must know that it has left before they see its streams end.
+// handOffLeave asks the EDS servers and a few other members to finish this upstream's leave, and reports whether enough
+// of them agreed. Members running older versions do not answer. Only upstreams hand off: when an EDS server leaves, the
+// other members must know that before they see its links close.
 func (p *Pool) handOver(ctx context.Context) bool {
 	servers, others := p.staying()
 	if len(servers) == 0 || p.Self().Role != fleet.RoleUpstream {
@@ -127,7 +131,8 @@ func (p *Pool) handOver(ctx context.Context) bool {
 	}
 	for _, m := range others {
 		asking.Go(func() {
-			if agrees, err := p.askToFinish(ctx, m); err == nil || errors.Is(err, syscall.ECONNREFUSED) { // it has ended
+			// A refused connection means that the member has exited.
+			if agrees, err := p.askToFinish(ctx, m); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 				answered <- agrees
 			}
 		})
@@ -152,8 +157,8 @@ func (p *Pool) handOver(ctx context.Context) bool {
 	return true
 }
 
-// askToFinish asks m, again and again until it answers, to finish this process's leave. It
-// reports whether m does so; else it leaves too.
+// requestHandoff asks m to finish this process's leave, retrying until m answers. It reports whether m agreed. A member
+// declines if it is leaving too.
 func (p *Pool) askToFinish(ctx context.Context, m *fleet.Member) (agrees bool, err error) {
 	for wait := answerWait; ; wait *= 2 {
 		try, cancel := context.WithTimeout(ctx, wait)
@@ -165,12 +170,12 @@ func (p *Pool) askToFinish(ctx context.Context, m *fleet.Member) (agrees bool, e
 		case ctx.Err() != nil || errors.Is(err, syscall.ECONNREFUSED):
 			return false, err
 		}
-		<-try.Done() // an error may come sooner
+		<-try.Done() // Wait out the timeout even after an early error, to pace the retries.
 	}
 }
 
-// staying returns the EDS servers and some other members that do not drain, on other hosts if
-// there are any.
+// handoffCandidates returns the EDS servers and up to handoffPeers other members that are not draining. It prefers
+// members on other machines.
 func (p *Pool) staying() (servers, others []*fleet.Member) {
 	self := p.Self()
 	near := func(m *fleet.Member) int {
@@ -193,11 +198,12 @@ func (p *Pool) staying() (servers, others []*fleet.Member) {
 	return servers, others[:min(len(others), heirs)]
 }
 
-// leave announces that this process leaves, and returns once that was sent, or no other
-// member is left to send it to: memberlist would wait until leaveWait is over. It also does
-// when its queue loses the message, as it may (hashicorp/memberlist#263). It does not wait either
-// once stay is done. memberlist panics when it is asked to leave after its shutdown, and in a
-// wedged one a goroutine that was left to itself might come to that.
+// sendLeave gossips memberlist's leave message and returns once it has been sent. It returns early if no other member
+// remains, or if stay is done because the leave was handed off. memberlist itself would wait for the whole leaveTimeout
+// when it has nobody to send to, as it does when its queue loses the message (hashicorp/memberlist#263).
+//
+// A deadlocked memberlist is not asked to leave. The abandoned goroutine might resume after shutdown, and memberlist
+// panics if Leave is called then.
 func (p *Pool) leave(ctx, stay context.Context) error {
 	select {
 	case <-p.wedged:
@@ -205,7 +211,7 @@ func (p *Pool) leave(ctx, stay context.Context) error {
 	default:
 	}
 	sent := make(chan error, 1)
-	go func() { sent <- p.list.Leave(within(ctx, leaveWait)) }() // ends after leaveWait at the latest
+	go func() { sent <- p.list.Leave(within(ctx, leaveWait)) }() // This returns after leaveTimeout at the latest.
 	look := time.NewTicker(leaveLook)
 	defer look.Stop()
 	for {
@@ -219,14 +225,16 @@ func (p *Pool) leave(ctx, stay context.Context) error {
 			return ErrWedged
 		case <-look.C:
 			handedOver := stay.Err() != nil && ctx.Err() == nil
-			if p.Self().Liveness != fleet.Alive && (handedOver || p.members.others() == 0) { // Leave is past its check for a shutdown
+			// Once this member is marked as gone, memberlist's Leave is past its shutdown check and cannot panic.
+			if p.Self().Liveness != fleet.Alive && (handedOver || p.members.others() == 0) {
 				return nil
 			}
 		}
 	}
 }
 
-// pause waits for d, unless there is no other member or the stop is hurried.
+// sleepWhileLeaving waits for d. It returns early if there is no other member, ctx is done, or the pool is closed or
+// deadlocked.
 func (p *Pool) pause(ctx context.Context, d time.Duration) {
 	if d <= 0 || p.members.others() == 0 {
 		return
@@ -239,8 +247,8 @@ func (p *Pool) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// within is the time that ctx leaves, at most limit, and never zero, which
-// memberlist takes for no limit at all.
+// timeoutFromContext returns the time remaining until ctx's deadline, capped at limit. The result is never zero, which
+// memberlist would treat as no timeout.
 func within(ctx context.Context, limit time.Duration) time.Duration {
 	if ctx.Err() != nil {
 		return time.Millisecond

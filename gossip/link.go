@@ -12,40 +12,41 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// ErrNoLink is returned for a member that has not said that it takes links: one of an
-// older version, or one that is not heard.
+// ErrNoLink is returned by [Pool.Link] if the member has not confirmed that it accepts links. Either it runs an older
+// version, or UDP packets to or from it are being lost.
 var ErrNoLink = errors.New("member has not said that it takes links")
 
-// The kinds of frame of a link, which are their first byte. Others are ignored.
+// The first byte of a link frame is its kind. Unknown kinds are ignored.
 const (
-	frameAsk   = 1 // from the server: report. No body.
-	frameState = 2 // from the member: its report
-	frameWord  = 3 // from the member: its metadata, in place of a message.Word
+	frameAsk   = 1 // Server to member: requests a report. It has no body.
+	frameState = 2 // Member to server: a Report.
+	frameWord  = 3 // Member to server: the member's metadata, in place of a message.DirectUpdate.
 )
 
-// stateSize is that of a report: its kind, the revision, the health.
+// reportSize is the size of an encoded Report: the frame kind, the revision and the health.
 const stateSize = 1 + 8 + 1
 
-// Report is what a member says over a link.
+// Report is the state that a member reports over a [Link].
 type Report struct {
-	Revision uint64 // of its last announcement
+	Revision uint64 // Revision of the member's latest announcement.
 	Health   fleet.Health
 }
 
-// Link is a stream that this process, an EDS server, holds to another member. It is
-// authenticated where the pool has keys. That it breaks says that the member's process
-// has ended, or that the connection has. Read may be called from one goroutine at a
-// time, the other methods from any.
+// Link is a long-lived TCP connection from this process, an EDS server, to another member. The member reports its
+// health over it. If the link closes, either the member's process has exited or the connection has broken. Links are
+// authenticated if the pool has keys.
+//
+// Only one goroutine may call Read at a time. The other methods are safe for concurrent use.
 type Link struct {
-	First Report // what the member said when it took the link
+	First Report // First is the report that the member sent when it accepted the link.
 
 	pool *Pool
 	conn *link.Conn
 }
 
-// Link opens a stream to m, which must have reported to this process that it takes one: it is
-// asked over UDP the first time, as by Vouch. The dial's error is wrapped. The caller
-// closes the link.
+// Link opens a [Link] to m. The first time, it asks m over UDP whether it accepts links, in the same way as
+// [Pool.Vouch], and returns [ErrNoLink] if m does not confirm. A dial error is wrapped in the returned error. The
+// caller must close the link.
 func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
 	if !m.Gossip.IsValid() || !p.links.takes(m.ID) && !p.offer(ctx, m) {
 		return nil, ErrNoLink
@@ -73,7 +74,7 @@ func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
 	return l, nil
 }
 
-// shake returns once the member has taken the link, which its first report says.
+// linkHandshake authenticates conn and waits for the member's first report, which confirms that it accepted the link.
 func (p *Pool) shake(conn net.Conn, m *fleet.Member) (*Link, error) {
 	c, err := p.links.Dial(conn, m.ID)
 	if err != nil {
@@ -84,7 +85,7 @@ func (p *Pool) shake(conn net.Conn, m *fleet.Member) (*Link, error) {
 	return l, err
 }
 
-// offer asks m whether it takes links, and reports whether it does.
+// offerLink asks m over UDP whether it accepts links, and remembers a positive answer.
 func (p *Pool) offer(ctx context.Context, m *fleet.Member) bool {
 	takes := p.challenge(ctx, m, message.Offer)
 	if takes {
@@ -93,7 +94,7 @@ func (p *Pool) offer(ctx context.Context, m *fleet.Member) bool {
 	return takes
 }
 
-// dial opens a connection whose end is the caller's.
+// dial opens a TCP connection that the caller must close.
 func (p *Pool) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if t, ok := p.transport.(contextDialer); ok {
 		return t.DialContext(ctx, addr)
@@ -101,16 +102,16 @@ func (p *Pool) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return p.transport.DialTimeout(addr, within(ctx, handshakeWait))
 }
 
-// contextDialer is a transport that can stop dialing.
+// contextDialer is a transport whose dials can be cancelled.
 type contextDialer interface {
 	DialContext(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Ask asks the member to report. It does not wait for the answer.
+// Ask requests a report from the member. It does not wait for the answer, which [Link.Read] returns.
 func (l *Link) Ask() error { return l.conn.Write([]byte{frameAsk}) }
 
-// Read returns the member's next report, with or without having asked. What the member
-// announces meanwhile is passed to the pool.
+// Read waits for the member's next report, whether or not it was requested with Ask. Metadata updates that arrive on
+// the link in the meantime are applied to the pool.
 func (l *Link) Read() (Report, error) {
 	for {
 		b, err := l.conn.Read()
@@ -129,7 +130,7 @@ func (l *Link) Read() (Report, error) {
 	}
 }
 
-// Close ends the link.
+// Close closes the link.
 func (l *Link) Close() error { return l.conn.Close() }
 
 func (r Report) encode() []byte {

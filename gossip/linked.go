@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	// handshakeWait bounds a handshake, and at the server's end the dial before it.
+	// handshakeTimeout limits a handshake. At the dialing end it includes the dial.
 	handshakeWait = 3 * time.Second
 
-	// maxHandshakes are under way at once, maxHandshakesPerAddr of them with one IP
-	// address. maxLinks stand: there are few EDS servers.
+	// maxHandshakes limits concurrent handshakes, and maxHandshakesPerAddr limits those from one IP address. maxLinks
+	// limits established links, and is small because there are few EDS servers.
 	maxHandshakes, maxHandshakesPerAddr, maxLinks = 32, 8, 64
 
-	takersKept = 1024 // beyond the members that are there now; they come and go
+	takersKept = 1024 // Stale entries that linkTable.capable may hold before it is pruned.
 )
 
-// noDeadline takes a deadline back.
+// noDeadline clears a connection's deadline.
 var noDeadline time.Time
 
-// links are this process's streams: those that EDS servers hold to it, and who has said
-// that it takes some.
+// linkTable tracks links, the long-lived connections that EDS servers open to members. On a member it holds the
+// incoming links and handshakes. On an EDS server it also records which members accept links.
 type links struct {
 	link.Identity
 
 	mu     sync.Mutex
-	shakes []handshake              // under way, the oldest first
-	open   map[uuid.UUID]*link.Conn // by server; nil once closed
-	takers map[uuid.UUID]bool       // members that take links
+	shakes []handshake              // Handshakes in progress, oldest first.
+	open   map[uuid.UUID]*link.Conn // Established links by server ID. Nil after close.
+	takers map[uuid.UUID]bool       // Members that are known to accept links.
 }
 
 type handshake struct {
@@ -47,14 +47,15 @@ func newLinks(i link.Identity) *links {
 	return &links{Identity: i, open: make(map[uuid.UUID]*link.Conn), takers: make(map[uuid.UUID]bool)}
 }
 
-// takes reports whether the member has said that it takes links.
+// isCapable reports whether the member has confirmed that it accepts links.
 func (l *links) takes(member uuid.UUID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.takers[member]
 }
 
-// noteTaker notes that a member takes links, and forgets those that have left.
+// markLinkCapable records that a member accepts links. When the set grows too large, it drops members that are no
+// longer known.
 func (p *Pool) noteTaker(member uuid.UUID) {
 	p.links.mu.Lock()
 	defer p.links.mu.Unlock()
@@ -69,9 +70,8 @@ func (p *Pool) noteTaker(member uuid.UUID) {
 	}
 }
 
-// begin reports whether a handshake over conn may begin. Where there is no room, it takes
-// the place of the oldest one with the address that has most of them, so that addresses
-// which begin handshakes and leave them there keep out no other one.
+// beginHandshake reports whether a handshake may start on conn. If all slots are in use, it evicts the oldest handshake
+// of the address that has the most, so that addresses that start handshakes and abandon them cannot lock others out.
 func (l *links) begin(conn net.Conn) bool {
 	party := fleet.PartyOf(conn.RemoteAddr().String())
 	l.mu.Lock()
@@ -106,7 +106,7 @@ func (l *links) end(conn net.Conn) {
 	l.shakes = slices.DeleteFunc(l.shakes, func(s handshake) bool { return s.conn == conn })
 }
 
-// add reports whether c may stand. It takes the place of one that the same server had.
+// add registers c, replacing any earlier link from the same server. It returns false if the table is full or closed.
 func (l *links) add(c *link.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +121,7 @@ func (l *links) add(c *link.Conn) bool {
 	return true
 }
 
-// remove reports whether c stood, which it does not once another took its place.
+// remove unregisters c. It returns false if c is not registered, for example because a newer link replaced it.
 func (l *links) remove(c *link.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,14 +132,14 @@ func (l *links) remove(c *link.Conn) bool {
 	return true
 }
 
-// to is the link of an EDS server; nil for none.
+// forServer returns the link from the given EDS server, or nil.
 func (l *links) to(server uuid.UUID) *link.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.open[server]
 }
 
-// close ends all links, and accepts none from then on.
+// close closes all links and handshakes, and rejects new ones.
 func (l *links) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +152,7 @@ func (l *links) close() {
 	l.open = nil
 }
 
-// acceptLink serves a link that an EDS server opens, until it ends.
+// acceptLink authenticates a link from an EDS server and serves it until it closes.
 func (p *Pool) acceptLink(conn net.Conn) {
 	defer conn.Close()
 	if !p.links.begin(conn) {
@@ -170,7 +170,7 @@ func (p *Pool) acceptLink(conn net.Conn) {
 		return
 	}
 	_ = conn.SetDeadline(noDeadline)
-	if !p.links.add(c) { // before the server hears that it stands
+	if !p.links.add(c) { // Register the link before the first report tells the server that it is established.
 		return
 	}
 	defer func() {
@@ -188,11 +188,11 @@ func (p *Pool) acceptLink(conn net.Conn) {
 	}
 }
 
-// report is what this process says over its links.
+// report returns the state that this process reports over its links.
 func (p *Pool) report() Report { return *p.reported.Load() }
 
-// tellLinked sends the metadata over a server's link, if there is one, and reports
-// whether that went well.
+// sendUpdateOverLink sends the metadata over the server's link. It returns false if there is no link or the write
+// failed.
 func (p *Pool) tellLinked(server uuid.UUID, meta []byte) bool {
 	c := p.links.to(server)
 	if c == nil {

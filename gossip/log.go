@@ -10,10 +10,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
-// noContext is for log lines that no request or caller stands behind.
+// noContext is the context for log lines that do not belong to any request or caller.
 var noContext = context.Background()
 
-// levels are the prefixes that memberlist 0.7.0 writes.
+// levelPrefixes maps the prefixes that memberlist 0.7.0 writes to log levels.
 var levels = []struct {
 	prefix string
 	level  slog.Level
@@ -26,8 +26,8 @@ var levels = []struct {
 	{"Err: ", slog.LevelError},
 }
 
-// bridge returns the logger to give to memberlist: its lines go to log at the
-// level that they name. drains reports whether a member has said that it leaves.
+// newMemberlistLogger returns a logger for memberlist that forwards each line to slog, at the level given by the line's
+// prefix. isDraining reports whether a member has announced that it is leaving.
 func bridge(to *slog.Logger, quiet *throttle, drains func(name string) bool) *log.Logger {
 	return log.New(bridgeWriter{log: to, quiet: quiet, drains: drains}, "", 0)
 }
@@ -38,16 +38,16 @@ type bridgeWriter struct {
 	drains func(name string) bool
 }
 
-// Write takes one line of memberlist's.
+// Write logs one line from memberlist.
 func (w bridgeWriter) Write(p []byte) (int, error) {
 	level, msg := parseLine(string(p))
 	if suspect, ok := strings.CutPrefix(msg, "memberlist: Suspect "); ok {
 		if name, _, _ := strings.Cut(suspect, " "); w.drains(name) {
-			level = slog.LevelDebug // it has left, and others are about to say so
+			level = slog.LevelDebug // The member has left, and other members are about to gossip that.
 		}
 	}
 	if strings.HasSuffix(msg, ": operation was canceled") {
-		level = slog.LevelDebug // a connection that was being made when this member left
+		level = slog.LevelDebug // A dial was in progress when this member left.
 	}
 	w.log.Log(noContext, w.quiet.level(kind(msg), level), msg)
 	return len(p), nil
@@ -63,9 +63,8 @@ func parseLine(line string) (slog.Level, string) {
 	return slog.LevelInfo, line
 }
 
-// kind is what a line has in common with its repeats: its first words and the
-// address, without the port, that it came from. What follows the first words is
-// often the sender's to choose.
+// throttleKey returns the key under which repeats of a log line are throttled: its first four words and the sender's IP
+// address. The rest of the line is ignored, because the sender often controls it.
 func kind(msg string) string {
 	words := strings.SplitN(msg, " ", 5)
 	key := strings.Join(words[:min(len(words), 4)], " ")
@@ -79,13 +78,13 @@ func kind(msg string) string {
 	return key
 }
 
-// throttle keeps strangers from filling the log.
+// logThrottle prevents unauthenticated senders from flooding the log.
 type throttle struct{ lines *logthrottle.Lines }
 
 func newThrottle() *throttle { return &throttle{logthrottle.NewLines()} }
 
-// level returns the level at which to log a line of this kind: want, or debug
-// when it is a repeat.
+// level returns the level at which to log a line with the given key. That is want, or DEBUG if such a line was logged
+// recently.
 func (t *throttle) level(kind string, want slog.Level) slog.Level {
 	if want > slog.LevelDebug && !t.lines.Due(kind, time.Now()) {
 		return slog.LevelDebug

@@ -11,15 +11,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// lookupTimeout bounds one look-up of a name. Go's resolver gives a nameserver 5 s
-// before it asks the next one, and asks all of them twice.
+// lookupTimeout limits one DNS lookup. Go's resolver waits 5 s for each nameserver before it tries the next, and tries
+// each of them twice.
 const lookupTimeout = 30 * time.Second
 
-// names looks up the host names of seeds in the background, so that a nameserver that
-// is slow or silent delays no other look-up.
+// seedResolver resolves the host names of seeds in the background, so that a slow or unresponsive nameserver does not
+// delay other lookups.
 type names struct {
 	lookup lookupFunc
-	news   latest.Signal // a look-up has found something else than before
+	news   latest.Signal // Set when a lookup returns a different result than before.
 
 	wg sync.WaitGroup
 
@@ -27,11 +27,11 @@ type names struct {
 	byHost map[string]*hostName
 }
 
-// hostName is what is known of one.
+// lookupState is the latest DNS result for one host name.
 type hostName struct {
-	since time.Time // of the look-up under way; zero when there is none
+	since time.Time // Start of the lookup in progress. Zero if there is none.
 	addrs []netip.Addr
-	err   error // of the last one that ended
+	err   error // Error of the last completed lookup.
 	ended bool
 }
 
@@ -39,7 +39,7 @@ func newNames(lookup lookupFunc) *names {
 	return &names{lookup: lookup, news: latest.NewSignal(), byHost: make(map[string]*hostName)}
 }
 
-// start looks host up, unless that is under way.
+// start begins a lookup of host, unless one is already in progress.
 func (n *names) start(ctx context.Context, host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -62,8 +62,8 @@ func (n *names) start(ctx context.Context, host string) {
 	})
 }
 
-// end notes what came of a look-up. Where it failed, the addresses from before still
-// count, unless the name no longer exists.
+// storeResult records the result of a lookup. After a failure the previous addresses remain valid, unless the name no
+// longer exists.
 func (n *names) end(h *hostName, addrs []netip.Addr, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,14 +77,14 @@ func (n *names) end(h *hostName, addrs []netip.Addr, err error) {
 	}
 }
 
-// known returns what is known of host, which start was called for.
+// result returns the latest result for host. start must have been called for it.
 func (n *names) known(host string) hostName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return *n.byHost[host]
 }
 
-// sameAddrs reports whether a and b have the same addresses: nameservers turn their order.
+// sameAddrs reports whether a and b contain the same addresses. It ignores the order, because nameservers rotate it.
 func sameAddrs(a, b []netip.Addr) bool {
 	in := make(map[netip.Addr]bool, len(a))
 	for _, addr := range a {

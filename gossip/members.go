@@ -17,49 +17,51 @@ import (
 )
 
 const (
-	retryFor = 6 * time.Hour // how long a dead member's address is tried again
-	maxGone  = 4096          // how many members that left or died are kept; the oldest go first
+	retryFor = 6 * time.Hour // How long the rejoin loop keeps trying a dead member's address.
+	maxGone  = 4096          // Limit on records of members that left or died. The oldest is dropped first.
 )
 
-// members is what memberlist's events add up to. The Notify methods run under
-// memberlist's write lock: they copy, never wait for a reader, and never call
-// back into memberlist.
+// memberTable is this process's view of the pool. It is built from memberlist's events and from direct updates, which
+// are metadata that a member sends ahead of gossip. The Notify methods run under memberlist's write lock, so they copy
+// their arguments, never wait for a reader, and never call back into memberlist.
 type members struct {
-	name   string // this process's
+	name   string // This process's memberlist name.
 	log    *slog.Logger
 	quiet  *throttle
-	panics panics.Catcher // of what other members' metadata cause
+	panics panics.Catcher // Catches panics caused by other members' metadata.
 	admission
 	changed    latest.Signal
 	urgent     latest.Signal
 	joined     chan struct{}
-	serverLost latest.Signal   // receives after an EDS server was lost
-	lost       chan lostServer // those; bounded, never waited for
-	keep       time.Duration   // how long a member that left or died is listed
+	serverLost latest.Signal   // Wakes the rejoin loop after an EDS server is lost.
+	lost       chan lostServer // Lost servers to notify. They are dropped when the buffer is full.
+	keep       time.Duration   // How long a member stays listed after it left or died.
 
 	mu        sync.Mutex
 	byName    map[string]*record
 	roster    roster
-	unsettled time.Time          // when another member was first met, one was last found dead, or an EDS server was last lost
-	gone      int                // how many records are not alive
-	perAddr   map[netip.Addr]int // how many are, by where they gossip
-	met       bool               // joined is closed
-	closed    bool               // memberlist can still report after its shutdown
+	unsettled time.Time          // Time of the latest disruption. See lastDisruption.
+	gone      int                // Number of records that are not alive.
+	perAddr   map[netip.Addr]int // Number of live members by fleet.Party of their gossip address.
+	met       bool               // True once joined is closed.
+	closed    bool               // Needed because memberlist can deliver events after its shutdown.
 }
 
+// memberRecord is the table's entry for one member.
 type record struct {
-	*fleet.Member      // shared with readers, replaced and never written
-	hidden        bool // it left or died longer ago than members.keep
+	*fleet.Member      // Shared with readers, so it is replaced but never modified.
+	hidden        bool // The member left or died longer ago than memberTable.retention.
 
-	// While Member is ahead of gossip, by a message that came directly or the end of an EDS server:
-	// what gossip said last, and since when.
+	// Member can be ahead of gossip, after a direct update or the detected crash of an EDS server. In that case
+	// gossiped is the last state that gossip reported, and aheadSince is when the two diverged. Otherwise gossiped is
+	// nil.
 	behind *fleet.Member
 	heard  time.Time
 }
 
-// wordKeeps is how long a message that came directly counts without gossip saying as
-// much, which takes less than a minute in a pool of 10,000 that churns. There is no signature of
-// these messages: one that another member made up must not last.
+// directUpdateTTL is how long a direct update stays in effect without confirmation by gossip. Confirmation takes less
+// than a minute even in a churning pool of 10,000. Direct updates are not signed, so one that another member forged
+// must not last.
 const wordKeeps = 2 * time.Minute
 
 var (
@@ -83,8 +85,8 @@ func (ms *members) NotifyUpdate(n *memberlist.Node) {
 	ms.put(n.Name, ms.read(n))
 }
 
-// NotifyLeave implements memberlist.EventDelegate. It does not say whether the
-// member left or crashed; its last word does.
+// NotifyLeave implements memberlist.EventDelegate. memberlist does not say whether the member left or crashed. store
+// decides that from whether the member's last announcement was draining.
 func (ms *members) NotifyLeave(n *memberlist.Node) {
 	defer ms.panics.Catch(panics.Gossip, nil)
 	m := ms.read(n)
@@ -92,8 +94,8 @@ func (ms *members) NotifyLeave(n *memberlist.Node) {
 	ms.put(n.Name, m)
 }
 
-// NotifyConflict implements memberlist.ConflictDelegate: other claims the name of
-// a member at another address and is ignored.
+// NotifyConflict implements memberlist.ConflictDelegate. memberlist calls it when other claims the name of an existing
+// member from a different address, and ignores the claim.
 func (ms *members) NotifyConflict(existing, other *memberlist.Node) {
 	msg := "another process claims a member's id and is ignored"
 	if existing.Name == ms.name {
@@ -104,14 +106,14 @@ func (ms *members) NotifyConflict(existing, other *memberlist.Node) {
 	ms.log.Log(noContext, level, msg, "id", existing.Name, "gossip", address(existing), "claimed_from", address(other))
 }
 
-// put records m as the newest word on the member called name.
+// put stores m as the latest gossip about the named member, and logs a new quarantine.
 func (ms *members) put(name string, m fleet.Member) {
 	if ms.record(name, m) {
 		ms.log.Log(noContext, ms.quiet.level("quarantine "+name, slog.LevelWarn), "member is quarantined", "id", m.ID, "gossip", m.Gossip, "reason", m.Quarantine)
 	}
 }
 
-// record reports whether m is newly quarantined.
+// store merges m, which came from gossip, into the table. It reports whether m is newly quarantined.
 func (ms *members) record(name string, m fleet.Member) bool {
 	m.Since = time.Now()
 	ms.mu.Lock()
@@ -124,16 +126,16 @@ func (ms *members) record(name string, m fleet.Member) bool {
 	if old != nil && m.Quarantine == "" && m.Revision < old.Revision {
 		now.behind, now.heard = new(m), old.heard
 		if old.behind == nil || old.Liveness != fleet.Alive {
-			now.heard = m.Since // gossip itself is behind: old news, or a replay
+			now.heard = m.Since // Gossip itself went backwards, because of a stale or replayed message.
 		}
-		m = newer(*old.Member, m) // what it sent directly was ahead of gossip
+		m = newer(*old.Member, m) // Keep the metadata with the higher revision.
 	}
 	if m.Liveness == fleet.Dead && m.Quarantine == "" && m.Endpoint.Health == fleet.Draining {
 		m.Liveness = fleet.Left
 	}
 	if old != nil {
 		if old.Liveness != fleet.Alive && m.Liveness != fleet.Alive {
-			m.Since = old.Since // it was known before gossip said so
+			m.Since = old.Since // The departure was known before gossip reported it.
 		}
 		ms.count(old.Member, -1)
 		if old.Liveness == fleet.Alive && m.Liveness != fleet.Alive && old.Role == fleet.RoleEDS && name != ms.name {
@@ -158,7 +160,7 @@ func (ms *members) record(name string, m fleet.Member) bool {
 	return m.Quarantine != "" && (old == nil || old.Quarantine != m.Quarantine)
 }
 
-// replace makes m what is known of the member that r is about. The caller holds mu.
+// replace sets r's member to m and notifies readers. The caller must hold mu.
 func (ms *members) replace(r *record, m fleet.Member) {
 	ms.count(r.Member, -1)
 	ms.count(&m, 1)
@@ -167,7 +169,7 @@ func (ms *members) replace(r *record, m fleet.Member) {
 	ms.changed.Set()
 }
 
-// count adds n to how many members there are like m. The caller holds mu.
+// adjustCounts adds n to the counter that m belongs to: departed, or perAddr if m is alive. The caller must hold mu.
 func (ms *members) count(m *fleet.Member, n int) {
 	if m.Liveness != fleet.Alive {
 		ms.gone += n
@@ -179,13 +181,13 @@ func (ms *members) count(m *fleet.Member, n int) {
 	}
 }
 
-// newer is what the member said, with what gossip observed of it meanwhile.
+// mergeObserved returns the announced metadata combined with the address and liveness that gossip observed.
 func newer(said, observed fleet.Member) fleet.Member {
 	said.Gossip, said.Liveness, said.Since, said.Quarantine = observed.Gossip, observed.Liveness, observed.Since, ""
 	return said
 }
 
-// hear takes the metadata of a live member that came directly, ahead of gossip.
+// applyDirectUpdate applies metadata that a live member sent directly, ahead of gossip.
 func (ms *members) hear(word fleet.Member) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -194,7 +196,7 @@ func (ms *members) hear(word fleet.Member) {
 		return
 	}
 	word.Gossip, word.Liveness, word.Since = old.Gossip, fleet.Alive, time.Now()
-	if old.behind == nil { // further words, which may be made up too, win it no time
+	if old.behind == nil { // Further updates, which may also be forged, do not extend directUpdateTTL.
 		old.behind, old.heard = old.Member, word.Since
 	}
 	if old.Endpoint.Health == fleet.Healthy && word.Endpoint.Health != fleet.Healthy {
@@ -205,7 +207,8 @@ func (ms *members) hear(word fleet.Member) {
 	ms.changed.Set()
 }
 
-// hearLast takes the last metadata of a member that leaves, which may already be taken for dead.
+// applyFinalUpdate applies the last metadata of a leaving member. If the member is already considered dead, it is
+// marked as having left instead.
 func (ms *members) hearLast(word fleet.Member) {
 	ms.hear(word)
 	ms.mu.Lock()
@@ -218,7 +221,7 @@ func (ms *members) hearLast(word fleet.Member) {
 	}
 }
 
-// dropOldest forgets the member that left or died first. The caller holds mu.
+// dropOldest forgets the member that left or died longest ago. The caller must hold mu.
 func (ms *members) dropOldest() {
 	oldest := ""
 	for name, r := range ms.byName {
@@ -231,8 +234,8 @@ func (ms *members) dropOldest() {
 	ms.gone--
 }
 
-// sweep hides and forgets members that left or died long ago, and takes back messages that
-// gossip does not bear out.
+// sweep hides and eventually deletes members that left or died long ago, and rolls back direct updates that gossip has
+// not confirmed in time.
 func (ms *members) sweep(now time.Time) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -258,7 +261,7 @@ func (ms *members) sweep(now time.Time) {
 	}
 }
 
-// list returns the members that are shown, by id. It is read-only.
+// list returns the members that are not hidden, sorted by ID. The result must not be modified.
 func (ms *members) list() []*fleet.Member {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -271,7 +274,7 @@ func (ms *members) self() fleet.Member {
 	return *ms.byName[ms.name].Member
 }
 
-// drains reports whether the member called name has said that it drains.
+// isDraining reports whether the named member has announced that it is draining.
 func (ms *members) drains(name string) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -279,7 +282,7 @@ func (ms *members) drains(name string) bool {
 	return r != nil && r.Endpoint.Health == fleet.Draining
 }
 
-// others is how many members are alive beside this process.
+// countOthers returns the number of live members other than this process.
 func (ms *members) others() int {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -290,7 +293,7 @@ func (ms *members) others() int {
 	return n
 }
 
-// servers is how many EDS servers are alive, this process included.
+// countServers returns the number of live EDS servers, including this process.
 func (ms *members) servers() int {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -303,16 +306,16 @@ func (ms *members) servers() int {
 	return n
 }
 
-// unsettledAt is when another member was first met, a live one was last found dead, or an EDS
-// server was last lost.
+// lastDisruption returns the time of the most recent of three events: first contact with another member, the death of a
+// member, and the loss of an EDS server.
 func (ms *members) unsettledAt() time.Time {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return ms.unsettled
 }
 
-// addresses returns where members gossip that are alive, this process among
-// them, and where those gossiped that are dead and where no other member is now.
+// addresses returns the gossip addresses of live members, including this process, and those of dead members that no
+// live member has taken over.
 func (ms *members) addresses() (alive map[netip.AddrPort]bool, dead []netip.AddrPort) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -336,8 +339,8 @@ func (ms *members) close() {
 	ms.closed = true
 }
 
-// read copies a node, alive, into the fleet's terms. What it says of itself is
-// believed only when all of it can be understood.
+// decodeNode converts a memberlist node to a live fleet.Member. If its name or any part of its metadata is invalid, the
+// metadata is discarded and the member is quarantined.
 func (ms *members) read(n *memberlist.Node) fleet.Member {
 	m, err := fleet.Decode(n.Meta)
 	id, idErr := parseName(n.Name)
@@ -354,9 +357,9 @@ func (ms *members) read(n *memberlist.Node) fleet.Member {
 	return m
 }
 
-// parseName returns the id that is a node's name. Any other name gets an id made
-// from it, so that the member can still be listed. Only the canonical form will
-// do: two names must not be one member.
+// parseName parses a node's name as a UUID. It accepts only the canonical form, so that two names cannot map to one
+// member. For any other name it returns an error along with an ID derived from the name, so that the member can still
+// be listed.
 func parseName(name string) (uuid.UUID, error) {
 	id, err := uuid.Parse(name)
 	if err != nil || id.String() != name {

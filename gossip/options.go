@@ -19,74 +19,79 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
-// The defaults of a pool.
+// Default values for [Options].
 const (
 	DefaultFleet = "rollcall"
-	DefaultPort  = 7946 // of a seed that names none
+	DefaultPort  = 7946 // Used for a seed that has no port.
 
 	DefaultForget = time.Hour
 )
 
-// Options says how to join the pool.
+// Options configures a [Pool]. Member and Bind are required.
 type Options struct {
-	// Member is what this process announces; its ID is its name in the pool and
-	// must be new at each start, since memberlist ignores a restart under a name
-	// that it still holds to be alive elsewhere. Its announcements count on from its
-	// Revision, at least from 1.
+	// Member is the metadata that this process announces. Its ID is the memberlist name and must be new on every start,
+	// because memberlist ignores a process that restarts under a name it still considers alive at another address.
+	// Revisions count up from Member.Revision, or from 1 if that is zero.
 	Member fleet.Member
 
-	// Fleet is the label on every packet: members with another one are not let in.
-	// At most 255 bytes; default DefaultFleet.
+	// Fleet is the name of the fleet, at most 255 bytes long. Every packet is labelled with it, and members with a
+	// different name cannot join. The default is [DefaultFleet].
 	Fleet string
 
-	Bind      netip.AddrPort // listened at, TCP and UDP; port 0 picks one
-	Advertise netip.AddrPort // where others reach this process; zero: Bind; port 0: the bound port
+	Bind netip.AddrPort // Bind is the address to listen on, for both TCP and UDP. Port 0 picks a free port.
+	// Advertise is the address at which other members reach this process. The default is Bind, and port 0 means the
+	// bound port.
+	Advertise netip.AddrPort
 
-	// Seeds are tried for as long as the pool is open: host, host:port, ip, ip:port
-	// or [ip6]:port. Host names are resolved again in each round.
+	// Seeds are the members to join through, written as host, host:port, ip, ip:port or [ip6]:port. They are retried
+	// for as long as the pool is open, and host names are resolved again for each round of attempts.
 	Seeds []string
 
-	// Remembered are members known from before a restart. They are tried like
-	// seeds until a member was joined.
+	// Remembered lists the addresses of members known from before a restart. They are tried like seeds, but only until
+	// the first other member is found.
 	Remembered []netip.AddrPort
 
-	// Keys encrypt the gossip: 16, 24 or 32 bytes each, the first is sent with, all
-	// are accepted. None: no encryption.
+	// Keys are the gossip encryption keys, each 16, 24 or 32 bytes long. The first is used to encrypt, and all are used
+	// to decrypt. If there are no keys and no KeyFile, gossip is not encrypted.
 	Keys [][]byte
 
-	// Shared takes what another EDS server sent by Share. memberlist calls it from
-	// several goroutines; it must not block, and may keep the bytes. nil: none is taken.
+	// Shared is called with the data that another EDS server sent with [Pool.Share]. It may be called from several
+	// goroutines at once and must not block. It may retain b. If Shared is nil, such data is dropped.
 	Shared func(from *fleet.Member, b []byte)
 
-	// Answer answers what another EDS server asked by Ask. It is called on a goroutine of
-	// its own and may take a while; ctx ends with the pool. nil: no question is answered.
+	// Answer responds to a question that another EDS server sent with [Pool.Ask]. Each call runs in its own goroutine
+	// and may block. ctx is cancelled when the pool shuts down. If Answer is nil, questions are ignored.
 	Answer func(ctx context.Context, question []byte) []byte
 
-	// KeyFile is where Keys come from; without Keys it is read. It is followed, and written when they
-	// are rotated; "": a restart brings the old ones back.
+	// KeyFile is the path of a file of gossip keys. It supplies the initial keys if Keys is empty. The pool reloads the
+	// file when it changes, and rewrites it when the keys are rotated. Without a key file, a restart restores the old
+	// keys.
 	KeyFile string
 
-	// SigningKey signs what this member announces, and in an EDS server what it tells
-	// others: the key of its service, or that of the EDS servers. Nil: no signature.
+	// SigningKey signs this member's announcements. An upstream uses its service's key. An EDS server uses the EDS
+	// servers' key, and also signs its direct messages with it. If SigningKey is nil, nothing is signed.
 	SigningKey ed25519.PrivateKey
 
-	// EDSKeys are the EDS servers' public keys: no other member is taken for one, or believed
-	// what only they may say, without a signature by one of these. None: every member is.
+	// EDSKeys are the public keys of the EDS servers. If set, a member needs a signature by one of them to be
+	// recognised as an EDS server or to send messages that only EDS servers may send. If empty, every member is
+	// trusted.
 	EDSKeys []ed25519.PublicKey
 
-	Bounds // of the pool as this member sees it
+	Bounds // Bounds limits the members and connections that this process accepts.
 
-	Profile Profile // of timers; default LAN
+	Profile Profile // Profile selects the gossip timers. The default is [LAN].
 
-	// Forget is for how long a member that left or died is listed; default DefaultForget.
+	// Forget is how long [Pool.Members] keeps listing a member after it left or died. The default is [DefaultForget].
 	Forget time.Duration
 
-	Panicked  func(where string)   // called for each panic that a message caused; nil: not counted
-	Logger    *slog.Logger         // nil: slog.Default
-	Transport memberlist.Transport // nil: sockets at Bind
+	// Panicked, if not nil, is called for each recovered panic that a message caused.
+	Panicked func(where string)
+	Logger   *slog.Logger // Logger receives the pool's logs. The default is [slog.Default].
+	// Transport replaces the network, for example in tests. By default the pool opens TCP and UDP sockets on Bind.
+	Transport memberlist.Transport
 }
 
-// Check returns an error when Start would refuse o with any member.
+// Check validates the options, ignoring Member, and returns an error if [Start] would reject them.
 func (o Options) Check() error {
 	o.Member = fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion}
 	if _, err := o.prepare(); err != nil {
@@ -96,7 +101,7 @@ func (o Options) Check() error {
 	return err
 }
 
-// prepare checks o, fills in defaults, and returns the metadata to start with.
+// prepare validates o, fills in defaults, and returns the initial metadata.
 func (o *Options) prepare() ([]byte, error) {
 	if o.Fleet == "" {
 		o.Fleet = DefaultFleet
@@ -135,7 +140,7 @@ func (o *Options) prepare() ([]byte, error) {
 	return o.encode(o.Member)
 }
 
-// checkAddresses refuses what others could not reach this process at.
+// checkAddresses rejects addresses at which other members could not reach this process.
 func (o *Options) checkAddresses() error {
 	if !o.Bind.IsValid() {
 		return opterr.Errorf("no address to listen at: set %s to an IP:PORT", opterr.Name("Bind"))
@@ -146,7 +151,7 @@ func (o *Options) checkAddresses() error {
 	}
 	port := addr.Port()
 	if port == 0 {
-		port = DefaultPort // the real one is known later
+		port = DefaultPort // This is a placeholder, because the real port is not known until the socket is bound.
 	}
 	if err := fleet.CheckAddr(netip.AddrPortFrom(addr.Addr(), port)); err != nil {
 		return opterr.Errorf("%s %s: %w", name, addr, err)
@@ -154,7 +159,7 @@ func (o *Options) checkAddresses() error {
 	return nil
 }
 
-// create binds and starts memberlist for p.
+// createMemberlist opens the transport and starts memberlist for p.
 func (o *Options) create(p *Pool, logger *log.Logger) (*memberlist.Memberlist, error) {
 	port, transport := o.Bind.Port(), o.Transport
 	if transport == nil {
@@ -194,7 +199,7 @@ func (o *Options) create(p *Pool, logger *log.Logger) (*memberlist.Memberlist, e
 	return list, nil
 }
 
-// identity is who this process is in links.
+// linkIdentity returns the identity that this process uses in link and tunnel handshakes.
 func (o *Options) identity(ring *memberlist.Keyring) link.Identity {
 	i := link.Identity{Fleet: o.Fleet, ID: o.Member.ID, Trust: o.EDSKeys, Keys: func() [][]byte {
 		if ring == nil {
@@ -208,7 +213,7 @@ func (o *Options) identity(ring *memberlist.Keyring) link.Identity {
 	return i
 }
 
-// advertise is the address to announce, given the bound port.
+// advertiseAddr returns the address to announce, given the port that was bound.
 func (o *Options) advertise(port uint16) netip.AddrPort {
 	_, addr := o.told()
 	if addr.Port() == 0 {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// report logs what came of joining t: news at info or warn level, repeats at
-// debug. A dead member that stays away is no news.
+// logJoinResult logs the result of joining t. A changed result is logged at INFO or WARN and a repeated one at DEBUG. A
+// dead member that is still unreachable is expected, so that is logged at DEBUG too.
 func (r *rejoiner) report(t target, err error, outcome map[string]string) {
 	switch {
 	case err != nil:
@@ -29,7 +29,7 @@ func (r *rejoiner) report(t target, err error, outcome map[string]string) {
 	}
 }
 
-// String names a seed's address, and by which name it came.
+// String returns the seed as configured, followed by its resolved address if that differs.
 func (t target) String() string {
 	if addr := t.addr.String(); t.seed != addr {
 		return t.seed + " at " + addr
@@ -37,9 +37,10 @@ func (t target) String() string {
 	return t.seed
 }
 
-const joinedText = "" // the outcome of a seed that let us in
+const joinedText = "" // The outcome of a successful join.
 
-// say logs the outcome of a seed, at debug level when it is the same as the last time.
+// logSeedOutcome records and logs a seed's outcome. It logs at DEBUG if the outcome is the same as in the previous
+// round.
 func (r *rejoiner) say(seed string, level slog.Level, why string, outcome map[string]string) {
 	if last, ok := r.outcome[seed]; ok && last == why {
 		level = slog.LevelDebug
@@ -52,8 +53,7 @@ func (r *rejoiner) say(seed string, level slog.Level, why string, outcome map[st
 	r.log.Log(noContext, level, "could not join through a seed, still trying", "seed", seed, "reason", why)
 }
 
-// refusals are the words by which memberlist 0.7.0 reports that one side does not
-// let the other in, and what they mean to an operator.
+// joinRejections maps the error texts that memberlist 0.7.0 uses for a rejected join to explanations for an operator.
 var refusals = []struct{ text, meaning string }{
 	{"no installed keys could decrypt the message", "it has another gossip key than this process: check --gossip-key-file on both"},
 	{"remote state is encrypted and encryption is not configured", "it has a gossip key and this process has none: pass --gossip-key-file"},
@@ -61,16 +61,17 @@ var refusals = []struct{ text, meaning string }{
 	{"received invalid msgType", "what listens there does not speak gossip: check the address"},
 }
 
-const refused = "connection refused" // the end of the error where nothing listens
+const refused = "connection refused" // The end of the error text when nothing is listening.
 
-// A member of another fleet hangs up without an answer.
+// hangupSuffixes are the error texts for a connection that was closed without a response, which is what a member of
+// another fleet does.
 var hangups = []string{"EOF", "connection reset by peer", "broken pipe"}
 
-// maxReason bounds what a stranger can put into one log line, in bytes.
+// maxReasonLen limits how many bytes an unauthenticated peer can put into one log line.
 const maxReason = 200
 
-// reason says in an operator's words why a join failed, the same each time that
-// the cause is the same; denied when a member answered and refused us.
+// explainJoinError explains to an operator why a join failed. The same cause always gives the same text, so that
+// repeats can be detected. denied is true if a member was reached but rejected this process.
 func reason(err error, fleetName string) (why string, denied bool) {
 	text := strings.TrimSpace(err.Error())
 	for _, r := range refusals {
@@ -89,8 +90,8 @@ func reason(err error, fleetName string) (why string, denied bool) {
 	return why, false
 }
 
-// cause is the end of an error's text: what comes before it names a local port,
-// another one each time.
+// rootCause returns the last part of an error's text. The earlier parts include a local port, which differs on each
+// attempt.
 func cause(text string) string {
 	if i := strings.LastIndex(text, ": "); i >= 0 {
 		text = text[i+2:]

@@ -7,19 +7,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Profile names a set of memberlist's timers: how fast a crash is seen against
-// what it costs. Members of one pool need not agree on it, but should: who probes
-// more slowly than the others sees deaths later.
+// Profile selects a set of memberlist timers, trading the speed of failure detection against network and CPU cost. All
+// members of a pool should use the same profile. Mixed profiles work, but a member that probes more slowly detects
+// failures later.
 type Profile string
 
-// The profiles. All of them see no false death with 30 % of the packets lost.
+// The available profiles. None of them declares a live member dead at 30% packet loss.
 const (
-	LAN  Profile = "lan"  // one data centre; the default
-	WAN  Profile = "wan"  // round trips up to some hundred milliseconds, dear bandwidth
-	Fast Profile = "fast" // one rack or one machine
+	LAN  Profile = "lan"  // For one data centre. This is the default.
+	WAN  Profile = "wan"  // For round trips of up to a few hundred milliseconds, or expensive bandwidth.
+	Fast Profile = "fast" // For one rack or one machine.
 )
 
-// ParseProfile reads a profile's name. Empty stands for LAN.
+// ParseProfile parses the name of a profile. The empty string means [LAN].
 func ParseProfile(s string) (Profile, error) {
 	switch p := Profile(s); p {
 	case "":
@@ -31,8 +31,8 @@ func ParseProfile(s string) (Profile, error) {
 	}
 }
 
-// Config is memberlist's own LAN or WAN configuration with what measured better, made
-// at each call, a new one.
+// Config returns a new memberlist configuration for the profile. It is memberlist's default LAN or WAN configuration,
+// with the changes that performed better in measurements.
 func (p Profile) Config() *memberlist.Config {
 	switch p {
 	case WAN:
@@ -44,27 +44,28 @@ func (p Profile) Config() *memberlist.Config {
 	}
 }
 
-// lan sees a crash in about half the time that memberlist's own LAN profile
-// takes, and 30 % of packet loss or a starved CPU leads to no false death.
+// lanConfig detects a crash in about half the time of memberlist's default LAN configuration, with no false deaths
+// under 30% packet loss or CPU starvation.
 func lan() *memberlist.Config {
-	c := memberlist.DefaultLANConfig() // QueueCheckInterval is set; at zero it burns a core
+	// The defaults set QueueCheckInterval. If it is zero, memberlist spins on a core.
+	c := memberlist.DefaultLANConfig()
 	c.ProbeInterval = 500 * time.Millisecond
 	c.ProbeTimeout = 250 * time.Millisecond
 	c.SuspicionMult = 3
 	c.SuspicionMaxTimeoutMult = 4
-	// Each look for something to pass on wakes the process up, so there are few, which coincide
-	// with the probes. To 8 members each 250 ms spreads as fast as to 3 each 100 ms.
+	// Every gossip tick wakes the process, so ticks are infrequent and aligned with the probes. Gossiping to 8 members
+	// every 250 ms spreads an update as fast as 3 members every 100 ms.
 	c.GossipInterval = 250 * time.Millisecond
 	c.GossipNodes = 8
 	c.RetransmitMult = 6
 	c.PushPullInterval = 5 * time.Second
 	c.TCPTimeout = 3 * time.Second
-	c.EnableCompression = false // it is most of the cost of gossip
+	c.EnableCompression = false // Compression would be most of the cost of gossip.
 	c.HandoffQueueDepth = 4096
 	return c
 }
 
-// wan is memberlist's own WAN profile, changed as lan changes the LAN one.
+// wanConfig tunes memberlist's default WAN configuration in the same way as lanConfig.
 func wan() *memberlist.Config {
 	c := memberlist.DefaultWANConfig()
 	c.ProbeInterval = 2 * time.Second
@@ -74,13 +75,13 @@ func wan() *memberlist.Config {
 	c.GossipInterval = 250 * time.Millisecond
 	c.RetransmitMult = 6
 	c.PushPullInterval = 15 * time.Second
-	c.TCPTimeout = 5 * time.Second // longer would hold up the way back after a partition
+	c.TCPTimeout = 5 * time.Second // A longer timeout would delay recovery from a partition.
 	c.EnableCompression = false
 	c.HandoffQueueDepth = 4096
 	return c
 }
 
-// fast probes more often than lan. Probes every 200 ms had false deaths.
+// fastConfig probes more often than lanConfig. An even shorter interval of 200 ms caused false deaths.
 func fast() *memberlist.Config {
 	c := lan()
 	c.ProbeInterval = 300 * time.Millisecond

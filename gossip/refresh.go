@@ -7,21 +7,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// A process that was paused has missed what the others said meanwhile. It would hear of it by and by:
-// here it asks.
+// A process that was paused has missed gossip in the meantime. It would catch up eventually, but this file lets it
+// request the full state right away.
 
 const (
-	refreshFrom  = 3 // members that are asked at the same time: some may have ended during the pause
+	refreshFrom  = 3 // Several members are asked at once, because some may have exited during the pause.
 	refreshPause = 250 * time.Millisecond
 	refreshTries = 10
 )
 
-// Refresh has the pool exchange its full state with another member, since this process was paused.
-// It does not wait; see Refreshed.
+// Refresh asks the pool to exchange its full member list with another member. An EDS server calls it after the process
+// was paused and may have missed gossip. It has no effect in other roles. Refresh does not wait. Use [Pool.Refreshed]
+// to see when the exchange has completed.
 func (p *Pool) Refresh() { p.stale.Set() }
 
-// Refreshed returns when the last exchange began that Refresh asked for and another member answered;
-// zero for never. Changed receives after each.
+// Refreshed returns the start time of the last successful exchange requested by [Pool.Refresh], or the zero time if
+// there has been none. [Pool.Changed] is notified after each one.
 func (p *Pool) Refreshed() time.Time {
 	if at := p.refreshed.Load(); at != nil {
 		return *at
@@ -29,7 +30,7 @@ func (p *Pool) Refreshed() time.Time {
 	return time.Time{}
 }
 
-// refresher refreshes until the pool is shut down.
+// refreshLoop serves Refresh requests until the pool shuts down.
 func (p *Pool) refresher() {
 	for {
 		select {
@@ -52,7 +53,8 @@ func (p *Pool) refresher() {
 	}
 }
 
-// exchange reports whether one of a few members has sent its state; true where there is no other member.
+// exchangeState joins a few members concurrently and reports whether any of them sent its state. It also returns true
+// if there is no other member.
 func (p *Pool) exchange() bool {
 	asked := p.informed()
 	answered := make(chan bool, len(asked))
@@ -72,7 +74,7 @@ func (p *Pool) exchange() bool {
 	return len(asked) == 0
 }
 
-// informed returns a few members at random, other EDS servers first.
+// pickRefreshPeers returns a few random live members, preferring other EDS servers.
 func (p *Pool) informed() []*fleet.Member {
 	var servers, rest []*fleet.Member
 	for _, m := range p.members.list() {

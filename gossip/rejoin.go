@@ -12,47 +12,48 @@ import (
 )
 
 const (
-	rejoinEvery   = 5 * time.Second        // between rounds; up to half as much again is added
-	rejoinSoon    = 250 * time.Millisecond // the same without another member, and after the loss of an EDS server; doubles up to rejoinEvery
-	rejoinLost    = 2 * time.Second        // up to this while there is no other EDS server
-	lookupSlow    = 3 * time.Second        // a look-up that takes longer is logged
-	joinAtOnce    = 8                      // attempts that run side by side
-	rememberedTry = 16                     // remembered members tried in one round
-	deadTry       = 4                      // dead members tried in one round: one that answers heals all
+	rejoinEvery = 5 * time.Second // Normal time between rounds, plus up to 50% jitter.
+	// Initial interval while this process is alone or after an EDS server was lost. It doubles up to rejoinInterval.
+	rejoinSoon    = 250 * time.Millisecond
+	rejoinLost    = 2 * time.Second // Cap on the interval after the last EDS server was lost.
+	lookupSlow    = 3 * time.Second // A DNS lookup that takes longer is logged.
+	joinAtOnce    = 8
+	rememberedTry = 16 // Remembered members to try in one round.
+	// Dead members to try in one round. One successful join is enough to heal a partition.
+	deadTry = 4
 )
 
-// joinEach is the time, on average, between two members of a pool that look for what was lost. A join
-// exchanges all members, and what one of them finds, it finds for all.
+// poolJoinSpacing is the target average time between rejoin attempts across the whole pool. A join exchanges the full
+// member list, and whatever one member finds spreads to all, so members of a large pool can each try less often.
 const joinEach = 50 * time.Millisecond
 
-// rejoiner joins the seeds and finds back what the pool lost; memberlist does
-// neither by itself once a member was dead for half a minute. All of it is owned
-// by run.
+// rejoiner periodically joins the seeds and dead members, which heals partitions. memberlist does not retry seeds, and
+// gives up on a member that has been dead for half a minute. Only the goroutine that calls run accesses the fields.
 type rejoiner struct {
 	seeds      []seed
 	remembered []netip.AddrPort
 	fleet      string
-	local      bool // see Options.local
+	local      bool // See Options.isLoopbackOnly.
 
 	members *members
-	join    func(netip.AddrPort) error // bounded by memberlist's TCPTimeout
+	join    func(netip.AddrPort) error // Limited by memberlist's TCPTimeout.
 	names   *names
 	log     *slog.Logger
 
-	hurried   bool      // since an EDS server was lost, until the pauses are as long as usual
-	quick     int       // pauses since then, or since there is no other member
-	unsettled time.Time // as members had it in the last round
+	hurried   bool      // Set from the loss of an EDS server until the interval has grown back to normal.
+	quick     int       // Backoff exponent: the number of shortened intervals so far.
+	unsettled time.Time // memberTable.lastDisruption as of the previous round.
 	rests     rests
-	outcome   map[string]string // what the last round said of each seed, as logged
+	outcome   map[string]string // The outcome that was logged for each seed in the previous round.
 }
 
-// target is an address worth joining.
+// joinTarget is an address that the rejoiner will try to join.
 type target struct {
 	addr netip.AddrPort
-	seed string // as the operator wrote it; "" for a remembered or dead member
+	seed string // The seed as configured. Empty for a remembered or dead member.
 }
 
-// run tries until ctx is done.
+// run performs rounds of joins until ctx is done.
 func (r *rejoiner) run(ctx context.Context) {
 	defer r.names.wg.Wait()
 	for lookUp := true; ctx.Err() == nil; {
@@ -63,15 +64,17 @@ func (r *rejoiner) run(ctx context.Context) {
 	}
 }
 
-// wait returns when the next round is due, or ctx is done, and reports whether names are to be
-// looked up again.
+// wait blocks until the next round is due or ctx is done. It reports whether that round should resolve the seeds' host
+// names again.
 func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 	for {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-r.names.news:
-			return false // a nameserver may answer with a few of many addresses, others each time
+			// Do not resolve again, because a nameserver that returns a different subset each time would cause a busy
+			// loop.
+			return false
 		case <-r.members.serverLost:
 			r.hurried, r.quick = true, 0
 			if soon := time.Now().Add(rand.N(r.pause())); soon.Before(next) {
@@ -83,7 +86,7 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 	}
 }
 
-// pause returns the next pause between two rounds.
+// nextInterval returns the time until the next round, and advances the backoff.
 func (r *rejoiner) pause() time.Duration {
 	if r.members.others() > 0 && !r.hurried {
 		r.quick = 0
@@ -99,10 +102,11 @@ func (r *rejoiner) pause() time.Duration {
 	return min(max(pause, r.turn()), rejoinEvery)
 }
 
-// turn is how long each member of the pool waits, so that one tries every joinEach.
+// scaledInterval returns how long each member should wait so that the pool as a whole makes one attempt per
+// poolJoinSpacing.
 func (r *rejoiner) turn() time.Duration { return time.Duration(r.members.others()+1) * joinEach }
 
-// round joins what is missing.
+// round tries once to join each target.
 func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 	r.members.sweep(time.Now())
 	if lookUp {
@@ -121,7 +125,7 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 			return nil
 		})
 	}
-	_ = g.Wait() // each attempt has its own error
+	_ = g.Wait() // The errors are in errs.
 	if ctx.Err() != nil {
 		return
 	}
@@ -129,11 +133,11 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 		r.report(t, errs[i], outcome)
 	}
 	r.rest(targets, errs)
-	r.outcome = outcome // what was not tried this time is news the next time
+	r.outcome = outcome // A seed that was skipped in this round is logged afresh the next time.
 }
 
-// rest has those seeds rest that let this process in, once the pool is there, and are
-// the address of no member.
+// updateSeedBackoffs backs off from seeds that were joined successfully but are not the gossip address of any member,
+// provided this process is not alone. It clears the backoff of all other seeds.
 func (r *rejoiner) rest(targets []target, errs []error) {
 	alive, _ := r.members.addresses()
 	for i, t := range targets {
@@ -147,8 +151,8 @@ func (r *rejoiner) rest(targets []target, errs []error) {
 	}
 }
 
-// targets returns every seed that is not in the pool and does not rest, some dead
-// members and, until another member was met, some remembered ones.
+// targets returns the addresses to join in this round: every seed that is neither a live member nor in backoff, a
+// sample of dead members and, until the first other member is found, a sample of remembered ones.
 func (r *rejoiner) targets(outcome map[string]string) []target {
 	if lost := r.members.unsettledAt(); lost.After(r.unsettled) {
 		r.unsettled = lost
@@ -171,15 +175,14 @@ func (r *rejoiner) targets(outcome map[string]string) []target {
 	missing := targets[:0]
 	for _, t := range targets {
 		if !alive[t.addr] {
-			alive[t.addr] = true // once is enough
+			alive[t.addr] = true // This prevents duplicates.
 			missing = append(missing, t)
 		}
 	}
 	return missing
 }
 
-// lookUp has the names among the seeds looked up. One that has turned out to be another
-// address than before ends the wait for the next round.
+// startLookups starts resolving the seeds' host names. If a result changes, the next round starts early.
 func (r *rejoiner) lookUp(ctx context.Context) {
 	for _, s := range r.seeds {
 		if s.host != "" {
@@ -188,7 +191,7 @@ func (r *rejoiner) lookUp(ctx context.Context) {
 	}
 }
 
-// resolve returns the addresses of all seeds as far as they are known.
+// seedTargets returns the addresses of all seeds, as far as they have been resolved.
 func (r *rejoiner) resolve(outcome map[string]string) []target {
 	var targets []target
 	for _, s := range r.seeds {

@@ -16,27 +16,29 @@ import (
 const (
 	questionSize = nonceSize + len(uuid.UUID{})
 
-	// relaysAtOnce is how many questions a member works on at one time. Each takes the
-	// profile's probe timeout at most; what comes beyond is dropped.
+	// maxConcurrentRelays limits the relay requests that a member handles at once. Each takes at most the profile's
+	// probe timeout. Further requests are dropped.
 	relaysAtOnce = 32
 
-	// relayed is what a question may take beyond a challenge.
+	// relayOverhead is the extra time that a relayed challenge may take compared with a direct one.
 	relayed = 150 * time.Millisecond
 )
 
-// relaying are the questions that this member works on.
+// relayTracker deduplicates and limits the relay requests that this member is handling. A relay request asks it to
+// challenge another member on behalf of an EDS server, like an indirect probe in SWIM.
 type relaying struct {
-	rates *ratelimit.Table // of those who ask: about each member once a second
+	rates *ratelimit.Table // Limits each requester to about one request per member per second.
 
 	mu   sync.Mutex
 	open map[[nonceSize]byte]bool
 }
 
-// Elsewhere asks each of relays to challenge m, and reports whether one of them had an
-// answer: within the profile's probe timeout (250 ms for LAN), 150 ms and before ctx is
-// done. Each question has a random number of its own, which the relay sends back once m
-// has answered it: a report is never older than the question. Members of earlier versions
-// ignore the question.
+// Elsewhere checks m indirectly. It asks each of the relays to challenge m as [Pool.Vouch] does, and reports whether
+// any of them received an answer. It waits for the profile's probe timeout (250 ms for LAN) plus 150 ms, or until ctx
+// is done.
+//
+// Each request carries its own nonce, which the relay returns after m has answered, so a result can never be older than
+// the request. Relays running older versions ignore the request.
 func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.Member) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout+relayed)
 	defer cancel()
@@ -54,9 +56,9 @@ func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.M
 	return len(found) > 0
 }
 
-// questioned challenges the member that another one asks about, in the background, and
-// reports if it answers. Only EDS servers are answered, and only about members of the pool.
-// A question is repeated in case it gets lost: the same one is worked on once.
+// onRelayRequest challenges the requested member in the background, and sends a RelayAck if it answers. It accepts
+// requests only from EDS servers, and only about members of the pool. Requests are retransmitted in case of loss, so
+// duplicates of one in progress are ignored.
 func (p *Pool) questioned(m message.Message) {
 	if len(m.Body) != questionSize {
 		return
@@ -75,7 +77,7 @@ func (p *Pool) questioned(m message.Message) {
 	})
 }
 
-// begin reports whether a question of the EDS server at addr is to be worked on.
+// begin reports whether to handle a request from the EDS server at addr. If it returns true, the caller must call end.
 func (r *relaying) begin(nonce [nonceSize]byte, addr netip.Addr) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,21 +9,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// removals are the keys that an operator had removed while this process ran. An EDS server
-// that was down, or cut off, remembers members that may have been locked out meanwhile.
+// keyRemovalLog records the gossip keys that an operator removed while this process was running. An EDS server repeats
+// them to peers that were down or partitioned at the time, because those peers may remember members that have since
+// been locked out.
 type removals struct {
-	keys []Fingerprint      // the last maxKeysHeld
-	told map[uuid.UUID]bool // live EDS servers that know of all of them
+	keys []Fingerprint      // The most recent removals, at most maxKeyringSize.
+	told map[uuid.UUID]bool // Live EDS servers that know about all of the removals.
 
-	last    uuid.UUID      // nonce of the query for the last key
-	answers chan KeyAnswer // to that one
+	last    uuid.UUID      // Nonce of the query for the last key. An answer to it acknowledges the whole list.
+	answers chan KeyAnswer // Receives the answers to lastNonce.
 }
 
 func newRemovals() *removals {
 	return &removals{last: uuid.New(), answers: make(chan KeyAnswer, keyQueries)}
 }
 
-// add notes a key, of which the given servers hear by themselves.
+// add records a removed key. The given servers count as informed, because they receive the original query.
 func (r *removals) add(key Fingerprint, servers []*fleet.Member) {
 	r.keys = append(r.keys, key)
 	r.keys = r.keys[max(0, len(r.keys)-maxKeysHeld):]
@@ -33,8 +34,8 @@ func (r *removals) add(key Fingerprint, servers []*fleet.Member) {
 	}
 }
 
-// untold returns which of the servers that are alive do not know of the removals: they have not
-// answered yet. One that was lost and is back is among them.
+// uninformed returns the servers in alive that have not yet acknowledged the removals. That includes any server that
+// was lost and has returned.
 func (r *removals) untold(alive []*fleet.Member) (late []*fleet.Member) {
 	for len(r.answers) > 0 {
 		r.told[(<-r.answers).Member] = true
@@ -51,7 +52,7 @@ func (r *removals) untold(alive []*fleet.Member) (late []*fleet.Member) {
 	return late
 }
 
-// servers returns the other EDS servers that are alive.
+// otherServers returns the live EDS servers other than this process.
 func (p *Pool) servers() (alive []*fleet.Member) {
 	for _, m := range p.members.list() {
 		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.ID != p.id {
@@ -61,8 +62,8 @@ func (p *Pool) servers() (alive []*fleet.Member) {
 	return alive
 }
 
-// repeatRemovals asks EDS servers that have joined since to remove the same keys, until they
-// answer. It waits for no answer.
+// resendKeyRemovals repeats the key removals to every EDS server that has not acknowledged them. It does not wait for
+// answers, and is called periodically.
 func (p *Pool) repeatRemovals() {
 	p.keying.Lock()
 	if p.removals == nil || len(p.removals.keys) == 0 {

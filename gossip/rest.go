@@ -7,24 +7,25 @@ import (
 )
 
 const (
-	// restMost is the longest that a seed behind another address is left alone.
+	// maxSeedBackoff is the longest time between joins through a seed that is a virtual address.
 	restMost = 5 * time.Minute
-	// restless is for how long no seed rests after this process has met the pool, or has
-	// lost a member: behind one address there may be two parts of a pool, or a new EDS server.
+	// settlingPeriod is how long the backoff stays disabled after this process first finds the pool or loses a member.
+	// During that time a virtual address may lead to the other side of a partition or to a new EDS server.
 	restless = time.Minute
 )
 
-// rests are the seeds that let this process in but that no member gossips at: behind
-// them is a virtual address, or address translation. To join through one again costs
-// an exchange of all members, and brings nothing as long as none is lost.
+// seedBackoffs holds an exponential backoff for each seed that can be joined but is not the gossip address of any
+// member, such as a load balancer's virtual address or a NAT address. Such a seed never appears as a live member, so it
+// would otherwise be joined in every round. Each join exchanges the full member list, and gains nothing unless a member
+// has been lost.
 type rests map[netip.AddrPort]rest
 
 type rest struct {
-	next time.Time // when it is tried again
+	next time.Time // Time of the next attempt.
 	wait time.Duration
 }
 
-// wake ends all rests, within a time after lost.
+// expedite reschedules every seed to a random time no later than within after lost, unless it is due sooner.
 func (r rests) wake(lost time.Time, within time.Duration) {
 	for addr, old := range r {
 		if next := lost.Add(rand.N(within)); next.Before(old.next) {
@@ -33,11 +34,11 @@ func (r rests) wake(lost time.Time, within time.Duration) {
 	}
 }
 
-// due reports whether addr is to be tried now.
+// isDue reports whether addr should be tried now.
 func (r rests) due(addr netip.AddrPort, now time.Time) bool { return !now.Before(r[addr].next) }
 
-// joined notes that addr let this process in, and that no member gossips there. While the
-// pool is unsettled, it is tried again after a time at random, pause on average.
+// recordJoin schedules the next attempt after a successful join through addr. During the settlingPeriod the delay is
+// random, with pause as its average. After that it doubles each time.
 func (r rests) joined(addr netip.AddrPort, now, unsettled time.Time, pause time.Duration) {
 	if now.Sub(unsettled) < restless {
 		r[addr] = rest{next: now.Add(rand.N(2 * pause))}

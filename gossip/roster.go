@@ -8,18 +8,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// maxPatch is how many members change at most before a roster is built from scratch.
+// maxPatchedChanges is the number of changed members above which the roster is rebuilt instead of patched.
 const maxPatch = 32
 
-// roster is the list of members as readers get it, by id. It is made of the one
-// before: in a pool of thousands, reading them all and sorting them costs more
-// than everything that follows from one of them.
+// roster caches the member list that readers get, sorted by ID. Each new list is a patched copy of the previous one,
+// because in a pool of thousands, collecting and sorting all members would cost more than everything else that one
+// change causes.
 type roster struct {
-	list    []*fleet.Member // shared with readers, replaced and never written
+	list    []*fleet.Member // Shared with readers, so it is replaced but never modified.
 	changed map[string]uuid.UUID
 }
 
-// note notes that the member called name is not what list says.
+// markChanged records that the named member's entry in list is out of date.
 func (r *roster) note(name string, id uuid.UUID) {
 	if r.changed == nil {
 		r.changed = make(map[string]uuid.UUID)
@@ -27,7 +27,7 @@ func (r *roster) note(name string, id uuid.UUID) {
 	r.changed[name] = id
 }
 
-// of returns what is to be shown of the members.
+// snapshot returns the up-to-date sorted list of the members that are not hidden.
 func (r *roster) of(byName map[string]*record) []*fleet.Member {
 	switch {
 	case len(r.changed) > maxPatch || r.list == nil:
@@ -45,11 +45,11 @@ func (r *roster) of(byName map[string]*record) []*fleet.Member {
 		}
 	}
 	clear(r.changed)
-	r.list = slices.Clip(r.list) // who appends to it, copies it
+	r.list = slices.Clip(r.list) // Clipping makes a reader's append copy the slice.
 	return r.list
 }
 
-// patch puts what is known of one member into list; rec may be nil.
+// patch updates, inserts or deletes one member in list. rec is nil if the member was deleted.
 func (r *roster) patch(id uuid.UUID, rec *record) {
 	i, found := fleet.FindMember(r.list, id)
 	switch shown := rec != nil && !rec.hidden; {

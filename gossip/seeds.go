@@ -12,14 +12,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// lookupFunc finds all addresses of a host name.
+// lookupFunc resolves a host name to all of its IP addresses.
 type lookupFunc func(ctx context.Context, host string) ([]netip.Addr, error)
 
-// seed is a member's address as an operator wrote it.
+// seed is a parsed entry of Options.Seeds.
 type seed struct {
 	text string
-	host string         // a name to look up, or empty
-	addr netip.AddrPort // without a host: the address; with one: only the port counts
+	host string         // Host name to resolve. Empty if the seed is an IP address.
+	addr netip.AddrPort // If host is set, only the port is meaningful.
 }
 
 func parseSeeds(texts []string) ([]seed, error) {
@@ -34,15 +34,14 @@ func parseSeeds(texts []string) ([]seed, error) {
 	return seeds, nil
 }
 
-// SeedAddr is the address that a seed names; false for a host name, which wants to
-// be looked up.
+// SeedAddr parses a seed that is given as an IP address with an optional port. It returns false if the seed is invalid
+// or is a host name, which would need a DNS lookup.
 func SeedAddr(text string) (netip.AddrPort, bool) {
 	s, err := parseSeed(text)
 	return s.addr, err == nil && s.host == ""
 }
 
-// checkSeeds returns the seeds, or an error when one is written wrongly or could not answer
-// this member.
+// checkSeeds parses the seeds. It returns an error if one is malformed or would be unable to reach this member.
 func (o *Options) checkSeeds() ([]seed, error) {
 	seeds, err := parseSeeds(o.Seeds)
 	if err != nil {
@@ -57,7 +56,7 @@ func (o *Options) checkSeeds() ([]seed, error) {
 	return seeds, nil
 }
 
-// told is the address that other members receive, and the option that it is from.
+// publicAddr returns the address that is announced to other members, and the name of the option that it comes from.
 func (o *Options) told() (from opterr.Name, addr netip.AddrPort) {
 	if o.Advertise.IsValid() {
 		return "Advertise", o.Advertise
@@ -65,21 +64,21 @@ func (o *Options) told() (from opterr.Name, addr netip.AddrPort) {
 	return "Bind", o.Bind
 }
 
-// local reports whether only members on this machine can reach this one.
+// isLoopbackOnly reports whether only members on this machine can reach this one.
 func (o *Options) local() bool {
 	_, addr := o.told()
 	return o.Transport == nil && addr.Addr().Unmap().IsLoopback()
 }
 
-// elsewhere reports whether addr is on another machine: packets to an address of this one
-// have that address as their source. It sends nothing.
+// isRemoteAddr reports whether addr belongs to another machine. It relies on the kernel choosing a local destination
+// address as the source address too. It sends no packets.
 func elsewhere(addr netip.AddrPort) bool {
 	if addr.Addr().IsLoopback() {
 		return false
 	}
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(addr))
 	if err != nil {
-		return true // every address of this machine has a route
+		return true // Every local address has a route.
 	}
 	defer conn.Close()
 	source, ok := conn.LocalAddr().(*net.UDPAddr)

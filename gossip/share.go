@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// MaxShare is how much Share can send at once, in bytes.
+// MaxShare is the largest payload that [Pool.Share] can send, in bytes.
 const MaxShare = message.MaxShareSize - message.HeadSize
 
 var (
@@ -19,9 +19,9 @@ var (
 	errNotMet    = fmt.Errorf("%w, and this sender is not known yet", errNotServer)
 )
 
-// Share sends b to another EDS server, at its gossip address and over TCP. It
-// returns an error when it could not be sent within the profile's TCP timeout (3 s
-// for LAN). That it was sent does not mean that it was heeded.
+// Share sends b to another EDS server, over TCP to its gossip address. The receiver passes it to its [Options.Shared].
+// Share returns an error if b could not be sent within the profile's TCP timeout (3 s for LAN). A nil error does not
+// guarantee that the receiver processed it.
 func (p *Pool) Share(m *fleet.Member, b []byte) error {
 	if len(b) > MaxShare {
 		return fmt.Errorf("share with %s: %d bytes, at most %d can be sent", m.ID, len(b), MaxShare)
@@ -32,9 +32,9 @@ func (p *Pool) Share(m *fleet.Member, b []byte) error {
 	return nil
 }
 
-// share hands on what another EDS server sent. One that is held for dead is heard
-// too: it may see us again before we see it. One that is not known yet has been started a
-// moment ago, and shares all that it has once both have met.
+// onShare passes data from another EDS server to Options.Shared. It accepts data from a server that is considered dead,
+// because that server may see this one recover first. It drops data from an unknown server, which has only just started
+// and will share its full state once the two have met.
 func (p *Pool) share(m message.Message) error {
 	if !p.hasJoined() || p.shared == nil {
 		return nil
@@ -46,7 +46,7 @@ func (p *Pool) share(m message.Message) error {
 	return err
 }
 
-// otherServer returns the EDS server of this id, which is not this process.
+// otherServer returns the member with this ID, or an error unless it is an EDS server other than this process.
 func (p *Pool) otherServer(id uuid.UUID) (*fleet.Member, error) {
 	m, ok := p.members.find(id)
 	if !ok {
@@ -58,7 +58,7 @@ func (p *Pool) otherServer(id uuid.UUID) (*fleet.Member, error) {
 	return m, nil
 }
 
-// find returns the member of this id.
+// find returns the member with this ID.
 func (ms *members) find(id uuid.UUID) (*fleet.Member, bool) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

@@ -17,23 +17,24 @@ import (
 )
 
 const (
-	// bindTries is for port 0: the kernel picks a free TCP port, whose UDP twin may
-	// be taken.
+	// maxBindAttempts applies to port 0. The kernel picks a free TCP port, but the UDP port with the same number may be
+	// in use.
 	bindTries = 10
 
-	maxPacket     = 64 << 10               // bytes; no UDP packet is larger
-	receiveBuffer = 2 << 20                // bytes asked of the kernel, for bursts; less if it refuses
-	acceptAgain   = 100 * time.Millisecond // after an error, such as too many open files
+	maxPacket = 64 << 10 // In bytes. No UDP packet is larger.
+	// Requested socket buffer in bytes, to absorb bursts. It is halved until the kernel accepts it.
+	receiveBuffer = 2 << 20
+	acceptAgain   = 100 * time.Millisecond // Delay after an error such as too many open files.
 )
 
-// keepAlive finds out within half a minute that the machine at the other end is down:
-// links may say nothing for long.
+// keepAlive detects within 30 seconds that the peer's machine is down. It is needed because links can be idle for a
+// long time.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// sockets is a transport of memberlist's over UDP and TCP. Unlike memberlist's own
-// it reads packets into one buffer and keeps only what came: a fresh 64 KiB for each
-// made most of the garbage of a joining member. Its outgoing connections end with
-// ctx: a push/pull with a member that hangs must not hold up a shutdown.
+// socketTransport is a memberlist transport over UDP and TCP. It differs from memberlist's own in two ways. It reads
+// packets into one reusable buffer and copies only the bytes received, because allocating 64 KiB per packet caused most
+// of a joining member's garbage. And it closes outgoing connections when ctx is done, so that a push/pull with a hung
+// member cannot delay shutdown.
 type sockets struct {
 	ctx context.Context
 	log *log.Logger
@@ -85,7 +86,7 @@ func (s *sockets) bind(addr netip.AddrPort) (err error) {
 
 func (s *sockets) port() uint16 { return s.tcp.Addr().(*net.TCPAddr).AddrPort().Port() }
 
-// accept hands connections to memberlist until Shutdown.
+// acceptLoop passes incoming connections to StreamCh until Shutdown.
 func (s *sockets) accept() {
 	for {
 		conn, err := s.tcp.Accept()
@@ -104,7 +105,7 @@ func (s *sockets) accept() {
 	}
 }
 
-// receive hands packets to memberlist until Shutdown.
+// readLoop passes incoming packets to PacketCh until Shutdown.
 func (s *sockets) receive() {
 	buf := make([]byte, maxPacket)
 	for {
@@ -128,7 +129,7 @@ func (s *sockets) receive() {
 	}
 }
 
-// Inject hands a packet to memberlist as if it had come from the network.
+// Inject delivers a packet to memberlist as if it had come from the network.
 func (s *sockets) Inject(b []byte) {
 	select {
 	case s.packets <- &memberlist.Packet{Buf: b, From: s.udp.LocalAddr(), Timestamp: time.Now()}:
@@ -136,8 +137,8 @@ func (s *sockets) Inject(b []byte) {
 	}
 }
 
-// ended reports whether err says that the socket was closed. If not it logs err and
-// waits, since the next attempt may fail alike.
+// shouldStop reports whether the socket has been closed. For any other error, it logs err and sleeps briefly, because
+// an immediate retry would probably fail in the same way.
 func (s *sockets) ended(err error, what string) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return true
@@ -151,7 +152,7 @@ func (s *sockets) ended(err error, what string) bool {
 	}
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport. The address is always given.
+// FinalAdvertiseAddr implements memberlist.Transport. The pool always configures an explicit address.
 func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
@@ -189,18 +190,19 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetDeadline(time.Now().Add(timeout)) // memberlist sets none for messages
+	_ = conn.SetDeadline(time.Now().Add(timeout)) // memberlist sets no deadline when it sends a message.
 	stop := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	return boundConn{Conn: conn, stop: stop}, nil
 }
 
-// DialContext opens a connection whose deadlines and end are the caller's.
+// DialContext opens a TCP connection. The caller is responsible for its deadlines and for closing it.
 func (s *sockets) DialContext(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// dialFromHere is DialContext from the address at which this process listens, unless that is any, or of the other IP version.
+// dialFromBindAddr is like DialContext, but uses the listening address as the source address, unless that is a wildcard
+// or belongs to the other IP family.
 func (s *sockets) dialFromHere(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	if here := s.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(); !here.IsUnspecified() && here.Is4() == to.Addr().Unmap().Is4() {
@@ -214,7 +216,7 @@ func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	return s.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// Shutdown implements memberlist.Transport. It returns once nothing reads from it.
+// Shutdown implements memberlist.Transport. It returns once the reading goroutines have exited.
 func (s *sockets) Shutdown() error {
 	var err error
 	s.once.Do(func() {
@@ -225,6 +227,7 @@ func (s *sockets) Shutdown() error {
 	return err
 }
 
+// cancelableConn is a connection that is closed automatically when the transport's context is done.
 type boundConn struct {
 	net.Conn
 	stop func() bool

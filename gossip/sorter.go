@@ -20,69 +20,71 @@ import (
 )
 
 const (
-	// firstWordWait is how long a connection may take to show what it is.
+	// headerTimeout is how long a new connection may take to send the bytes that identify its protocol.
 	firstWordWait = 3 * time.Second
 
-	// roomWait is how long a connection may wait for room: its other end has given up by then.
+	// maxQueueWait is how long a connection may wait for capacity. Its peer has given up by then.
 	roomWait = 10 * time.Second
 
-	// maxQueued are the connections that wait for room; a quarter of them may be of one
-	// address. The kernel keeps further ones.
+	// maxQueued limits the connections that wait for capacity. One address may have a quarter of them. Further
+	// connections stay in the kernel's backlog.
 	maxQueued = 128
 
-	// plainStream is what a stream may cost that does not say its size first. In a pool
-	// without keys it may be any, and nothing tells members from others.
+	// plainStreamCost is the number of bytes charged for an unencrypted stream, which does not declare its size. The
+	// real size may be anything, but a pool without keys cannot tell members from attackers anyway.
 	plainStream = 1 << 20
 
-	// maxStream is the largest that memberlist 0.7.0 reads (net.go, maxPushStateBytes),
-	// with room for the encryption.
+	// maxStreamSize is the largest message that memberlist 0.7.0 reads (maxPushStateBytes in net.go), plus room for the
+	// encryption overhead.
 	maxStream = 20<<20 + 1<<10
 )
 
-// What a stream of memberlist's begins with (net.go, messageType): its label, if the pool
-// has one, then an encrypted message.
+// A memberlist stream starts with the pool's label, if it has one, followed by an encrypted message. These are the type
+// bytes of the two (messageType in memberlist's net.go).
 const (
 	streamLabeled   = 244
 	streamEncrypted = 10
 )
 
-// What begin returns in place of the size of a stream that is not memberlist's.
+// readHeader returns these values instead of a size for streams that are not memberlist's.
 const (
 	linkStream   = 0
 	tunnelStream = -1
 )
 
-// errSilent is the end of a stream that had no beginning: its sender was stopped when
-// it had connected, or only looked whether the port is open.
+// errNoData means that a connection closed without sending its header. Either the peer was stopped right after it
+// connected, or it was only checking whether the port is open.
 var errSilent = errors.New("closed before anything was said")
 
-// sorter is a transport whose incoming streams are memberlist's, but for links. It stands
-// before anything is authenticated: memberlist reads a message as a whole before it
-// decrypts it, so that the sizes of those that are read at once are bounded here.
+// streamMux wraps a transport and routes each incoming TCP connection, by its first bytes, to memberlist or to the
+// handler for links or tunnels.
+//
+// It also limits resource use before authentication. memberlist reads a whole message before it decrypts it, so
+// streamMux limits both the number of connections and the total size of the messages being read.
 type sorter struct {
 	memberlist.Transport
 	sorterOptions
 	streams chan net.Conn
-	slots   chan struct{} // of connections that are open or wait; full: none is accepted
+	slots   chan struct{} // One slot per open or queued connection. While it is full, no connection is accepted.
 
 	conns, bytes *fairsem.Budget
 	once         sync.Once
-	ctx          context.Context // ends with Shutdown
+	ctx          context.Context // Cancelled by Shutdown.
 	end          context.CancelFunc
 	readers      sync.WaitGroup
 
 	mu   sync.Mutex
-	open map[net.Conn]bool // that are not sorted yet; nil once closed
+	open map[net.Conn]bool // Connections whose header has not been read yet. Nil after Shutdown.
 }
 
-// sorterOptions configure a sorter.
+// streamMuxOptions configures a streamMux.
 type sorterOptions struct {
-	links   func(net.Conn) // takes a connection after the preamble of a link; may take as long as it likes
-	tunnels func(net.Conn) // takes one after the preamble of a tunnel
-	refused func()         // called for each connection that found no room
+	links   func(net.Conn) // Handles a link after its preamble has been read. It may block.
+	tunnels func(net.Conn) // Handles a tunnel after its preamble has been read.
+	refused func()         // Called for each connection that is rejected for lack of capacity.
 	log     *slog.Logger
-	conns   int   // open at once
-	bytes   int64 // of messages that are read at once
+	conns   int   // Limit on open connections.
+	bytes   int64 // Limit on the total size of the messages being read.
 }
 
 func newSorter(t memberlist.Transport, o sorterOptions) *sorter {
@@ -100,7 +102,7 @@ func newSorter(t memberlist.Transport, o sorterOptions) *sorter {
 // StreamCh implements memberlist.Transport.
 func (s *sorter) StreamCh() <-chan net.Conn { return s.streams }
 
-// Shutdown implements memberlist.Transport. It returns once nothing reads from it.
+// Shutdown implements memberlist.Transport. It returns once the reading goroutines have exited.
 func (s *sorter) Shutdown() error {
 	s.once.Do(func() {
 		s.end()
@@ -132,7 +134,7 @@ func (s *sorter) run() {
 	}
 }
 
-// admit sorts conn once there is room for it.
+// admit waits until the connection limit allows conn, and then routes it.
 func (s *sorter) admit(conn net.Conn) {
 	a := &admitted{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), sorter: s}
 	if err := s.conns.Take(s.ctx, a.party, 1); err != nil {
@@ -155,7 +157,7 @@ func (s *sorter) refuse(conn net.Conn, why error) {
 	}
 }
 
-// add notes that conn is to be closed with the sorter, which it may be already.
+// add registers conn to be closed by Shutdown. It returns false if Shutdown has already been called.
 func (s *sorter) add(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +174,8 @@ func (s *sorter) remove(conn net.Conn) {
 	delete(s.open, conn)
 }
 
-// sort finds out from its first bytes what conn is, and waits for the room that it needs.
+// route identifies the connection's protocol from its first bytes, reserves the bytes that its message needs, and
+// passes it on.
 func (s *sorter) sort(a *admitted) {
 	_ = a.SetReadDeadline(time.Now().Add(firstWordWait))
 	size, err := a.begin()
@@ -192,7 +195,7 @@ func (s *sorter) sort(a *admitted) {
 		s.log.Debug("closed a connection to the gossip port", "from", a.RemoteAddr(), "reason", err)
 		_ = a.Close()
 	case size == linkStream:
-		a.release() // links have bounds of their own
+		a.release() // Links have their own limits.
 		s.links(a.Conn)
 	case size == tunnelStream:
 		a.release()
@@ -202,7 +205,7 @@ func (s *sorter) sort(a *admitted) {
 	}
 }
 
-// pass hands a stream to memberlist, which sets deadlines of its own.
+// passToMemberlist hands a stream to memberlist, which sets its own deadlines.
 func (s *sorter) pass(conn net.Conn) {
 	select {
 	case s.streams <- conn:
@@ -211,18 +214,18 @@ func (s *sorter) pass(conn net.Conn) {
 	}
 }
 
-// admitted is a connection that has its share of the budgets until it is closed.
+// admittedConn is a connection that holds a share of the streamMux's budgets until it is closed.
 type admitted struct {
 	net.Conn
 	sorter *sorter
 	party  netip.Addr
-	bytes  int64  // that were taken for it
-	first  []byte // that were read already
+	bytes  int64  // Bytes reserved from the budget.
+	first  []byte // Bytes that peek has read and Read has not yet returned.
 	once   sync.Once
 }
 
-// begin reads as much as says what comes: linkStream or tunnelStream, of which the preamble is read
-// then, else the bytes that the stream may take.
+// readHeader reads just enough to identify the stream. For a link or tunnel, it consumes the preamble and returns
+// linkStream or tunnelStream. Otherwise it returns the number of bytes to reserve.
 func (a *admitted) begin() (size int64, err error) {
 	kind, err := a.peek(1)
 	if err != nil {
@@ -266,7 +269,7 @@ func (a *admitted) begin() (size int64, err error) {
 	return max(size, 1), nil
 }
 
-// peek reads n bytes that Read will return again.
+// peek reads the next n bytes and saves them, so that Read returns them again.
 func (a *admitted) peek(n int) ([]byte, error) {
 	b := make([]byte, n)
 	_, err := io.ReadFull(a.Conn, b)
@@ -291,7 +294,7 @@ func (a *admitted) Close() error {
 	return err
 }
 
-// release gives back what the connection has had.
+// release returns the connection's share of the budgets. It is idempotent.
 func (a *admitted) release() {
 	a.once.Do(func() {
 		if a.bytes > 0 {

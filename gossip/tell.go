@@ -18,24 +18,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// pings is how many Ping sends at once: packets get lost.
+// pingCount is how many pings Ping sends at once, to tolerate packet loss.
 const pings = 3
 
 const (
-	keepReceipts = 64 // unread; later ones are dropped
+	keepReceipts = 64 // Unread receipts beyond this are dropped.
 )
 
-// Ping sends three pings over UDP at once to the member of this id at its gossip
-// address, and reports whether any was answered within the profile's probe
-// timeout (250 ms for LAN) and before ctx is done. Another member at that address
-// does not answer.
+// Ping reports whether the member with the given ID responds at addr. It sends three UDP pings at once, and waits for
+// the profile's probe timeout (250 ms for LAN) or until ctx is done. A different member at that address does not
+// respond.
 func (p *Pool) Ping(ctx context.Context, id uuid.UUID, addr netip.AddrPort) bool {
 	if !addr.IsValid() || p.ctx.Err() != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout)
 	defer cancel()
-	answers := make(chan bool, pings) // each goroutine ends by itself after the probe timeout
+	// Buffered, so that each goroutine can exit after the probe timeout even if Ping has returned.
+	answers := make(chan bool, pings)
 	for range pings {
 		go func() {
 			_, err := p.list.Ping(id.String(), net.UDPAddrFromAddrPort(addr))
@@ -55,10 +55,9 @@ func (p *Pool) Ping(ctx context.Context, id uuid.UUID, addr netip.AddrPort) bool
 	return false
 }
 
-// TellMissing tells m, at its gossip address and over TCP, that this process
-// takes it for dead although it is alive; m then announces itself again. It returns
-// an error when the message could not be sent within the profile's TCP timeout
-// (3 s for LAN). That it was sent does not mean that it was heeded.
+// TellMissing tells m that this process considers it dead despite evidence that it is alive, so that m announces itself
+// again (see [Pool.Missing]). The message is sent over TCP to m's gossip address. TellMissing returns an error if it
+// could not be sent within the profile's TCP timeout (3 s for LAN). A nil error does not guarantee that m acted on it.
 func (p *Pool) TellMissing(m *fleet.Member) error {
 	if err := p.send(m, message.Message{Kind: message.Missing, Member: m.ID, Sender: p.id}); err != nil {
 		return fmt.Errorf("tell %s that it is missing: %w", m.ID, err)
@@ -66,7 +65,8 @@ func (p *Pool) TellMissing(m *fleet.Member) error {
 	return nil
 }
 
-// SendReceipt tells m how far its announcement has come, as TellMissing does.
+// SendReceipt tells m how far its announcement has propagated to this EDS server's clients. Delivery and errors are as
+// for [Pool.TellMissing].
 func (p *Pool) SendReceipt(m *fleet.Member, r fleet.Receipt) error {
 	if err := p.send(m, message.Message{Kind: message.Receipt, Member: m.ID, Sender: p.id, Body: fleet.EncodeReceipt(r)}); err != nil {
 		return fmt.Errorf("send a receipt to %s: %w", m.ID, err)
@@ -84,14 +84,14 @@ func (p *Pool) send(m *fleet.Member, msg message.Message) error {
 	return p.list.SendReliable(nodeOf(m), p.envelopes.Seal(m.ID, msg))
 }
 
-// Missing receives when another member said that it holds this one for dead. It
-// holds one signal. Without a gossip key any process can say so: what is done about it
-// must be harmless when it is done for nothing, and not be done often.
+// Missing returns a channel that receives a value when another member reports that it considers this one dead.
+// Notifications are coalesced. Without a gossip key any process can send such a report, so the reaction should be
+// rate-limited and harmless if the report is false.
 func (p *Pool) Missing() <-chan struct{} { return p.missing }
 
-// Heard reports whether packets reach the EDS servers and come back: each one that is alive, and the member
-// that last held this one for dead. A member with a new id has to prove its address by packets; one
-// that is known is in service as long as its endpoint answers.
+// Heard reports whether UDP pings are answered by every live EDS server and by the member that last reported this one
+// as missing. Check it before rejoining under a new ID: a new member must prove its address over UDP, whereas a known
+// member stays in service as long as its endpoint responds.
 func (p *Pool) Heard(ctx context.Context) bool {
 	ask := p.servers()
 	if m := p.accuser.Load(); m != nil && m.Liveness != fleet.Alive {
@@ -110,12 +110,13 @@ func (p *Pool) Heard(ctx context.Context) bool {
 	return !lost.Load()
 }
 
-// Receipts receives what EDS servers say of this process's announcements. A reader
-// that does not keep up loses the later ones.
+// Receipts returns a channel of the receipts that EDS servers send for this process's announcements. If the reader
+// falls behind, new receipts are dropped.
 func (p *Pool) Receipts() <-chan fleet.Receipt { return p.receipts }
 
-// receive takes a message from another member. It must not block. memberlist listens before it
-// has added this process to its members: what arrives by then is lost, as a packet can be.
+// receive verifies and dispatches a direct message from another member. It must not block. memberlist starts listening
+// before it has added this process to the member list, so messages that arrive during startup are dropped as if the
+// packet had been lost.
 func (p *Pool) receive(b []byte) {
 	if !p.started.Load() {
 		return
@@ -136,13 +137,13 @@ func (p *Pool) receive(b []byte) {
 	}
 }
 
-// handler takes a message of one kind.
+// messageHandler handles one kind of message. Exactly one of its fields is set.
 type handler struct {
-	forMember func(message.Message) error // of one that is about this member
-	forAny    func(message.Message) error // of one that is about any member
+	forMember func(message.Message) error // Called only if the message's Member is this process.
+	forAny    func(message.Message) error // Called regardless of the message's Member.
 }
 
-// newHandlers returns those of all kinds, but for kinds of later versions.
+// newHandlers returns the handlers for all message kinds that this version knows.
 func (p *Pool) newHandlers() map[message.Kind]handler {
 	never := func(f func(message.Message)) func(message.Message) error {
 		return func(m message.Message) error { f(m); return nil }
@@ -173,15 +174,16 @@ func (p *Pool) accept(m message.Message) error {
 	switch h := p.handlers[m.Kind]; {
 	case h.forAny != nil:
 		return h.forAny(m)
-	case h.forMember != nil && m.Member == p.id: // else it was for who had the address before
+	case h.forMember != nil && m.Member == p.id:
+		// Otherwise the message was meant for a previous owner of this address.
 		return h.forMember(m)
 	default:
 		return nil
 	}
 }
 
-// word takes what a member says of itself, ahead of gossip. One that gossip holds for dead is joined,
-// so that its word counts: it may drain, and wait for an answer.
+// onDirectUpdate applies the metadata that a member sent ahead of gossip. If gossip considers the sender dead, it is
+// queued for a join so that its updates take effect again, because it may be draining and waiting for a receipt.
 func (p *Pool) word(m message.Message) error {
 	word, err := decodeWord(m)
 	if err == nil {
@@ -197,7 +199,7 @@ func (p *Pool) word(m message.Message) error {
 	return nil
 }
 
-// decodeWord reads the metadata in a message.
+// decodeDirectUpdate decodes the metadata in a DirectUpdate message. A member may only update itself.
 func decodeWord(m message.Message) (fleet.Member, error) {
 	if m.Member != m.Sender {
 		return fleet.Member{}, fmt.Errorf("%s speaks for %s", m.Sender, m.Member)
@@ -207,7 +209,7 @@ func decodeWord(m message.Message) (fleet.Member, error) {
 	return word, err
 }
 
-// keysAsked queues a question about this member's keys; more than fit are dropped.
+// onKeyQuery queues a key query for keyLoop, or drops it if the queue is full.
 func (p *Pool) keysAsked(m message.Message) {
 	m.Body = bytes.Clone(m.Body)
 	select {
@@ -216,7 +218,7 @@ func (p *Pool) keysAsked(m message.Message) {
 	}
 }
 
-// isMissing has this member announce itself again.
+// onMissing signals Pool.Missing, whose reader announces this member again.
 func (p *Pool) isMissing(m message.Message) {
 	if from, ok := p.members.find(m.Sender); ok {
 		p.accuser.Store(from)
@@ -225,14 +227,14 @@ func (p *Pool) isMissing(m message.Message) {
 	p.missing.Set()
 }
 
-// readReceipt reads a receipt from the network, and makes its text fit to be shown.
+// readReceipt decodes a receipt from the network, and sanitises its text for display.
 func readReceipt(m message.Message) (fleet.Receipt, error) {
 	r, err := fleet.DecodeReceipt(m.Body)
 	r.Server, r.Behind = m.Sender, sanitize.Clean(r.Behind)
 	return r, err
 }
 
-// receipt queues a receipt; more than fit are dropped.
+// onReceipt queues a receipt, or drops it if the queue is full.
 func (p *Pool) receipt(m message.Message) error {
 	r, err := readReceipt(m)
 	if err != nil {

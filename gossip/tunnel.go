@@ -17,9 +17,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
 )
 
-// Tunnel opens a connection to an EDS server, at its gossip address, over which the agent of a machine speaks another
-// protocol with it. It is authenticated where the pool has keys, and comes from the address at which this process gossips. An
-// EDS server of an earlier version closes it. The caller closes it.
+// Tunnel opens a connection from this process, an agent, to an EDS server's gossip port. The agent can run another
+// protocol, such as HTTP, over it. The connection originates from this process's gossip address, and is authenticated
+// if the pool has keys. EDS servers running older versions close it. The caller must close the connection.
 func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeWait)
 	defer cancel()
@@ -43,7 +43,8 @@ func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, erro
 	return t, nil
 }
 
-// dig says who opens the tunnel, and then answers the server as over a link.
+// tunnelHandshake is the agent's side of the handshake. It sends this member's ID and then responds to the server as it
+// would on a link.
 func (p *Pool) dig(conn net.Conn, server uuid.UUID) (net.Conn, error) {
 	if _, err := conn.Write(append([]byte(link.TunnelPreamble), p.id[:]...)); err != nil {
 		return nil, err
@@ -58,7 +59,8 @@ func (p *Pool) dig(conn net.Conn, server uuid.UUID) (net.Conn, error) {
 	return p.links.AcceptTunnel(conn, func(id uuid.UUID) bool { return id == server })
 }
 
-// dialFromHere opens a connection from the address at which this process listens, if that is one.
+// dialFromBindAddr opens a connection whose source address is this process's listening address, if the transport
+// supports that.
 func (p *Pool) dialFromHere(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	if s, ok := p.transport.(*sockets); ok {
 		return s.dialFromHere(ctx, to)
@@ -66,16 +68,17 @@ func (p *Pool) dialFromHere(ctx context.Context, to netip.AddrPort) (net.Conn, e
 	return p.dial(ctx, to.String())
 }
 
-// tunnels are those of agents to this EDS server.
+// tunnelListener is the net.Listener for tunnels, the authenticated connections that agents open to this EDS server's
+// gossip port.
 type tunnels struct {
 	arrived chan net.Conn
-	done    context.Context // ends with the pool, or once nobody accepts
+	done    context.Context // Done once the pool or the listener is closed.
 	close   context.CancelFunc
 	address net.Addr
-	removed atomic.Int64 // gossip keys
+	removed atomic.Int64 // Number of gossip keys removed so far.
 
 	mu   sync.Mutex
-	open map[uuid.UUID]*link.Tunnel // by agent, which has one
+	open map[uuid.UUID]*link.Tunnel // Open tunnels by agent ID. Each agent has at most one.
 }
 
 func newTunnels(ctx context.Context, bind netip.AddrPort) *tunnels {
@@ -83,12 +86,16 @@ func newTunnels(ctx context.Context, bind netip.AddrPort) *tunnels {
 	return &tunnels{arrived: make(chan net.Conn), done: done, close: end, address: net.TCPAddrFromAddrPort(bind), open: make(map[uuid.UUID]*link.Tunnel)}
 }
 
-// Tunnels returns the listener that accepts the tunnels of agents, as long as the pool is open. Where nobody accepts them,
-// they are closed after a moment. A tunnel has a method Heard() (agent uuid.UUID, at time.Time), which says when the agent
-// has last sent something.
+// Tunnels returns the listener on which an EDS server accepts the connections that agents open with [Pool.Tunnel]. The
+// listener closes with the pool. A tunnel that is not accepted within a few seconds is closed.
+//
+// Each accepted connection has an additional method, which returns the agent's ID and the time at which it last sent
+// data:
+//
+//	Heard() (agent uuid.UUID, at time.Time)
 func (p *Pool) Tunnels() net.Listener { return p.tunnels }
 
-// acceptTunnel serves the handshake of a tunnel, and hands it to who accepts them.
+// acceptTunnel authenticates an incoming tunnel and passes it to the listener.
 func (p *Pool) acceptTunnel(conn net.Conn) {
 	if !p.links.begin(conn) {
 		_ = conn.Close()
@@ -107,7 +114,7 @@ func (p *Pool) acceptTunnel(conn net.Conn) {
 	p.tunnels.hand(t, removed)
 }
 
-// meet has the other end prove that it is an agent of the pool.
+// authenticateAgent is the server's side of the handshake. It verifies that the peer is an agent in the pool.
 func (p *Pool) meet(conn net.Conn) (*link.Tunnel, error) {
 	var id uuid.UUID
 	if _, err := io.ReadFull(conn, id[:]); err != nil {
@@ -120,7 +127,8 @@ func (p *Pool) meet(conn net.Conn) (*link.Tunnel, error) {
 	return p.links.DialTunnel(conn, id)
 }
 
-// keyRemoved ends all tunnels: agents that have another key of the pool open new ones.
+// onKeyRemoved closes all tunnels, because any of them may have been authenticated with the removed key. Agents that
+// have a remaining key reconnect.
 func (ts *tunnels) keyRemoved() {
 	ts.removed.Add(1)
 	ts.endAll()
@@ -134,10 +142,11 @@ func (ts *tunnels) endAll() {
 	}
 }
 
-// hand passes t on, whose handshake began after so many keys were removed. It takes the place of the one that its agent had.
+// deliver passes t to Accept, replacing the agent's previous tunnel. removed is the value of keysRemoved when t's
+// handshake began.
 func (ts *tunnels) hand(t *link.Tunnel, removed int64) {
 	ts.mu.Lock()
-	if ts.removed.Load() != removed { // it may have shown the last one
+	if ts.removed.Load() != removed { // The agent may have authenticated with the key that was just removed.
 		ts.mu.Unlock()
 		_ = t.Close()
 		return
@@ -167,14 +176,14 @@ func (ts *tunnels) end(t *link.Tunnel) {
 	_ = t.Close()
 }
 
-// tunneled is a tunnel that is forgotten once it is closed, and knows when its agent was heard last.
+// tunnelConn is an accepted tunnel. It records when the agent last sent data, and unregisters itself when closed.
 type tunneled struct {
 	*link.Tunnel
 	of    *tunnels
-	heard atomic.Int64 // Unix nanoseconds
+	heard atomic.Int64 // In Unix nanoseconds.
 }
 
-// Heard returns who is at the other end, and when it has last sent something.
+// Heard returns the agent's ID and the time at which it last sent data.
 func (t *tunneled) Heard() (agent uuid.UUID, at time.Time) {
 	return t.Peer, time.Unix(0, t.heard.Load())
 }
@@ -204,7 +213,7 @@ func (ts *tunnels) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener. Requests that are under way may end.
+// Close implements net.Listener. Accepted tunnels stay open, so that requests in progress can finish.
 func (ts *tunnels) Close() error {
 	ts.close()
 	return nil

@@ -14,14 +14,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// nonceSize is that of a challenge's body, in bytes. An answer repeats it.
+// nonceSize is the size in bytes of the random value in a challenge, which the reply must echo.
 const nonceSize = 16
 
-// challengePauses are between the tries of one challenge: a packet gets lost, and
-// who has just joined may not know yet whom to answer.
+// challengeRetryDelays are the delays before each transmission of a challenge. Retries are needed because packets get
+// lost, and because a member that has just joined may not know the challenger yet.
 var challengePauses = []time.Duration{0, 3 * time.Millisecond, 22 * time.Millisecond, 75 * time.Millisecond}
 
-// challenges are those that wait for an answer.
+// pendingChallenges tracks the challenges that are waiting for a reply, by nonce.
 type challenges struct {
 	mu   sync.Mutex
 	open map[[nonceSize]byte]challenge
@@ -32,30 +32,29 @@ type challenge struct {
 	answered latest.Signal
 }
 
-// Vouch challenges m over UDP at its gossip address, four times within 100 ms, and
-// reports whether m was there to answer: within the profile's probe timeout (250 ms
-// for LAN) and before ctx is done. The answer repeats a random number that went to
-// that address alone, so unlike the answer to a Ping it cannot come from anywhere
-// else.
+// Vouch verifies that m is really at its gossip address. It sends a random nonce there over UDP, up to four times
+// within 100 ms, and reports whether m echoed it within the profile's probe timeout (250 ms for LAN) and before ctx was
+// done. Only that address receives the nonce, so unlike the reply to a [Pool.Ping], the reply cannot be forged from
+// elsewhere.
 func (p *Pool) Vouch(ctx context.Context, m *fleet.Member) bool {
 	return p.challenge(ctx, m, message.Challenge)
 }
 
-// challenge sends messages of a kind whose bodies are to be repeated.
+// challenge sends m a nonce in a message of the given kind, and reports whether m echoed it within the probe timeout.
 func (p *Pool) challenge(ctx context.Context, m *fleet.Member, kind message.Kind) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout)
 	defer cancel()
 	return p.nonced(ctx, m, kind, nil)
 }
 
-// nonced sends m the same message four times within 100 ms, with a random number at the
-// beginning of its body, and reports whether m has sent that number back before ctx is done.
+// sendAndAwaitEcho sends m a message whose body is a new nonce followed by payload, up to four times within 100 ms. It
+// reports whether m echoed the nonce before ctx was done.
 func (p *Pool) nonced(ctx context.Context, m *fleet.Member, kind message.Kind, rest []byte) bool {
 	if !m.Gossip.IsValid() || p.ctx.Err() != nil {
 		return false
 	}
 	var nonce [nonceSize]byte
-	_, _ = rand.Read(nonce[:]) // it never fails
+	_, _ = rand.Read(nonce[:]) // crypto/rand.Read never fails.
 	answered := p.challenges.add(nonce, m.ID)
 	defer p.challenges.remove(nonce)
 	for _, pause := range challengePauses {
@@ -75,7 +74,7 @@ func (p *Pool) nonced(ctx context.Context, m *fleet.Member, kind message.Kind, r
 	}
 }
 
-// heard reports whether there was an answer within d.
+// awaitReply reports whether a reply arrived within d.
 func heard(ctx context.Context, answered <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -88,16 +87,15 @@ func heard(ctx context.Context, answered <-chan struct{}, d time.Duration) bool 
 	return false
 }
 
-// sendPacket sends over UDP. That it is lost is no news.
+// sendPacket sends a message over UDP. Errors are ignored, because callers expect packet loss.
 func (p *Pool) sendPacket(to *fleet.Member, msg message.Message) {
 	if p.ctx.Err() == nil {
 		_ = p.list.SendBestEffort(nodeOf(to), p.envelopes.Seal(to.ID, msg))
 	}
 }
 
-// challenged answers a challenger that is a member: at the address at which the
-// pool knows it. A member that was lost may be on the other side of a broken link that
-// lets packets through again.
+// answerChallenge echoes a challenge's nonce. It replies only to known members, and only at their known gossip address.
+// That includes members that are considered dead, which may be on the other side of a partition that has just healed.
 func (p *Pool) challenged(m message.Message, answer message.Kind) {
 	asker, ok := p.members.find(m.Sender)
 	if ok && asker.Liveness != fleet.Left && len(m.Body) == nonceSize {
@@ -122,7 +120,7 @@ func (c *challenges) remove(nonce [nonceSize]byte) {
 	delete(c.open, nonce)
 }
 
-// answer takes a member's answer. It never blocks.
+// deliver wakes the challenge that a reply belongs to, provided it comes from the challenged member. It never blocks.
 func (c *challenges) answer(m message.Message) {
 	if len(m.Body) != nonceSize {
 		return
@@ -134,7 +132,7 @@ func (c *challenges) answer(m message.Message) {
 	}
 }
 
-// nodeOf is where memberlist is to send what m is to have.
+// nodeOf returns the memberlist node to use as the destination of a message to m.
 func nodeOf(m *fleet.Member) *memberlist.Node {
 	return &memberlist.Node{Name: m.ID.String(), Addr: m.Gossip.Addr().AsSlice(), Port: m.Gossip.Port()}
 }

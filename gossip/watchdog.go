@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// ErrWedged says that memberlist has deadlocked. The pool is of no further use,
-// although it may still look alive to the others; the process should end.
+// ErrWedged means that memberlist has deadlocked. The pool is no longer usable, although it may still appear alive to
+// other members. The process should exit.
 var ErrWedged = errors.New("memberlist has deadlocked: this process receives nothing from the pool: start it again")
 
-// watchdog notices that check does not return. It counts its own ticks rather
-// than the time, since a process that was paused gets one tick for all of the
-// pause.
+// watchdog detects that a check function hangs. It counts ticks instead of elapsed time, so that a paused process,
+// which gets one tick for the whole pause, is not mistaken for a deadlocked one.
 type watchdog struct {
-	check func() // returns at once unless something is wrong
+	check func() // Returns immediately unless there is a deadlock.
 	every time.Duration
-	ticks int // that check may take
+	ticks int // Number of ticks that one check may take.
 }
 
 const (
@@ -24,13 +23,13 @@ const (
 	watchTicks = 10
 )
 
-// run returns true once check hangs, false when ctx is done.
+// run returns true when check hangs, or false when ctx is done.
 func (w watchdog) run(ctx context.Context) bool {
 	tick := time.NewTicker(w.every)
 	defer tick.Stop()
 	for {
 		done := make(chan struct{})
-		go func() { // stays for ever if check does
+		go func() { // This goroutine leaks if check never returns.
 			defer close(done)
 			w.check()
 		}()
@@ -54,7 +53,7 @@ func (w watchdog) run(ctx context.Context) bool {
 	}
 }
 
-// watch starts the watchdog.
+// startWatchdog runs w in the background, and marks the pool as wedged if it fires.
 func (p *Pool) watch(w watchdog) {
 	ctx, rest := context.WithCancel(context.Background())
 	p.rest = rest
@@ -66,12 +65,11 @@ func (p *Pool) watch(w watchdog) {
 	})
 }
 
-// Failed receives ErrWedged, once, some ten seconds after memberlist has
-// deadlocked.
+// Failed returns a channel that receives [ErrWedged] once, about ten seconds after memberlist deadlocks.
 func (p *Pool) Failed() <-chan error { return p.failed }
 
-// unlessWedged returns what f does, or ErrWedged when memberlist hangs; f is left
-// to itself then.
+// unlessWedged runs f and returns its result. If the watchdog detects a deadlock first, it abandons f and returns
+// ErrWedged.
 func (p *Pool) unlessWedged(f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
