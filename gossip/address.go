@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
-const addressEvery = 10 * time.Second
+const addressCheckInterval = 10 * time.Second
 
 // watchAddress logs a warning when this machine loses the IP address that this member gossips on, because no other
 // member can reach it then. If the address did not belong to this machine at startup, it is assumed to be a published
@@ -16,7 +16,7 @@ func (p *Pool) watchAddress() {
 	if addr.IsLoopback() || !localaddr.Has(addr) {
 		return
 	}
-	tick := time.NewTicker(addressEvery)
+	tick := time.NewTicker(addressCheckInterval)
 	defer tick.Stop()
 	for had := true; ; {
 		select {

@@ -50,8 +50,8 @@ func (b *Bounds) prepare() error {
 		return errors.New("a bound of members or of their connections is negative")
 	}
 	*b = b.WithDefaults()
-	if b.MaxBytes < maxStream {
-		return fmt.Errorf("%d bytes of gossip may be read at once, give %d or more: one message may have as many", b.MaxBytes, maxStream)
+	if b.MaxBytes < maxStreamSize {
+		return fmt.Errorf("%d bytes of gossip may be read at once, give %d or more: one message may have as many", b.MaxBytes, maxStreamSize)
 	}
 	for _, p := range b.AllowCIDRs {
 		if !p.IsValid() {
@@ -76,8 +76,8 @@ func (b *Bounds) cidrs(self netip.Addr) []net.IPNet {
 }
 
 // rejectionCounters counts rejections since startup. See [Refused] for the meaning of each counter.
-type counts struct {
-	conflicts, forged, strangers, crowded, crowdedAddr, hurried, connections atomic.Uint64
+type rejectionCounters struct {
+	conflicts, forged, outsideCIDRs, overMaxMembers, overMaxPerAddr, overJoinRate, connections atomic.Uint64
 }
 
 // Refused counts what this member has rejected since it started.
@@ -93,92 +93,92 @@ type Refused struct {
 
 // Refused returns the current rejection counts. It is safe for concurrent use.
 func (p *Pool) Refused() Refused {
-	c := p.counts
-	return Refused{c.conflicts.Load(), c.forged.Load(), c.strangers.Load(), c.crowded.Load(), c.crowdedAddr.Load(), c.hurried.Load(), c.connections.Load()}
+	c := p.rejections
+	return Refused{c.conflicts.Load(), c.forged.Load(), c.outsideCIDRs.Load(), c.overMaxMembers.Load(), c.overMaxPerAddr.Load(), c.overJoinRate.Load(), c.connections.Load()}
 }
 
 // admission holds the limits and keys that decide which members the memberTable accepts.
 type admission struct {
 	Bounds
-	fleet   string
-	edsKeys []ed25519.PublicKey
-	counts  *counts
+	fleet      string
+	edsKeys    []ed25519.PublicKey
+	rejections *rejectionCounters
 
 	// Token bucket that rate-limits new members. It is guarded by memberTable.mu.
-	room   float64 // Number of new members that may join right now.
-	filled time.Time
+	joinTokens float64 // Number of new members that may join right now.
+	refilledAt time.Time
 }
 
-func (o *Options) admission(c *counts) admission {
-	return admission{Bounds: o.Bounds, fleet: o.Fleet, edsKeys: o.EDSKeys, counts: c, room: float64(o.MaxMembers), filled: time.Now()}
+func (o *Options) admission(c *rejectionCounters) admission {
+	return admission{Bounds: o.Bounds, fleet: o.Fleet, edsKeys: o.EDSKeys, rejections: c, joinTokens: float64(o.MaxMembers), refilledAt: time.Now()}
 }
 
 // verifyRole returns an error if m claims to be an EDS server but lacks the required signature.
-func (a *admission) vet(m fleet.Member) error {
+func (a *admission) verifyRole(m fleet.Member) error {
 	if m.Role == fleet.RoleEDS && len(a.edsKeys) > 0 && !fleet.Verify(a.fleet, m, a.edsKeys) {
-		a.counts.forged.Add(1)
+		a.rejections.forged.Add(1)
 		return errors.New("it says that it is an EDS server and has no signature by their key: see --eds-key and --eds-pub")
 	}
 	return nil
 }
 
 // allowsAddr reports whether members may gossip from addr.
-func (b *Bounds) allowed(addr netip.Addr) bool {
+func (b *Bounds) allowsAddr(addr netip.Addr) bool {
 	return len(b.AllowCIDRs) == 0 || slices.ContainsFunc(b.AllowCIDRs, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 var (
-	_ memberlist.AliveDelegate = (*members)(nil)
+	_ memberlist.AliveDelegate = (*memberTable)(nil)
 
-	errStranger    = errors.New("its address is in none of the networks of --allow-cidr")
-	errCrowded     = errors.New("there are as many members as --max-members allows")
-	errCrowdedAddr = errors.New("as many members as --max-members-per-address allows gossip at its address")
-	errHurried     = errors.New("more members came within a minute than --max-members allows")
+	errAddrNotAllowed       = errors.New("its address is in none of the networks of --allow-cidr")
+	errTooManyMembers       = errors.New("there are as many members as --max-members allows")
+	errTooManyMembersAtAddr = errors.New("as many members as --max-members-per-address allows gossip at its address")
+	errJoinRateExceeded     = errors.New("more members came within a minute than --max-members allows")
 )
 
 // NotifyAlive implements memberlist.AliveDelegate. memberlist calls it, under its write lock, before it accepts that a
 // member is alive. Returning an error rejects the member.
-func (ms *members) NotifyAlive(n *memberlist.Node) error {
-	if n.Name == ms.name {
+func (ms *memberTable) NotifyAlive(n *memberlist.Node) error {
+	if n.Name == ms.selfName {
 		return nil
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	addr := address(n).Addr()
+	addr := nodeAddr(n).Addr()
 	party := fleet.Party(addr)
-	if !ms.allowed(addr) {
-		ms.counts.strangers.Add(1)
-		return errStranger
+	if !ms.allowsAddr(addr) {
+		ms.rejections.outsideCIDRs.Add(1)
+		return errAddrNotAllowed
 	}
 	old := ms.byName[n.Name]
 	if old != nil && old.Liveness == fleet.Alive {
 		return nil
 	}
 	switch {
-	case len(ms.byName)-ms.gone >= ms.MaxMembers:
-		ms.counts.crowded.Add(1)
-		return errCrowded
+	case len(ms.byName)-ms.departed >= ms.MaxMembers:
+		ms.rejections.overMaxMembers.Add(1)
+		return errTooManyMembers
 	case ms.perAddr[party] >= ms.MaxMembersPerAddr:
-		ms.counts.crowdedAddr.Add(1)
-		return errCrowdedAddr
-	case old == nil && !ms.takeRoom(time.Now()):
+		ms.rejections.overMaxPerAddr.Add(1)
+		return errTooManyMembersAtAddr
+	case old == nil && !ms.takeJoinToken(time.Now()):
 		// Stale gossip about known members is frequent, so only new members use a token.
-		ms.counts.hurried.Add(1)
-		return errHurried
+		ms.rejections.overJoinRate.Add(1)
+		return errJoinRateExceeded
 	}
 	return nil
 }
 
 // takeJoinToken reports whether the rate limit allows one more new member now. The limit caps the memory that
 // memberlist retains for members that joined and left again. The caller must hold mu.
-func (ms *members) takeRoom(now time.Time) bool {
-	most := float64(ms.MaxMembers)
-	ms.room = min(most, ms.room+now.Sub(ms.filled).Minutes()*most)
-	ms.filled = now
-	if ms.room < 1 {
+func (ms *memberTable) takeJoinToken(now time.Time) bool {
+	capacity := float64(ms.MaxMembers)
+	ms.joinTokens = min(capacity, ms.joinTokens+now.Sub(ms.refilledAt).Minutes()*capacity)
+	ms.refilledAt = now
+	if ms.joinTokens < 1 {
 		return false
 	}
-	ms.room--
+	ms.joinTokens--
 	return true
 }
 

@@ -10,7 +10,7 @@ import (
 
 // announceTimeout limits the wait for memberlist to finish retransmitting an update. That takes 0.5 s with 10 members
 // and 1.5 s with two.
-const announceWait = 2 * time.Second
+const announceTimeout = 2 * time.Second
 
 // Announce replaces this process's metadata with m, and returns the revision of the announcement without waiting for
 // delivery. EDS servers receive it directly over TCP. Other members receive it by gossip, usually within half a second.
@@ -21,9 +21,9 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 	if m.ID != p.id {
 		return 0, fmt.Errorf("announce: id %s is not this member's, which is %s", m.ID, p.id)
 	}
-	p.announcing.Lock()
-	defer p.announcing.Unlock()
-	if err := p.usable(); err != nil {
+	p.announceMu.Lock()
+	defer p.announceMu.Unlock()
+	if err := p.checkUsable(); err != nil {
 		return 0, err
 	}
 	m.Revision = max(m.Revision, p.revision)
@@ -31,7 +31,7 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("announce: %w", err)
 	}
-	if p.delegate.has(meta) {
+	if p.delegate.hasMeta(meta) {
 		return p.revision, nil
 	}
 	m.Revision++
@@ -39,11 +39,11 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 		return 0, fmt.Errorf("announce: %w", err)
 	}
 	p.revision = m.Revision
-	p.announced = time.Now()
+	p.announcedAt = time.Now()
 	p.delegate.setMeta(meta)
-	p.reported.Store(&Report{Revision: m.Revision, Health: m.Endpoint.Health})
-	p.tellServers(meta)
-	p.again()
+	p.currentReport.Store(&Report{Revision: m.Revision, Health: m.Endpoint.Health})
+	p.sendUpdateToServers(meta)
+	p.triggerAnnounce()
 	return p.revision, nil
 }
 
@@ -51,17 +51,17 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 // wrongly consider this one dead see it as alive again. It cannot refute a death message that carries the highest
 // possible incarnation.
 func (p *Pool) Reannounce() error {
-	p.announcing.Lock()
-	defer p.announcing.Unlock()
-	if err := p.usable(); err != nil {
+	p.announceMu.Lock()
+	defer p.announceMu.Unlock()
+	if err := p.checkUsable(); err != nil {
 		return err
 	}
-	p.again()
+	p.triggerAnnounce()
 	return nil
 }
 
 // checkUsable returns an error if the pool is closed or deadlocked, because an announcement would then reach nobody.
-func (p *Pool) usable() error {
+func (p *Pool) checkUsable() error {
 	select {
 	case <-p.ctx.Done():
 		return ErrClosed
@@ -73,20 +73,20 @@ func (p *Pool) usable() error {
 }
 
 // triggerAnnounce wakes announceLoop to publish the current metadata. The caller must hold announceMu.
-func (p *Pool) again() {
-	p.update.Set()
+func (p *Pool) triggerAnnounce() {
+	p.announceSignal.Set()
 }
 
 // announceLoop passes metadata updates to memberlist, one at a time, until the pool shuts down.
-func (p *Pool) announcer() {
+func (p *Pool) announceLoop() {
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case <-p.update:
+		case <-p.announceSignal:
 		}
 		sent := make(chan error, 1)
-		go func() { sent <- p.list.UpdateNode(announceWait) }() // Shutdown does not wait for this goroutine.
+		go func() { sent <- p.memberlist.UpdateNode(announceTimeout) }() // Shutdown does not wait for this goroutine.
 		select {
 		case <-p.ctx.Done():
 			return
@@ -101,17 +101,17 @@ func (p *Pool) announcer() {
 // sendUpdateToServers sends the metadata directly to every EDS server, which is faster than gossip. The caller must
 // hold announceMu and have checked that the pool is open. That makes it safe to add to p.wg, because shutdown acquires
 // announceMu before it waits for p.wg.
-func (p *Pool) tellServers(meta []byte) {
-	word := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: meta}
+func (p *Pool) sendUpdateToServers(meta []byte) {
+	update := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: meta}
 	for _, m := range p.members.list() {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.ID == p.id {
 			continue
 		}
 		p.wg.Go(func() {
-			if p.tellLinked(m.ID, meta) {
+			if p.sendUpdateOverLink(m.ID, meta) {
 				return
 			}
-			if err := p.send(m, word); err != nil && p.ctx.Err() == nil {
+			if err := p.send(m, update); err != nil && p.ctx.Err() == nil {
 				p.log.Debug("could not send an announcement to an EDS server directly", "server", m.ID, "reason", err)
 			}
 		})

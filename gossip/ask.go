@@ -16,21 +16,21 @@ import (
 
 // maxConcurrentAnswers limits how many queries from other EDS servers are answered at once. Further queries are
 // dropped, and their senders retry.
-const answersAtOnce = 256
+const maxConcurrentAnswers = 256
 
 // maxQuerySize is the size limit of a query or its answer, in bytes.
-const maxQuestion = MaxShare - nonceSize
+const maxQuerySize = MaxShare - nonceSize
 
 // errNoAnswer means that the other member did not answer a query in time. Members running older versions never answer.
 var errNoAnswer = errors.New("no answer")
 
 // pendingQueries tracks the queries that are waiting for an answer from another member, by nonce.
-type queried struct {
-	mu   sync.Mutex
-	open map[[nonceSize]byte]query
+type pendingQueries struct {
+	mu      sync.Mutex
+	byNonce map[[nonceSize]byte]pendingQuery
 }
 
-type query struct {
+type pendingQuery struct {
 	member uuid.UUID
 	kind   message.Kind // Kind of message expected as the answer.
 	answer chan []byte  // Buffered, with capacity one.
@@ -40,8 +40,8 @@ type query struct {
 // [Options.Answer]. Both messages are signed if the EDS servers have a signing key. Ask returns an error if ctx is done
 // before the answer arrives.
 func (p *Pool) Ask(ctx context.Context, m *fleet.Member, question []byte) ([]byte, error) {
-	if len(question) > maxQuestion {
-		return nil, fmt.Errorf("ask %s: %d bytes, at most %d can be sent", m.ID, len(question), maxQuestion)
+	if len(question) > maxQuerySize {
+		return nil, fmt.Errorf("ask %s: %d bytes, at most %d can be sent", m.ID, len(question), maxQuerySize)
 	}
 	return p.ask(ctx, m, message.ServerQuery, question)
 }
@@ -50,8 +50,8 @@ func (p *Pool) Ask(ctx context.Context, m *fleet.Member, question []byte) ([]byt
 func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, question []byte) ([]byte, error) {
 	var nonce [nonceSize]byte
 	_, _ = rand.Read(nonce[:]) // crypto/rand.Read never fails.
-	answer := p.queried.add(nonce, m.ID, kind+1)
-	defer p.queried.remove(nonce)
+	answer := p.pendingQueries.add(nonce, m.ID, kind+1)
+	defer p.pendingQueries.remove(nonce)
 	sent := make(chan error, 1)
 	msg := message.Message{Kind: kind, Member: m.ID, Sender: p.id, Body: slices.Concat(nonce[:], question)}
 	if !p.inBackground(func() { sent <- p.send(m, msg) }) {
@@ -77,8 +77,8 @@ func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, ques
 // inBackground runs f in a goroutine that shutdown waits for. If shutdown has already begun, it returns false without
 // running f.
 func (p *Pool) inBackground(f func()) bool {
-	p.announcing.Lock() // shutdown acquires this lock before it waits for p.wg.
-	defer p.announcing.Unlock()
+	p.announceMu.Lock() // shutdown acquires this lock before it waits for p.wg.
+	defer p.announceMu.Unlock()
 	if p.ctx.Err() != nil {
 		return false
 	}
@@ -87,59 +87,59 @@ func (p *Pool) inBackground(f func()) bool {
 }
 
 // onServerQuery answers another EDS server's query in the background. It never blocks.
-func (p *Pool) serverAsked(m message.Message) error {
+func (p *Pool) onServerQuery(m message.Message) error {
 	if !p.hasJoined() || p.answer == nil || len(m.Body) < nonceSize {
 		return nil
 	}
 	from, err := p.otherServer(m.Sender)
-	if err != nil || !p.answering.TryAcquire(1) {
+	if err != nil || !p.answerSlots.TryAcquire(1) {
 		return err
 	}
 	nonce, question := slices.Clone(m.Body[:nonceSize]), slices.Clone(m.Body[nonceSize:])
 	if !p.inBackground(func() {
-		defer p.answering.Release(1)
+		defer p.answerSlots.Release(1)
 		answer := p.answer(p.ctx, question)
 		msg := message.Message{Kind: message.ServerAnswer, Member: from.ID, Sender: p.id, Body: append(nonce, answer...)}
 		if err := p.send(from, msg); err != nil && p.ctx.Err() == nil {
 			p.log.Debug("could not answer an EDS server", "server", from.ID, "err", err)
 		}
 	}) {
-		p.answering.Release(1)
+		p.answerSlots.Release(1)
 	}
 	return nil
 }
 
-func (q *queried) add(nonce [nonceSize]byte, member uuid.UUID, kind message.Kind) <-chan []byte {
+func (q *pendingQueries) add(nonce [nonceSize]byte, member uuid.UUID, kind message.Kind) <-chan []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open == nil {
-		q.open = make(map[[nonceSize]byte]query)
+	if q.byNonce == nil {
+		q.byNonce = make(map[[nonceSize]byte]pendingQuery)
 	}
 	answer := make(chan []byte, 1)
-	q.open[nonce] = query{member: member, kind: kind, answer: answer}
+	q.byNonce[nonce] = pendingQuery{member: member, kind: kind, answer: answer}
 	return answer
 }
 
-func (q *queried) remove(nonce [nonceSize]byte) {
+func (q *pendingQueries) remove(nonce [nonceSize]byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	delete(q.open, nonce)
+	delete(q.byNonce, nonce)
 }
 
 // deliver passes an answer to the query that is waiting for it, provided it comes from the member that was asked. It
 // never blocks.
-func (q *queried) answer(m message.Message) {
+func (q *pendingQueries) deliver(m message.Message) {
 	if len(m.Body) < nonceSize {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	open, ok := q.open[[nonceSize]byte(m.Body)]
-	if !ok || open.member != m.Sender || open.kind != m.Kind {
+	pending, ok := q.byNonce[[nonceSize]byte(m.Body)]
+	if !ok || pending.member != m.Sender || pending.kind != m.Kind {
 		return
 	}
 	select {
-	case open.answer <- slices.Clone(m.Body[nonceSize:]):
+	case pending.answer <- slices.Clone(m.Body[nonceSize:]):
 	default: // This is a duplicate answer.
 	}
 }

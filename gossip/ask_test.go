@@ -30,17 +30,17 @@ func TestAnEDSServerAnswersAnother(t *testing.T) {
 	q := answering(t, nil, p)
 	sees(t, p, q.id, is(fleet.Alive))
 	to := sees(t, q, p.id, is(fleet.Alive))
-	for _, size := range []int{0, 1, 2 * message.MaxSize, maxQuestion - len("re: ")} {
+	for _, size := range []int{0, 1, 2 * message.MaxSize, maxQuerySize - len("re: ")} {
 		question := bytes.Repeat([]byte{'x'}, size)
 		got, err := q.Ask(t.Context(), &to, question)
 		if err != nil || !bytes.Equal(got, echo(t.Context(), question)) {
 			t.Errorf("a question of %d bytes has an answer of %d, %v", size, len(got), err)
 		}
 	}
-	if _, err := q.Ask(t.Context(), &to, make([]byte, maxQuestion+1)); err == nil {
+	if _, err := q.Ask(t.Context(), &to, make([]byte, maxQuerySize+1)); err == nil {
 		t.Error("more than the bound is sent")
 	}
-	if n := len(q.queried.open); n != 0 {
+	if n := len(q.pendingQueries.byNonce); n != 0 {
 		t.Errorf("%d questions are left", n)
 	}
 }
@@ -68,7 +68,7 @@ func TestOnlyOtherEDSServersAreAnswered(t *testing.T) {
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
 	sees(t, p, q.id, is(fleet.Alive))
 	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
-		err := p.accept(message.Message{Kind: message.ServerQuery, Member: p.id, Sender: sender, Body: make([]byte, nonceSize)})
+		err := p.dispatch(message.Message{Kind: message.ServerQuery, Member: p.id, Sender: sender, Body: make([]byte, nonceSize)})
 		if !errors.Is(err, errNotServer) {
 			t.Errorf("%s: %v", who, err)
 		}
@@ -80,7 +80,7 @@ func TestOnlyOtherEDSServersAreAnswered(t *testing.T) {
 
 // Another member's answer does not count, and neither does a second one.
 func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
-	var q queried
+	var q pendingQueries
 	asked, nonce := uuid.New(), [nonceSize]byte{1}
 	answer := q.add(nonce, asked, message.ServerAnswer)
 	for _, m := range []message.Message{
@@ -91,7 +91,7 @@ func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
 		{Kind: message.ServerAnswer, Sender: asked, Body: append(nonce[:], "first"...)},
 		{Kind: message.ServerAnswer, Sender: asked, Body: append(nonce[:], "second"...)},
 	} {
-		q.answer(m)
+		q.deliver(m)
 	}
 	if got := string(<-answer); got != "first" {
 		t.Errorf("the answer is %q", got)
@@ -125,7 +125,7 @@ func TestQuestionsThatAreTooManyAreDropped(t *testing.T) {
 	q := answering(t, nil, p)
 	sees(t, p, q.id, is(fleet.Alive))
 	to := sees(t, q, p.id, is(fleet.Alive))
-	if !p.answering.TryAcquire(answersAtOnce) {
+	if !p.answerSlots.TryAcquire(maxConcurrentAnswers) {
 		t.Fatal("there is no room for as many as are answered at once")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -133,7 +133,7 @@ func TestQuestionsThatAreTooManyAreDropped(t *testing.T) {
 	if _, err := q.Ask(ctx, &to, nil); !errors.Is(err, errNoAnswer) {
 		t.Errorf("one more: %v", err)
 	}
-	p.answering.Release(answersAtOnce)
+	p.answerSlots.Release(maxConcurrentAnswers)
 	if _, err := q.Ask(t.Context(), &to, nil); err != nil {
 		t.Errorf("once there is room: %v", err)
 	}

@@ -46,7 +46,7 @@ func TestAFloodOfJoinsIsSlowedDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		self := node(t, 1, fleet.Healthy)
-		ms := newMembers(self.Name, slog.New(slog.DiscardHandler), newThrottle(), o.admission(&counts{}))
+		ms := newMemberTable(self.Name, slog.New(slog.DiscardHandler), newLogThrottle(), o.admission(&rejectionCounters{}))
 		ms.NotifyJoin(self)
 		comes := func() bool {
 			n := node(t, 2, fleet.Draining)
@@ -63,8 +63,8 @@ func TestAFloodOfJoinsIsSlowedDown(t *testing.T) {
 				let++
 			}
 		}
-		if let != 10 || ms.counts.hurried.Load() != 990 {
-			t.Errorf("%d were let in at once, %d refused", let, ms.counts.hurried.Load())
+		if let != 10 || ms.rejections.overJoinRate.Load() != 990 {
+			t.Errorf("%d were let in at once, %d refused", let, ms.rejections.overJoinRate.Load())
 		}
 		time.Sleep(time.Minute)
 		if !comes() {
@@ -80,7 +80,7 @@ func TestOneAddressHoldsSoManyMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := node(t, 1, fleet.Healthy)
-	ms := newMembers(self.Name, slog.New(slog.DiscardHandler), newThrottle(), o.admission(&counts{}))
+	ms := newMemberTable(self.Name, slog.New(slog.DiscardHandler), newLogThrottle(), o.admission(&rejectionCounters{}))
 	ms.NotifyJoin(self)
 	var in []*memberlist.Node
 	for range 5 {
@@ -89,7 +89,7 @@ func TestOneAddressHoldsSoManyMembers(t *testing.T) {
 			in = append(in, n)
 		}
 	}
-	if len(in) != 3 || ms.counts.crowdedAddr.Load() != 2 {
+	if len(in) != 3 || ms.rejections.overMaxPerAddr.Load() != 2 {
 		t.Fatalf("%d were let in", len(in))
 	}
 	if ms.NotifyAlive(in[0]) != nil {

@@ -49,7 +49,7 @@ func (m metered) DialTimeout(addr string, timeout time.Duration) (net.Conn, erro
 	return meteredConn{conn, m.traffic}, nil
 }
 
-func (m metered) Inject(b []byte) { m.Transport.(injector).Inject(b) }
+func (m metered) Inject(b []byte) { m.Transport.(packetInjector).Inject(b) }
 
 type meteredConn struct {
 	net.Conn

@@ -26,7 +26,7 @@ func newDelegate(meta []byte, receive func([]byte), catcher panics.Catcher) *del
 }
 
 // hasMeta reports whether meta equals the current metadata.
-func (d *delegate) has(meta []byte) bool {
+func (d *delegate) hasMeta(meta []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return bytes.Equal(d.meta, meta)

@@ -184,7 +184,7 @@ func eventually(t *testing.T, ok func() bool, complaint string) {
 func noAdmission() admission {
 	o := Options{}
 	_ = o.Bounds.prepare()
-	return o.admission(&counts{})
+	return o.admission(&rejectionCounters{})
 }
 
 // newKey makes a key from a byte, so that tests are alike each time.

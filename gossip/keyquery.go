@@ -63,8 +63,8 @@ type KeyAnswer struct {
 }
 
 const (
-	maxProblem    = 300 // In bytes.
-	keyAnswerHead = 16 + 1 + 1
+	maxProblemLen       = 300 // In bytes.
+	keyAnswerHeaderSize = 16 + 1 + 1
 )
 
 func (q KeyQuery) encode() []byte {
@@ -108,17 +108,17 @@ func (a KeyAnswer) encode(nonce uuid.UUID) []byte {
 	for _, k := range a.Keys {
 		b = append(b, k[:]...)
 	}
-	return append(b, a.Problem[:min(len(a.Problem), maxProblem)]...)
+	return append(b, a.Problem[:min(len(a.Problem), maxProblemLen)]...)
 }
 
 func decodeKeyAnswer(b []byte) (a KeyAnswer, nonce uuid.UUID, err error) {
-	if len(b) < keyAnswerHead {
+	if len(b) < keyAnswerHeaderSize {
 		return a, nonce, fmt.Errorf("key answer is %d bytes long", len(b))
 	}
 	copy(nonce[:], b)
 	a.Saved = Saved(b[16])
-	n, rest := int(b[17]), b[keyAnswerHead:]
-	if n > maxKeysHeld || len(rest) < n*len(Fingerprint{}) || len(rest) > n*len(Fingerprint{})+maxProblem || a.Saved > NotSaved {
+	n, rest := int(b[17]), b[keyAnswerHeaderSize:]
+	if n > maxKeyringSize || len(rest) < n*len(Fingerprint{}) || len(rest) > n*len(Fingerprint{})+maxProblemLen || a.Saved > NotSaved {
 		return a, nonce, errors.New("key answer cannot be read")
 	}
 	for range n {

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	maxKeysHeld = 16
-	keyQueries  = 16 // Queries beyond this are dropped.
+	maxKeyringSize    = 16
+	keyQueryQueueSize = 16 // Queries beyond this are dropped.
 )
 
 // Fingerprint identifies a gossip key without revealing it.
@@ -55,23 +55,23 @@ type keyring struct {
 	ring *memberlist.Keyring // Nil if gossip is not encrypted.
 	file string              // Path of the key file. Empty if there is none to reload or write.
 
-	files    *reload.Follower        // Detects changes to the key file.
-	keys     *reload.Value[[][]byte] // Current contents of the key file. Nil if there is no file.
-	followed [][]byte                // Contents of the key file at the last reload.
+	watcher    *reload.Follower        // Detects changes to the key file.
+	fileKeys   *reload.Value[[][]byte] // Current contents of the key file. Nil if there is no file.
+	lastLoaded [][]byte                // Contents of the key file at the last reload.
 }
 
 // newKeyring returns a keyring that keeps ring in sync with file. If the file cannot be read yet, it is loaded once it
 // becomes readable.
 func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyring {
-	k := keyring{ring: ring, files: &reload.Follower{Logger: logger}}
+	k := keyring{ring: ring, watcher: &reload.Follower{Logger: logger}}
 	// A pipe can be read only once, and ring already has its keys.
 	if ring == nil || file == "" || reload.IsPipe(file) {
 		return k
 	}
 	k.file = file
 	var err error
-	k.keys, err = reload.Follow(k.files, reload.Source[[][]byte]{
-		Paths: []string{file}, Read: func() ([][]byte, error) { return ReadKeyFile(file) }, Entries: entriesOf,
+	k.fileKeys, err = reload.Follow(k.watcher, reload.Source[[][]byte]{
+		Paths: []string{file}, Read: func() ([][]byte, error) { return ReadKeyFile(file) }, Entries: keysAsStrings,
 	})
 	if err != nil {
 		logger.Warn("gossip key file cannot be read; keeping the present keys", "err", err)
@@ -79,7 +79,7 @@ func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyr
 	return k
 }
 
-func entriesOf(keys [][]byte) (all []string) {
+func keysAsStrings(keys [][]byte) (all []string) {
 	for _, key := range keys {
 		all = append(all, string(key))
 	}
@@ -87,14 +87,14 @@ func entriesOf(keys [][]byte) (all []string) {
 }
 
 // keyReloadInterval is how often the key file is checked for changes.
-const followEvery = time.Second
+const keyReloadInterval = time.Second
 
-var errTravels = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it follows")
+var errAddKeyUnsupported = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it follows")
 
 var errNotEncrypted = errors.New("its gossip is not encrypted: start it with --gossip-key-file")
 
 // apply performs the operation in q and reports whether the result was saved to the key file.
-func (k *keyring) do(q KeyQuery) (Saved, error) {
+func (k *keyring) apply(q KeyQuery) (Saved, error) {
 	if k.ring == nil {
 		return NoFile, errNotEncrypted
 	}
@@ -103,7 +103,7 @@ func (k *keyring) do(q KeyQuery) (Saved, error) {
 	case ListKeys:
 		return NoFile, nil
 	case AddKey:
-		err = errTravels // Only EDS servers running an older version send this.
+		err = errAddKeyUnsupported // Only EDS servers running an older version send this.
 	case UseKey, RemoveKey:
 		var key []byte
 		if key, err = k.find(q.Fingerprint); err != nil {
@@ -128,10 +128,10 @@ func (k *keyring) do(q KeyQuery) (Saved, error) {
 
 func (k *keyring) add(key []byte) error {
 	keys := k.ring.GetKeys()
-	if holdsKey(keys, key) {
+	if containsKey(keys, key) {
 		return nil
 	}
-	if len(keys) >= maxKeysHeld {
+	if len(keys) >= maxKeyringSize {
 		return fmt.Errorf("it has %d keys already, remove one first", len(keys))
 	}
 	return k.ring.AddKey(key)
@@ -160,25 +160,25 @@ func (k *keyring) fingerprints() []Fingerprint {
 
 // reload updates the keys if the key file has changed, and reports whether they changed. A key that is no longer in the
 // file is no longer accepted. The primary key stays the same as long as the file contains it.
-func (k *keyring) follow() (changed bool, err error) {
-	if k.keys == nil {
+func (k *keyring) reload() (changed bool, err error) {
+	if k.fileKeys == nil {
 		return false, nil
 	}
-	k.files.Look()
-	keys := k.keys.Get()
-	if len(keys) == 0 || slices.EqualFunc(keys, k.followed, bytes.Equal) {
+	k.watcher.Look()
+	keys := k.fileKeys.Get()
+	if len(keys) == 0 || slices.EqualFunc(keys, k.lastLoaded, bytes.Equal) {
 		return false, nil
 	}
-	k.followed = keys
+	k.lastLoaded = keys
 	before := k.fingerprints()
-	if !holdsKey(keys, k.ring.GetPrimaryKey()) {
+	if !containsKey(keys, k.ring.GetPrimaryKey()) {
 		if err := errors.Join(k.ring.AddKey(keys[0]), k.ring.UseKey(keys[0])); err != nil {
 			return true, err
 		}
 	}
 	// Clone, because RemoveKey modifies the slice that GetKeys returns.
 	for _, key := range slices.Clone(k.ring.GetKeys()) {
-		if !holdsKey(keys, key) {
+		if !containsKey(keys, key) {
 			err = errors.Join(err, k.ring.RemoveKey(key))
 		}
 	}
@@ -190,7 +190,7 @@ func (k *keyring) follow() (changed bool, err error) {
 	return !slices.Equal(before, k.fingerprints()), err
 }
 
-func holdsKey(keys [][]byte, key []byte) bool {
+func containsKey(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(have []byte) bool { return bytes.Equal(have, key) })
 }
 
@@ -209,7 +209,7 @@ func WriteKeyFile(path string, keys [][]byte) error {
 		return err
 	}
 	_, err = f.Write(text.Bytes())
-	sameReaders(f, path)
+	copyPermissions(f, path)
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), path)
@@ -222,7 +222,7 @@ func WriteKeyFile(path string, keys [][]byte) error {
 
 // copyPermissions gives f the group and mode (at most 0640) of the file that it replaces. If this user may not assign
 // that group, f stays private.
-func sameReaders(f *os.File, old string) {
+func copyPermissions(f *os.File, old string) {
 	info, err := os.Stat(old)
 	if err != nil {
 		return
@@ -233,27 +233,27 @@ func sameReaders(f *os.File, old string) {
 }
 
 // keyLoop reloads the key file and answers key queries, one at a time, until the pool shuts down.
-func (p *Pool) keyKeeper() {
-	tick := time.NewTicker(followEvery)
+func (p *Pool) keyLoop() {
+	tick := time.NewTicker(keyReloadInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case m := <-p.queries:
-			p.answerKeys(m)
+		case m := <-p.keyQueries:
+			p.answerKeyQuery(m)
 		case <-tick.C:
-			p.followKeys()
-			p.repeatRemovals()
+			p.reloadKeys()
+			p.resendKeyRemovals()
 		}
 	}
 }
 
 // reloadKeys reloads the key file if it has changed.
-func (p *Pool) followKeys() {
-	p.keying.Lock()
-	defer p.keying.Unlock()
-	changed, err := p.keyring.follow()
+func (p *Pool) reloadKeys() {
+	p.keyMu.Lock()
+	defer p.keyMu.Unlock()
+	changed, err := p.keyring.reload()
 	if err != nil {
 		p.log.Warn("gossip key file cannot be applied in full", "err", err)
 	}
@@ -262,17 +262,17 @@ func (p *Pool) followKeys() {
 	}
 }
 
-func (p *Pool) answerKeys(m message.Message) {
+func (p *Pool) answerKeyQuery(m message.Message) {
 	asker, ok := p.members.find(m.Sender)
 	if !ok || asker.Role != fleet.RoleEDS || asker.Liveness != fleet.Alive {
-		p.log.Log(noContext, p.quiet.level("keys", slog.LevelWarn), "ignored a query for keys of who is no EDS server of the pool", "member", m.Sender)
+		p.log.Log(noContext, p.throttle.level("keys", slog.LevelWarn), "ignored a query for keys of who is no EDS server of the pool", "member", m.Sender)
 		return
 	}
 	q, err := decodeKeyQuery(m.Body)
 	if err != nil {
 		return
 	}
-	a := p.carryOut(q)
+	a := p.applyKeyQuery(q)
 	if err := p.send(asker, message.Message{Kind: message.KeyAnswer, Member: m.Sender, Sender: p.id, Body: a.encode(q.nonce)}); err != nil && p.ctx.Err() == nil {
 		p.log.Warn("could not send this member's keys to an EDS server", "server", m.Sender, "err", err)
 	}
@@ -281,31 +281,31 @@ func (p *Pool) answerKeys(m message.Message) {
 // KeyRemoved returns a channel that receives a value after an operator removes a key from the whole pool, whether or
 // not this member had the key. Any member that had no other key is now locked out. Deleting a key only from this
 // member's file does not trigger it, because other members may still use that key. Notifications are coalesced.
-func (p *Pool) KeyRemoved() <-chan struct{} { return p.removed }
+func (p *Pool) KeyRemoved() <-chan struct{} { return p.keyRemoved }
 
 // KeyFileProblem returns the reason why a change to the key file could not be loaded, or "" if there is no problem.
 func (p *Pool) KeyFileProblem() string {
-	for _, problem := range p.keyring.files.Problems() {
+	for _, problem := range p.keyring.watcher.Problems() {
 		return problem.Text
 	}
 	return ""
 }
 
 // applyKeyQuery performs q on this member's keys.
-func (p *Pool) carryOut(q KeyQuery) KeyAnswer {
-	p.keying.Lock()
-	defer p.keying.Unlock()
+func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
+	p.keyMu.Lock()
+	defer p.keyMu.Unlock()
 	a := KeyAnswer{Member: p.id}
 	before := p.keyring.fingerprints()
-	saved, err := p.keyring.do(q)
+	saved, err := p.keyring.apply(q)
 	if a.Saved = saved; err != nil {
 		a.Problem = err.Error()
 	}
 	if a.Keys = p.keyring.fingerprints(); q.Op == RemoveKey && !slices.Contains(a.Keys, q.Fingerprint) {
-		p.tunnels.keyRemoved()
-		p.removed.Set()
-		if p.removals != nil && slices.Contains(before, q.Fingerprint) {
-			p.removals.add(q.Fingerprint, p.servers())
+		p.tunnels.onKeyRemoved()
+		p.keyRemoved.Set()
+		if p.keyRemovals != nil && slices.Contains(before, q.Fingerprint) {
+			p.keyRemovals.add(q.Fingerprint, p.otherServers())
 		}
 	}
 	if q.Op != ListKeys {
@@ -320,19 +320,19 @@ func (p *Pool) carryOut(q KeyQuery) KeyAnswer {
 func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 	q.nonce = uuid.New()
 	answers := make(chan KeyAnswer, p.members.MaxMembers)
-	p.asking.Lock()
-	if p.asked == nil {
-		p.asked = make(map[uuid.UUID]chan KeyAnswer)
+	p.keyAnswersMu.Lock()
+	if p.keyAnswers == nil {
+		p.keyAnswers = make(map[uuid.UUID]chan KeyAnswer)
 	}
-	p.asked[q.nonce] = answers
-	p.asking.Unlock()
+	p.keyAnswers[q.nonce] = answers
+	p.keyAnswersMu.Unlock()
 	defer func() {
-		p.asking.Lock()
-		delete(p.asked, q.nonce)
-		p.asking.Unlock()
+		p.keyAnswersMu.Lock()
+		delete(p.keyAnswers, q.nonce)
+		p.keyAnswersMu.Unlock()
 	}()
-	got := map[uuid.UUID]KeyAnswer{p.id: p.carryOut(q)}
-	waiting := p.sendQueries(ctx, q)
+	got := map[uuid.UUID]KeyAnswer{p.id: p.applyKeyQuery(q)}
+	waiting := p.sendKeyQueries(ctx, q)
 	for len(waiting) > 0 {
 		select {
 		case a := <-answers:
@@ -356,12 +356,12 @@ func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 
 // sendKeyQueries sends q to all other live members, with limited concurrency, and returns the set of members that are
 // expected to answer.
-func (p *Pool) sendQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
+func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
 	waiting := make(map[uuid.UUID]bool)
-	turns := make(chan struct{}, 64)
-	p.announcing.Lock() // shutdown acquires this lock before it waits for p.wg.
-	defer p.announcing.Unlock()
-	if p.usable() != nil {
+	slots := make(chan struct{}, 64)
+	p.announceMu.Lock() // shutdown acquires this lock before it waits for p.wg.
+	defer p.announceMu.Unlock()
+	if p.checkUsable() != nil {
 		return waiting
 	}
 	for _, m := range p.members.list() {
@@ -371,8 +371,8 @@ func (p *Pool) sendQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
 		waiting[m.ID] = true
 		p.wg.Go(func() {
 			select {
-			case turns <- struct{}{}:
-				defer func() { <-turns }()
+			case slots <- struct{}{}:
+				defer func() { <-slots }()
 			case <-ctx.Done():
 				return
 			}
@@ -385,15 +385,15 @@ func (p *Pool) sendQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
 }
 
 // onKeyAnswer passes a member's answer to the query that is waiting for it. It never blocks.
-func (p *Pool) keysAnswered(m message.Message) error {
+func (p *Pool) onKeyAnswer(m message.Message) error {
 	a, nonce, err := decodeKeyAnswer(m.Body)
 	if err != nil {
 		return err
 	}
 	a.Member = m.Sender
-	p.asking.Lock()
-	defer p.asking.Unlock()
-	if answers := p.asked[nonce]; answers != nil {
+	p.keyAnswersMu.Lock()
+	defer p.keyAnswersMu.Unlock()
+	if answers := p.keyAnswers[nonce]; answers != nil {
 		select {
 		case answers <- a:
 		default:

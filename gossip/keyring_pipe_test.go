@@ -27,7 +27,7 @@ func TestKeysFromAPipeAreNoProblem(t *testing.T) {
 	if problem := p.KeyFileProblem(); problem != "" {
 		t.Errorf("the problem is %q", problem)
 	}
-	if saved, err := p.keyring.do(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(keys[1])}); saved != NoFile || err != nil {
+	if saved, err := p.keyring.apply(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(keys[1])}); saved != NoFile || err != nil {
 		t.Errorf("another key is saved as %v, %v", saved, err)
 	}
 }

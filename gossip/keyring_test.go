@@ -114,9 +114,9 @@ func TestAKeyIsRotatedUnderLoadAndNoMemberIsLost(t *testing.T) {
 func TestKeyFileStaysReadableForItsGroup(t *testing.T) {
 	for before, want := range map[os.FileMode]os.FileMode{0o600: 0o600, 0o640: 0o640, 0o644: 0o640} {
 		p := open(t, Options{Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}, KeyFile: keyFile(t, bytes.Repeat([]byte{1}, 32))})
-		p.keying.Lock()
+		p.keyMu.Lock()
 		err := errors.Join(os.Chmod(p.keyring.file, before), p.keyring.save())
-		p.keying.Unlock()
+		p.keyMu.Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,20 +159,20 @@ func TestAKeyringRefusesWhatWouldLockItOut(t *testing.T) {
 	t.Parallel()
 	old := bytes.Repeat([]byte{1}, 32)
 	p := open(t, Options{Keys: [][]byte{old}, KeyFile: filepath.Join(t.TempDir(), "no", "such", "folder")})
-	if a := p.carryOut(KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(old)}); a.Problem == "" || len(a.Keys) != 1 {
+	if a := p.applyKeyQuery(KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(old)}); a.Problem == "" || len(a.Keys) != 1 {
 		t.Errorf("the key in use is removed: %+v", a)
 	}
-	if a := p.carryOut(KeyQuery{Op: UseKey, Fingerprint: Fingerprint{1}}); a.Problem == "" {
+	if a := p.applyKeyQuery(KeyQuery{Op: UseKey, Fingerprint: Fingerprint{1}}); a.Problem == "" {
 		t.Errorf("a key that is not there is used: %+v", a)
 	}
-	if a := p.carryOut(KeyQuery{Op: AddKey}); !strings.Contains(a.Problem, "--gossip-key-file") || len(a.Keys) != 1 {
+	if a := p.applyKeyQuery(KeyQuery{Op: AddKey}); !strings.Contains(a.Problem, "--gossip-key-file") || len(a.Keys) != 1 {
 		t.Errorf("an older EDS server adds a key: %+v", a)
 	}
-	if a := p.carryOut(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(old)}); a.Saved != NotSaved || a.Problem == "" {
+	if a := p.applyKeyQuery(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(old)}); a.Saved != NotSaved || a.Problem == "" {
 		t.Errorf("what cannot be saved: %+v", a)
 	}
 	plain := open(t, Options{})
-	if a := plain.carryOut(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(old)}); a.Problem == "" {
+	if a := plain.applyKeyQuery(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(old)}); a.Problem == "" {
 		t.Errorf("a pool without encryption uses a key: %+v", a)
 	}
 }
@@ -204,7 +204,7 @@ func TestOnlyAKeyThatAnOperatorRemovedIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	p := &Pool{log: quiet, removed: latest.NewSignal(), tunnels: new(tunnels), keyring: newKeyring(ring, keyFile(t, key(1), key(2)), quiet)}
+	p := &Pool{log: quiet, keyRemoved: latest.NewSignal(), tunnels: new(tunnelListener), keyring: newKeyring(ring, keyFile(t, key(1), key(2)), quiet)}
 	told := func() bool {
 		select {
 		case <-p.KeyRemoved():
@@ -213,14 +213,14 @@ func TestOnlyAKeyThatAnOperatorRemovedIsTold(t *testing.T) {
 			return false
 		}
 	}
-	p.followKeys() // the third is gone
+	p.reloadKeys() // the third is gone
 	for _, q := range []KeyQuery{{Op: ListKeys}, {Op: UseKey, Fingerprint: FingerprintOf(key(2))}, {Op: RemoveKey, Fingerprint: FingerprintOf(key(2))}} {
-		if p.carryOut(q); told() {
+		if p.applyKeyQuery(q); told() {
 			t.Errorf("%s of %s is reported as a removal", q.Op, q.Fingerprint)
 		}
 	}
 	for _, k := range [][]byte{key(1), key(3)} {
-		if p.carryOut(KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(k)}); !told() {
+		if p.applyKeyQuery(KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(k)}); !told() {
 			t.Errorf("the removal of %s is not reported", FingerprintOf(k))
 		}
 	}
@@ -253,10 +253,10 @@ func TestARemovalIsRepeatedUntilTheServerAnswers(t *testing.T) {
 		late := w.open(Options{Member: edsMember(), Keys: [][]byte{next}, Seeds: seedOf(server)})
 		w.within(time.Second, "the server sees the late one", func() bool { return count(server, fleet.Alive) == 2 })
 		w.net.Cut(late.Self().Gossip) // for less than it takes to be lost
-		time.Sleep(followEvery)
+		time.Sleep(keyReloadInterval)
 		w.net.Heal(late.Self().Gossip)
 		w.within(10*time.Second, "the late server learns of the removal", func() bool { return len(late.KeyRemoved()) > 0 })
-		time.Sleep(2 * followEvery) // for its answer
+		time.Sleep(2 * keyReloadInterval) // for its answer
 		<-late.KeyRemoved()
 		time.Sleep(time.Minute)
 		if len(late.KeyRemoved()) > 0 {
@@ -268,12 +268,12 @@ func TestARemovalIsRepeatedUntilTheServerAnswers(t *testing.T) {
 func TestAKeyringFollowsItsFile(t *testing.T) {
 	key := func(n byte) []byte { return bytes.Repeat([]byte{n}, 32) }
 	var many [][]byte
-	for i := range maxKeysHeld + 1 {
+	for i := range maxKeyringSize + 1 {
 		many = append(many, key(byte(i+1)))
 	}
-	full := many[:maxKeysHeld]
+	full := many[:maxKeyringSize]
 	var others [][]byte
-	for i := range maxKeysHeld {
+	for i := range maxKeyringSize {
 		others = append(others, key(byte(100+i)))
 	}
 	four := [][]byte{key(1), key(2), key(3), key(4)}
@@ -286,7 +286,7 @@ func TestAKeyringFollowsItsFile(t *testing.T) {
 		"one more, before it":                  {four[:1], [][]byte{key(2), key(1)}, [][]byte{key(1), key(2)}, false},
 		"another one in its place":             {four[:1], [][]byte{key(2), key(3)}, [][]byte{key(2), key(3)}, false},
 		"none, which changes nothing":          {four[:1], nil, [][]byte{key(1)}, true},
-		"too many, as far as they fit in":      {four[:1], many, many[:maxKeysHeld], true},
+		"too many, as far as they fit in":      {four[:1], many, many[:maxKeyringSize], true},
 		"one of four":                          {four, four[:1], four[:1], false},
 		"another one in place of four":         {four, [][]byte{key(5)}, [][]byte{key(5)}, false},
 		"the second and the last of four":      {four, [][]byte{key(2), key(4)}, [][]byte{key(2), key(4)}, false},
@@ -300,7 +300,7 @@ func TestAKeyringFollowsItsFile(t *testing.T) {
 			}
 			var said bytes.Buffer
 			k := newKeyring(ring, path, slog.New(slog.NewTextHandler(&said, nil)))
-			if _, err := k.follow(); (err != nil || said.Len() > 0) != tt.err {
+			if _, err := k.reload(); (err != nil || said.Len() > 0) != tt.err {
 				t.Errorf("error %v, it says %s", err, &said)
 			}
 			var want []Fingerprint
@@ -310,7 +310,7 @@ func TestAKeyringFollowsItsFile(t *testing.T) {
 			if got := k.fingerprints(); !slices.Equal(got, want) {
 				t.Errorf("it has %v, want %v", got, want)
 			}
-			if changed, err := k.follow(); changed || err != nil {
+			if changed, err := k.reload(); changed || err != nil {
 				t.Errorf("nothing has changed: %v, %v", changed, err)
 			}
 		})
@@ -337,7 +337,7 @@ func FuzzMessages(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			_, _ = decodeWord(m)
+			_, _ = decodeDirectUpdate(m)
 			_, _ = fleet.DecodeReceipt(m.Body)
 			if q, err := decodeKeyQuery(m.Body); err == nil && q.Op != AddKey && !bytes.Equal(q.encode(), m.Body) {
 				t.Fatalf("query %x is written as %x", m.Body, q.encode())

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	newKeySize = 32       // In bytes, for AES-256.
-	maxKeyFile = 64 << 10 // In bytes.
+	newKeySize     = 32       // In bytes, for AES-256.
+	maxKeyFileSize = 64 << 10 // In bytes.
 )
 
 // NewKey returns a new random gossip key, encoded in base64 as it appears in a key file.
@@ -30,7 +30,7 @@ func NewKey() (string, error) {
 // is the primary key, which is used for encryption. Blank lines and comments starting with # are ignored. A file
 // without any key is an error. Errors never contain key material.
 func ReadKeyFile(path string) ([][]byte, error) {
-	file, err := reload.ReadFile(path, maxKeyFile)
+	file, err := reload.ReadFile(path, maxKeyFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("gossip key file: %w", err)
 	}

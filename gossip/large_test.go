@@ -58,7 +58,7 @@ func TestAMemberThatHasMissedTheGossipOfADrainKnowsALeaveFromADeath(t *testing.T
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 6))
 		missed := addrs(pools[1:2])
 		w.net.Cut(missed...)
-		time.AfterFunc(spread-time.Millisecond, func() { w.net.Heal(missed...) })
+		time.AfterFunc(propagationDelay-time.Millisecond, func() { w.net.Heal(missed...) })
 		leaves(t, pools[5])
 		w.within(30*time.Second, "it has left", all(pools[:5], fleet.Left, 1))
 	})
@@ -102,7 +102,7 @@ func TestALeaveThatIsAcknowledgedIsKnownToEachEDSServer(t *testing.T) {
 					w.net.Loss(p.Self().Gossip, rnd.Float64())
 					w.net.Lag(p.Self().Gossip, time.Duration(rnd.Int64N(int64(200*time.Millisecond))))
 				}
-				if leaves(t, ups[0]) < spread {
+				if leaves(t, ups[0]) < propagationDelay {
 					acknowledged++
 				}
 				w.within(2*time.Second, "each EDS server knows that it has left", func() bool {
@@ -162,7 +162,7 @@ func TestTenThousandFakeMembersFindNoRoom(t *testing.T) {
 		}
 	})
 	eventually(t, func() bool { return p.Refused().Crowded > 1000 }, "the fakes over the bound are not counted")
-	if n := p.members.others(); n > most {
+	if n := p.members.countOthers(); n > most {
 		t.Errorf("%d others are alive, want at most %d", n, most)
 	}
 	if m, _ := find(p, q.Self().ID); m.Liveness != fleet.Alive {

@@ -19,26 +19,26 @@ const (
 	// was 0.35 s and the maximum 0.57 s. A member waits this long between announcing that it is draining and leaving,
 	// because the leave message could otherwise overtake the announcement, and its receivers would consider the sender
 	// dead.
-	spread = 600 * time.Millisecond
+	propagationDelay = 600 * time.Millisecond
 
 	// pendingJoinTimeout is how long Leave waits for a join that is in progress.
-	joinWait = time.Second
+	pendingJoinTimeout = time.Second
 
 	// leaveTimeout limits the time spent sending the leave message.
-	leaveWait = 5 * time.Second
+	leaveTimeout = 5 * time.Second
 
 	// leavePollInterval is how often a leaving member checks whether any other members remain.
-	leaveLook = 50 * time.Millisecond
+	leavePollInterval = 50 * time.Millisecond
 
 	// leaveLinger is how long a leaving member keeps running to retransmit the leave message.
-	linger = time.Second
+	leaveLinger = time.Second
 
 	// handoffPeers is how many members, in addition to the EDS servers, are asked to finish a leave. handoffQuorum of
 	// them must agree, unless the rest are leaving too.
-	heirs, enoughHeirs = 6, 3
+	handoffPeers, handoffQuorum = 6, 3
 
 	// initialHandoffTimeout is the timeout of the first handoff request to a member. It doubles with each retry.
-	answerWait = 50 * time.Millisecond
+	initialHandoffTimeout = 50 * time.Millisecond
 )
 
 // Leave tells the other members that this process is leaving, and shuts the pool down permanently.
@@ -50,15 +50,15 @@ const (
 // If the leave message may not have reached any member, Leave logs a warning but does not return an error. The other
 // members then detect the exit as they would a crash.
 func (p *Pool) Leave(ctx context.Context) error {
-	p.ending.Lock()
-	defer p.ending.Unlock()
-	if p.ended {
+	p.closeMu.Lock()
+	defer p.closeMu.Unlock()
+	if p.closed {
 		return nil
 	}
-	p.stop()
+	p.stopRejoin()
 	select {
-	case <-p.rested: // A member that we are joining may know us before we know it.
-	case <-time.After(joinWait):
+	case <-p.rejoinDone: // A member that we are joining may know us before we know it.
+	case <-time.After(pendingJoinTimeout):
 	case <-ctx.Done():
 	}
 	var errs []error
@@ -67,7 +67,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 		_, err := p.Announce(m)
 		errs = append(errs, err)
 	}
-	if err := p.spreadLeave(ctx); err != nil {
+	if err := p.propagateLeave(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("leave the pool: %w", err))
 	}
 	p.shutdown()
@@ -76,35 +76,35 @@ func (p *Pool) Leave(ctx context.Context) error {
 
 // propagateLeave returns once the pool knows that this process has left, or once other members have agreed to spread
 // the news.
-func (p *Pool) spreadLeave(ctx context.Context) error {
+func (p *Pool) propagateLeave(ctx context.Context) error {
 	stay, handedOver := context.WithCancel(ctx)
 	defer handedOver()
 	p.inBackground(func() {
-		if p.handOver(stay) {
+		if p.handOffLeave(stay) {
 			handedOver()
 		}
 	})
-	p.announcing.Lock()
-	settled := p.announced.Add(spread)
-	p.announcing.Unlock()
-	p.pause(stay, time.Until(settled))
+	p.announceMu.Lock()
+	settled := p.announcedAt.Add(propagationDelay)
+	p.announceMu.Unlock()
+	p.sleepWhileLeaving(stay, time.Until(settled))
 	if stay.Err() != nil && ctx.Err() == nil {
 		return nil
 	}
-	p.tellAllOfDrain(ctx)
+	p.broadcastDraining(ctx)
 	left := time.Now()
-	err := p.leave(ctx, stay)
-	p.pause(stay, time.Until(left.Add(linger)))
+	err := p.sendLeave(ctx, stay)
+	p.sleepWhileLeaving(stay, time.Until(left.Add(leaveLinger)))
 	return err
 }
 
 // broadcastDraining sends this process's final metadata to every member over UDP. Gossip alone misses a member about
 // once in a few thousand leaves, and that member would then consider this process dead.
-func (p *Pool) tellAllOfDrain(ctx context.Context) {
-	word := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: p.delegate.NodeMeta(0)}
+func (p *Pool) broadcastDraining(ctx context.Context) {
+	update := message.Message{Kind: message.Word, Member: p.id, Sender: p.id, Body: p.delegate.NodeMeta(0)}
 	for _, m := range p.members.list() {
 		if m.ID != p.id && m.Liveness == fleet.Alive && m.Quarantine == "" && ctx.Err() == nil {
-			p.sendPacket(m, word)
+			p.sendPacket(m, update)
 		}
 	}
 }
@@ -112,8 +112,8 @@ func (p *Pool) tellAllOfDrain(ctx context.Context) {
 // handOffLeave asks the EDS servers and a few other members to finish this upstream's leave, and reports whether enough
 // of them agreed. Members running older versions do not answer. Only upstreams hand off: when an EDS server leaves, the
 // other members must know that before they see its links close.
-func (p *Pool) handOver(ctx context.Context) bool {
-	servers, others := p.staying()
+func (p *Pool) handOffLeave(ctx context.Context) bool {
+	servers, others := p.handoffCandidates()
 	if len(servers) == 0 || p.Self().Role != fleet.RoleUpstream {
 		return false
 	}
@@ -124,7 +124,7 @@ func (p *Pool) handOver(ctx context.Context) bool {
 	finished, answered := make(chan struct{}, len(servers)), make(chan bool, len(others))
 	for _, m := range servers {
 		asking.Go(func() {
-			if _, err := p.askToFinish(ctx, m); err == nil {
+			if _, err := p.requestHandoff(ctx, m); err == nil {
 				finished <- struct{}{}
 			}
 		})
@@ -132,7 +132,7 @@ func (p *Pool) handOver(ctx context.Context) bool {
 	for _, m := range others {
 		asking.Go(func() {
 			// A refused connection means that the member has exited.
-			if agrees, err := p.askToFinish(ctx, m); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+			if agrees, err := p.requestHandoff(ctx, m); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 				answered <- agrees
 			}
 		})
@@ -144,7 +144,7 @@ func (p *Pool) handOver(ctx context.Context) bool {
 			return false
 		}
 	}
-	for agreed := 0; agreed < enoughHeirs && len(others) > 0; others = others[1:] {
+	for agreed := 0; agreed < handoffQuorum && len(others) > 0; others = others[1:] {
 		select {
 		case agrees := <-answered:
 			if agrees {
@@ -159,8 +159,8 @@ func (p *Pool) handOver(ctx context.Context) bool {
 
 // requestHandoff asks m to finish this process's leave, retrying until m answers. It reports whether m agreed. A member
 // declines if it is leaving too.
-func (p *Pool) askToFinish(ctx context.Context, m *fleet.Member) (agrees bool, err error) {
-	for wait := answerWait; ; wait *= 2 {
+func (p *Pool) requestHandoff(ctx context.Context, m *fleet.Member) (agrees bool, err error) {
+	for wait := initialHandoffTimeout; ; wait *= 2 {
 		try, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		answer, err := p.ask(try, m, message.Leave, p.delegate.NodeMeta(0))
@@ -176,9 +176,9 @@ func (p *Pool) askToFinish(ctx context.Context, m *fleet.Member) (agrees bool, e
 
 // handoffCandidates returns the EDS servers and up to handoffPeers other members that are not draining. It prefers
 // members on other machines.
-func (p *Pool) staying() (servers, others []*fleet.Member) {
+func (p *Pool) handoffCandidates() (servers, others []*fleet.Member) {
 	self := p.Self()
-	near := func(m *fleet.Member) int {
+	sameMachine := func(m *fleet.Member) int {
 		if m.Gossip.Addr() == self.Gossip.Addr() {
 			return 1
 		}
@@ -194,8 +194,8 @@ func (p *Pool) staying() (servers, others []*fleet.Member) {
 		}
 	}
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	slices.SortStableFunc(others, func(a, b *fleet.Member) int { return near(a) - near(b) })
-	return servers, others[:min(len(others), heirs)]
+	slices.SortStableFunc(others, func(a, b *fleet.Member) int { return sameMachine(a) - sameMachine(b) })
+	return servers, others[:min(len(others), handoffPeers)]
 }
 
 // sendLeave gossips memberlist's leave message and returns once it has been sent. It returns early if no other member
@@ -204,16 +204,16 @@ func (p *Pool) staying() (servers, others []*fleet.Member) {
 //
 // A deadlocked memberlist is not asked to leave. The abandoned goroutine might resume after shutdown, and memberlist
 // panics if Leave is called then.
-func (p *Pool) leave(ctx, stay context.Context) error {
+func (p *Pool) sendLeave(ctx, stay context.Context) error {
 	select {
 	case <-p.wedged:
 		return ErrWedged
 	default:
 	}
 	sent := make(chan error, 1)
-	go func() { sent <- p.list.Leave(within(ctx, leaveWait)) }() // This returns after leaveTimeout at the latest.
-	look := time.NewTicker(leaveLook)
-	defer look.Stop()
+	go func() { sent <- p.memberlist.Leave(timeoutFromContext(ctx, leaveTimeout)) }() // This returns after leaveTimeout at the latest.
+	poll := time.NewTicker(leavePollInterval)
+	defer poll.Stop()
 	for {
 		select {
 		case err := <-sent:
@@ -223,10 +223,10 @@ func (p *Pool) leave(ctx, stay context.Context) error {
 			return nil
 		case <-p.wedged:
 			return ErrWedged
-		case <-look.C:
+		case <-poll.C:
 			handedOver := stay.Err() != nil && ctx.Err() == nil
 			// Once this member is marked as gone, memberlist's Leave is past its shutdown check and cannot panic.
-			if p.Self().Liveness != fleet.Alive && (handedOver || p.members.others() == 0) {
+			if p.Self().Liveness != fleet.Alive && (handedOver || p.members.countOthers() == 0) {
 				return nil
 			}
 		}
@@ -235,8 +235,8 @@ func (p *Pool) leave(ctx, stay context.Context) error {
 
 // sleepWhileLeaving waits for d. It returns early if there is no other member, ctx is done, or the pool is closed or
 // deadlocked.
-func (p *Pool) pause(ctx context.Context, d time.Duration) {
-	if d <= 0 || p.members.others() == 0 {
+func (p *Pool) sleepWhileLeaving(ctx context.Context, d time.Duration) {
+	if d <= 0 || p.members.countOthers() == 0 {
 		return
 	}
 	select {
@@ -249,7 +249,7 @@ func (p *Pool) pause(ctx context.Context, d time.Duration) {
 
 // timeoutFromContext returns the time remaining until ctx's deadline, capped at limit. The result is never zero, which
 // memberlist would treat as no timeout.
-func within(ctx context.Context, limit time.Duration) time.Duration {
+func timeoutFromContext(ctx context.Context, limit time.Duration) time.Duration {
 	if ctx.Err() != nil {
 		return time.Millisecond
 	}

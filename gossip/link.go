@@ -18,13 +18,13 @@ var ErrNoLink = errors.New("member has not said that it takes links")
 
 // The first byte of a link frame is its kind. Unknown kinds are ignored.
 const (
-	frameAsk   = 1 // Server to member: requests a report. It has no body.
-	frameState = 2 // Member to server: a Report.
-	frameWord  = 3 // Member to server: the member's metadata, in place of a message.DirectUpdate.
+	frameReportRequest = 1 // Server to member: requests a report. It has no body.
+	frameReport        = 2 // Member to server: a Report.
+	frameUpdate        = 3 // Member to server: the member's metadata, in place of a message.DirectUpdate.
 )
 
 // reportSize is the size of an encoded Report: the frame kind, the revision and the health.
-const stateSize = 1 + 8 + 1
+const reportSize = 1 + 8 + 1
 
 // Report is the state that a member reports over a [Link].
 type Report struct {
@@ -48,10 +48,10 @@ type Link struct {
 // [Pool.Vouch], and returns [ErrNoLink] if m does not confirm. A dial error is wrapped in the returned error. The
 // caller must close the link.
 func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
-	if !m.Gossip.IsValid() || !p.links.takes(m.ID) && !p.offer(ctx, m) {
+	if !m.Gossip.IsValid() || !p.links.isCapable(m.ID) && !p.offerLink(ctx, m) {
 		return nil, ErrNoLink
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeWait)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := p.dial(ctx, m.Gossip.String())
 	if err != nil {
@@ -61,7 +61,7 @@ func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
 	defer stop()
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	l, err := p.shake(conn, m)
+	l, err := p.linkHandshake(conn, m)
 	if err == nil && !stop() {
 		err = ctx.Err()
 	}
@@ -69,13 +69,13 @@ func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
 		_ = conn.Close()
 		return nil, fmt.Errorf("link to %s: %w", m.ID, err)
 	}
-	p.noteTaker(m.ID)
+	p.markLinkCapable(m.ID)
 	_ = conn.SetDeadline(noDeadline)
 	return l, nil
 }
 
 // linkHandshake authenticates conn and waits for the member's first report, which confirms that it accepted the link.
-func (p *Pool) shake(conn net.Conn, m *fleet.Member) (*Link, error) {
+func (p *Pool) linkHandshake(conn net.Conn, m *fleet.Member) (*Link, error) {
 	c, err := p.links.Dial(conn, m.ID)
 	if err != nil {
 		return nil, err
@@ -86,12 +86,12 @@ func (p *Pool) shake(conn net.Conn, m *fleet.Member) (*Link, error) {
 }
 
 // offerLink asks m over UDP whether it accepts links, and remembers a positive answer.
-func (p *Pool) offer(ctx context.Context, m *fleet.Member) bool {
-	takes := p.challenge(ctx, m, message.Offer)
-	if takes {
-		p.noteTaker(m.ID)
+func (p *Pool) offerLink(ctx context.Context, m *fleet.Member) bool {
+	accepts := p.challenge(ctx, m, message.Offer)
+	if accepts {
+		p.markLinkCapable(m.ID)
 	}
-	return takes
+	return accepts
 }
 
 // dial opens a TCP connection that the caller must close.
@@ -99,7 +99,7 @@ func (p *Pool) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if t, ok := p.transport.(contextDialer); ok {
 		return t.DialContext(ctx, addr)
 	}
-	return p.transport.DialTimeout(addr, within(ctx, handshakeWait))
+	return p.transport.DialTimeout(addr, timeoutFromContext(ctx, handshakeTimeout))
 }
 
 // contextDialer is a transport whose dials can be cancelled.
@@ -108,7 +108,7 @@ type contextDialer interface {
 }
 
 // Ask requests a report from the member. It does not wait for the answer, which [Link.Read] returns.
-func (l *Link) Ask() error { return l.conn.Write([]byte{frameAsk}) }
+func (l *Link) Ask() error { return l.conn.Write([]byte{frameReportRequest}) }
 
 // Read waits for the member's next report, whether or not it was requested with Ask. Metadata updates that arrive on
 // the link in the meantime are applied to the pool.
@@ -119,11 +119,11 @@ func (l *Link) Read() (Report, error) {
 		case err != nil:
 			return Report{}, err
 		case len(b) == 0:
-		case b[0] == frameState:
+		case b[0] == frameReport:
 			return decodeReport(b)
-		case b[0] == frameWord:
-			word := message.Message{Kind: message.Word, Member: l.conn.Peer, Sender: l.conn.Peer, Body: b[1:]}
-			if err := l.pool.accept(word); err != nil {
+		case b[0] == frameUpdate:
+			update := message.Message{Kind: message.Word, Member: l.conn.Peer, Sender: l.conn.Peer, Body: b[1:]}
+			if err := l.pool.dispatch(update); err != nil {
 				return Report{}, err
 			}
 		}
@@ -134,12 +134,12 @@ func (l *Link) Read() (Report, error) {
 func (l *Link) Close() error { return l.conn.Close() }
 
 func (r Report) encode() []byte {
-	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, stateSize), frameState), r.Revision)
+	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, reportSize), frameReport), r.Revision)
 	return append(b, healthCode(r.Health))
 }
 
 func decodeReport(b []byte) (Report, error) {
-	if len(b) != stateSize {
+	if len(b) != reportSize {
 		return Report{}, fmt.Errorf("report is %d bytes long", len(b))
 	}
 	r := Report{Revision: binary.BigEndian.Uint64(b[1:])}

@@ -231,17 +231,17 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 			later = append(later, conn)
 		}
 	}
-	s := member.sorted
+	s := member.mux
 	eventually(t, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return len(s.open) >= most/2
+		return len(s.unrouted) >= most/2
 	}, "no connection waits")
 	s.mu.Lock()
-	open := len(s.open)
+	open := len(s.unrouted)
 	s.mu.Unlock()
 	member.links.mu.Lock()
-	shaking := len(member.links.shakes)
+	shaking := len(member.links.handshakes)
 	member.links.mu.Unlock()
 	if open > most || len(s.slots) > most+maxQueued || shaking > maxHandshakesPerAddr {
 		t.Errorf("%d connections are open, %d with those that wait, %d handshakes are under way", open, len(s.slots), shaking)
@@ -275,12 +275,12 @@ func (c connFrom) RemoteAddr() net.Addr {
 }
 
 func TestHandshakesOfOneAddressLeaveRoomForOthers(t *testing.T) {
-	l := newLinks(link.Identity{})
+	l := newLinkTable(link.Identity{})
 	begun := 0
 	for range maxHandshakes {
 		conn, other := net.Pipe()
 		other.Close()
-		if l.begin(&connFrom{conn, "10.0.0.66"}) {
+		if l.beginHandshake(&connFrom{conn, "10.0.0.66"}) {
 			begun++
 		}
 	}
@@ -288,31 +288,31 @@ func TestHandshakesOfOneAddressLeaveRoomForOthers(t *testing.T) {
 		t.Errorf("%d handshakes with one address are under way", begun)
 	}
 	server := &connFrom{nil, "10.0.0.1"}
-	if !l.begin(server) {
+	if !l.beginHandshake(server) {
 		t.Error("another address is kept out")
 	}
-	l.end(server)
+	l.endHandshake(server)
 }
 
 // Whatever number of addresses begin handshakes and leave them there, one more gets its turn,
 // and keeps it until as many have come after it as there are places.
 func TestHandshakesOfManyAddressesLeaveRoomForOthers(t *testing.T) {
 	for _, addrs := range []int{maxHandshakes / maxHandshakesPerAddr, maxHandshakes, 5 * maxHandshakes} {
-		l := newLinks(link.Identity{})
+		l := newLinkTable(link.Identity{})
 		flood := func(n int) {
 			for i := range n {
 				conn, _ := net.Pipe()
-				l.begin(&connFrom{conn, fmt.Sprintf("10.0.1.%d", i%addrs)})
+				l.beginHandshake(&connFrom{conn, fmt.Sprintf("10.0.1.%d", i%addrs)})
 			}
 		}
 		flood(10 * maxHandshakes)
 		here, there := net.Pipe()
 		server := &connFrom{here, "10.0.0.1"}
-		if !l.begin(server) {
+		if !l.beginHandshake(server) {
 			t.Errorf("%d addresses keep out another one", addrs)
 		}
-		if flood(maxHandshakes - 1); len(l.shakes) != maxHandshakes {
-			t.Errorf("%d handshakes are under way", len(l.shakes))
+		if flood(maxHandshakes - 1); len(l.handshakes) != maxHandshakes {
+			t.Errorf("%d handshakes are under way", len(l.handshakes))
 		}
 		_ = there.SetReadDeadline(time.Now().Add(time.Millisecond))
 		if _, err := there.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -329,7 +329,7 @@ func TestReportsThatCannotBeReadAreRefused(t *testing.T) {
 			t.Errorf("%+v is read as %+v: %v", want, got, err)
 		}
 	}
-	for _, b := range [][]byte{{frameState}, make([]byte, stateSize+1), {frameState, 0, 0, 0, 0, 0, 0, 0, 0, 4}} {
+	for _, b := range [][]byte{{frameReport}, make([]byte, reportSize+1), {frameReport, 0, 0, 0, 0, 0, 0, 0, 0, 4}} {
 		if r, err := decodeReport(b); err == nil {
 			t.Errorf("%v is read as %+v", b, r)
 		}

@@ -14,7 +14,7 @@ import (
 var noContext = context.Background()
 
 // levelPrefixes maps the prefixes that memberlist 0.7.0 writes to log levels.
-var levels = []struct {
+var levelPrefixes = []struct {
 	prefix string
 	level  slog.Level
 }{
@@ -28,34 +28,34 @@ var levels = []struct {
 
 // newMemberlistLogger returns a logger for memberlist that forwards each line to slog, at the level given by the line's
 // prefix. isDraining reports whether a member has announced that it is leaving.
-func bridge(to *slog.Logger, quiet *throttle, drains func(name string) bool) *log.Logger {
-	return log.New(bridgeWriter{log: to, quiet: quiet, drains: drains}, "", 0)
+func newMemberlistLogger(to *slog.Logger, limiter *logThrottle, isDraining func(name string) bool) *log.Logger {
+	return log.New(memberlistLogWriter{log: to, throttle: limiter, isDraining: isDraining}, "", 0)
 }
 
-type bridgeWriter struct {
-	log    *slog.Logger
-	quiet  *throttle
-	drains func(name string) bool
+type memberlistLogWriter struct {
+	log        *slog.Logger
+	throttle   *logThrottle
+	isDraining func(name string) bool
 }
 
 // Write logs one line from memberlist.
-func (w bridgeWriter) Write(p []byte) (int, error) {
+func (w memberlistLogWriter) Write(p []byte) (int, error) {
 	level, msg := parseLine(string(p))
 	if suspect, ok := strings.CutPrefix(msg, "memberlist: Suspect "); ok {
-		if name, _, _ := strings.Cut(suspect, " "); w.drains(name) {
+		if name, _, _ := strings.Cut(suspect, " "); w.isDraining(name) {
 			level = slog.LevelDebug // The member has left, and other members are about to gossip that.
 		}
 	}
 	if strings.HasSuffix(msg, ": operation was canceled") {
 		level = slog.LevelDebug // A dial was in progress when this member left.
 	}
-	w.log.Log(noContext, w.quiet.level(kind(msg), level), msg)
+	w.log.Log(noContext, w.throttle.level(throttleKey(msg), level), msg)
 	return len(p), nil
 }
 
 func parseLine(line string) (slog.Level, string) {
 	line = strings.TrimSuffix(line, "\n")
-	for _, l := range levels {
+	for _, l := range levelPrefixes {
 		if msg, ok := strings.CutPrefix(line, l.prefix); ok {
 			return l.level, msg
 		}
@@ -65,7 +65,7 @@ func parseLine(line string) (slog.Level, string) {
 
 // throttleKey returns the key under which repeats of a log line are throttled: its first four words and the sender's IP
 // address. The rest of the line is ignored, because the sender often controls it.
-func kind(msg string) string {
+func throttleKey(msg string) string {
 	words := strings.SplitN(msg, " ", 5)
 	key := strings.Join(words[:min(len(words), 4)], " ")
 	if i := strings.LastIndex(msg, " from="); i >= 0 {
@@ -79,14 +79,14 @@ func kind(msg string) string {
 }
 
 // logThrottle prevents unauthenticated senders from flooding the log.
-type throttle struct{ lines *logthrottle.Lines }
+type logThrottle struct{ lines *logthrottle.Lines }
 
-func newThrottle() *throttle { return &throttle{logthrottle.NewLines()} }
+func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines()} }
 
 // level returns the level at which to log a line with the given key. That is want, or DEBUG if such a line was logged
 // recently.
-func (t *throttle) level(kind string, want slog.Level) slog.Level {
-	if want > slog.LevelDebug && !t.lines.Due(kind, time.Now()) {
+func (t *logThrottle) level(key string, want slog.Level) slog.Level {
+	if want > slog.LevelDebug && !t.lines.Due(key, time.Now()) {
 		return slog.LevelDebug
 	}
 	return want

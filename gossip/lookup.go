@@ -17,68 +17,68 @@ const lookupTimeout = 30 * time.Second
 
 // seedResolver resolves the host names of seeds in the background, so that a slow or unresponsive nameserver does not
 // delay other lookups.
-type names struct {
-	lookup lookupFunc
-	news   latest.Signal // Set when a lookup returns a different result than before.
+type seedResolver struct {
+	lookup  lookupFunc
+	changed latest.Signal // Set when a lookup returns a different result than before.
 
 	wg sync.WaitGroup
 
 	mu     sync.Mutex
-	byHost map[string]*hostName
+	byHost map[string]*lookupState
 }
 
 // lookupState is the latest DNS result for one host name.
-type hostName struct {
-	since time.Time // Start of the lookup in progress. Zero if there is none.
-	addrs []netip.Addr
-	err   error // Error of the last completed lookup.
-	ended bool
+type lookupState struct {
+	startedAt time.Time // Start of the lookup in progress. Zero if there is none.
+	addrs     []netip.Addr
+	err       error // Error of the last completed lookup.
+	completed bool
 }
 
-func newNames(lookup lookupFunc) *names {
-	return &names{lookup: lookup, news: latest.NewSignal(), byHost: make(map[string]*hostName)}
+func newSeedResolver(lookup lookupFunc) *seedResolver {
+	return &seedResolver{lookup: lookup, changed: latest.NewSignal(), byHost: make(map[string]*lookupState)}
 }
 
 // start begins a lookup of host, unless one is already in progress.
-func (n *names) start(ctx context.Context, host string) {
+func (n *seedResolver) start(ctx context.Context, host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h := n.byHost[host]
 	if h == nil {
-		h = &hostName{}
+		h = &lookupState{}
 		n.byHost[host] = h
 	}
-	if !h.since.IsZero() {
+	if !h.startedAt.IsZero() {
 		return
 	}
-	h.since = time.Now()
+	h.startedAt = time.Now()
 	n.wg.Go(func() {
 		bounded, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		addrs, err := n.lookup(bounded, host)
 		if ctx.Err() == nil {
-			n.end(h, addrs, err)
+			n.storeResult(h, addrs, err)
 		}
 	})
 }
 
 // storeResult records the result of a lookup. After a failure the previous addresses remain valid, unless the name no
 // longer exists.
-func (n *names) end(h *hostName, addrs []netip.Addr, err error) {
+func (n *seedResolver) storeResult(h *lookupState, addrs []netip.Addr, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if dns, ok := errors.AsType[*net.DNSError](err); err != nil && (!ok || !dns.IsNotFound) {
 		addrs = h.addrs
 	}
-	news := !h.ended || (err == nil) != (h.err == nil) || !sameAddrs(addrs, h.addrs)
-	*h = hostName{addrs: addrs, err: err, ended: true}
-	if news {
-		n.news.Set()
+	changed := !h.completed || (err == nil) != (h.err == nil) || !sameAddrs(addrs, h.addrs)
+	*h = lookupState{addrs: addrs, err: err, completed: true}
+	if changed {
+		n.changed.Set()
 	}
 }
 
 // result returns the latest result for host. start must have been called for it.
-func (n *names) known(host string) hostName {
+func (n *seedResolver) result(host string) lookupState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return *n.byHost[host]

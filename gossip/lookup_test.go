@@ -100,21 +100,21 @@ func TestAddressesOutliveNameserversButNotNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addr := []netip.Addr{netip.MustParseAddr("10.0.0.1")}
 		var err error
-		n := newNames(func(context.Context, string) ([]netip.Addr, error) {
+		n := newSeedResolver(func(context.Context, string) ([]netip.Addr, error) {
 			if err != nil {
 				return nil, err
 			}
 			return addr, nil
 		})
-		look := func(want error) (hostName, bool) {
+		look := func(want error) (lookupState, bool) {
 			err = want
 			n.start(t.Context(), "a")
 			n.wg.Wait()
 			select {
-			case <-n.news:
-				return n.known("a"), true
+			case <-n.changed:
+				return n.result("a"), true
 			default:
-				return n.known("a"), false
+				return n.result("a"), false
 			}
 		}
 		for _, step := range []struct {

@@ -26,10 +26,10 @@ func node(t *testing.T, host byte, health fleet.Health) *memberlist.Node {
 	return &memberlist.Node{Name: m.ID.String(), Addr: []byte{10, 0, 0, host}, Port: DefaultPort, Meta: meta}
 }
 
-func newTestMembers(t *testing.T) *members {
+func newTestMembers(t *testing.T) *memberTable {
 	t.Helper()
 	self := node(t, 1, fleet.Healthy)
-	ms := newMembers(self.Name, slog.New(slog.DiscardHandler), newThrottle(), noAdmission())
+	ms := newMemberTable(self.Name, slog.New(slog.DiscardHandler), newLogThrottle(), noAdmission())
 	ms.NotifyJoin(self)
 	return ms
 }
@@ -65,7 +65,7 @@ func TestAnAddressThatIsInUseAgainIsNotTried(t *testing.T) {
 	if addr := netip.MustParseAddrPort("10.0.0.2:7946"); !alive[addr] || len(dead) != 0 {
 		t.Errorf("alive are %v, to try are %v", alive, dead)
 	}
-	if n := ms.others(); n != 1 {
+	if n := ms.countOthers(); n != 1 {
 		t.Errorf("%d others, want the new one", n)
 	}
 }
@@ -74,15 +74,15 @@ func TestGoneMembersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ms := newTestMembers(t)
 		first := node(t, 2, fleet.Healthy)
-		for i := range maxGone + 10 {
+		for i := range maxDeparted + 10 {
 			n := *first
 			n.Name = uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i)).String()
 			ms.NotifyJoin(&n)
 			ms.NotifyLeave(&n)
 			time.Sleep(time.Millisecond)
 		}
-		if len(ms.byName) != maxGone+1 || ms.gone != maxGone {
-			t.Errorf("%d members are kept, %d of them gone, want this one and %d", len(ms.byName), ms.gone, maxGone)
+		if len(ms.byName) != maxDeparted+1 || ms.departed != maxDeparted {
+			t.Errorf("%d members are kept, %d of them gone, want this one and %d", len(ms.byName), ms.departed, maxDeparted)
 		}
 		oldest := uuid.NewSHA1(uuid.Nil, fmt.Append(nil, 0)).String()
 		if _, ok := ms.byName[oldest]; ok {
@@ -113,19 +113,19 @@ func TestAWordThatGossipDoesNotBearOutIsTakenBack(t *testing.T) {
 		said, _ := ms.find(uuid.MustParse(n.Name))
 		word := *said
 		word.Revision, word.Endpoint.Health = math.MaxUint64-9, fleet.Draining
-		ms.hear(word)
+		ms.applyDirectUpdate(word)
 		for range 2 { // gossip repeats itself meanwhile
 			if got, _ := ms.find(said.ID); got.Endpoint.Health != fleet.Draining {
 				t.Fatalf("the word is not heeded: %+v", got)
 			}
 			ms.NotifyUpdate(n)
-			time.Sleep(wordKeeps / 2) // and so does who made it up
+			time.Sleep(directUpdateTTL / 2) // and so does who made it up
 			word.Revision++
-			ms.hear(word)
+			ms.applyDirectUpdate(word)
 		}
 		ms.sweep(time.Now())
 		if got, _ := ms.find(said.ID); got.Endpoint.Health != fleet.Healthy || got.Revision != said.Revision {
-			t.Errorf("after %s it is %+v", wordKeeps, got)
+			t.Errorf("after %s it is %+v", directUpdateTTL, got)
 		}
 	})
 }
@@ -133,7 +133,7 @@ func TestAWordThatGossipDoesNotBearOutIsTakenBack(t *testing.T) {
 // memberlist hands over old news of members that are gone, in every exchange.
 func TestOldNewsOfKnownMembersTakesNoRoomFromNewOnes(t *testing.T) {
 	ms := newTestMembers(t)
-	ms.MaxMembers, ms.MaxMembersPerAddr, ms.room = 10, 10, 10
+	ms.MaxMembers, ms.MaxMembersPerAddr, ms.joinTokens = 10, 10, 10
 	gone := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(gone)
 	ms.NotifyLeave(gone)

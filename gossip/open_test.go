@@ -49,7 +49,7 @@ func TestAnOpenPoolTriesItsSeedsAndAnswersOnceItJoins(t *testing.T) {
 func TestAnOpenPoolHearsMembersBeforeItJoins(t *testing.T) {
 	t.Parallel()
 	p, q := begun(t), answering(t, echo)
-	if err := q.sendHere(p.Self().Gossip); err != nil {
+	if err := q.sendStillAlive(p.Self().Gossip); err != nil {
 		t.Fatal(err)
 	}
 	sees(t, p, q.id, is(fleet.Alive))

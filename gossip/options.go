@@ -145,7 +145,7 @@ func (o *Options) checkAddresses() error {
 	if !o.Bind.IsValid() {
 		return opterr.Errorf("no address to listen at: set %s to an IP:PORT", opterr.Name("Bind"))
 	}
-	name, addr := o.told()
+	name, addr := o.publicAddr()
 	if addr.Addr().IsUnspecified() {
 		return opterr.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen at that one only", name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
 	}
@@ -160,7 +160,7 @@ func (o *Options) checkAddresses() error {
 }
 
 // createMemberlist opens the transport and starts memberlist for p.
-func (o *Options) create(p *Pool, logger *log.Logger) (*memberlist.Memberlist, error) {
+func (o *Options) createMemberlist(p *Pool, logger *log.Logger) (*memberlist.Memberlist, error) {
 	port, transport := o.Bind.Port(), o.Transport
 	if transport == nil {
 		s, err := listen(p.ctx, o.Bind, logger)
@@ -176,7 +176,7 @@ func (o *Options) create(p *Pool, logger *log.Logger) (*memberlist.Memberlist, e
 	conf.Logger = logger
 	conf.Delegate, conf.Events, conf.Conflict, conf.Alive = p.delegate, p.members, p.members, p.members
 	p.probeTimeout = conf.ProbeTimeout
-	advertise := o.advertise(port)
+	advertise := o.advertiseAddr(port)
 	conf.CIDRsAllowed = o.cidrs(advertise.Addr())
 	conf.AdvertiseAddr, conf.AdvertisePort = advertise.Addr().String(), int(advertise.Port())
 	var err error
@@ -184,23 +184,23 @@ func (o *Options) create(p *Pool, logger *log.Logger) (*memberlist.Memberlist, e
 		conf.Keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0])
 	}
 	p.keyring = newKeyring(conf.Keyring, o.KeyFile, o.Logger)
-	p.links = newLinks(o.identity(conf.Keyring))
-	p.sorted = newSorter(transport, sorterOptions{
-		links: p.acceptLink, tunnels: p.acceptTunnel, refused: func() { p.counts.connections.Add(1) }, log: o.Logger, conns: o.MaxConnections, bytes: o.MaxBytes,
+	p.links = newLinkTable(o.linkIdentity(conf.Keyring))
+	p.mux = newStreamMux(transport, streamMuxOptions{
+		onLink: p.acceptLink, onTunnel: p.acceptTunnel, onReject: func() { p.rejections.connections.Add(1) }, log: o.Logger, maxConns: o.MaxConnections, maxBytes: o.MaxBytes,
 	})
-	conf.Transport = p.sorted
+	conf.Transport = p.mux
 	var list *memberlist.Memberlist
 	if err == nil {
 		list, err = memberlist.Create(conf)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start gossip on %s: %w", o.Bind, err), p.sorted.Shutdown())
+		return nil, errors.Join(fmt.Errorf("start gossip on %s: %w", o.Bind, err), p.mux.Shutdown())
 	}
 	return list, nil
 }
 
 // linkIdentity returns the identity that this process uses in link and tunnel handshakes.
-func (o *Options) identity(ring *memberlist.Keyring) link.Identity {
+func (o *Options) linkIdentity(ring *memberlist.Keyring) link.Identity {
 	i := link.Identity{Fleet: o.Fleet, ID: o.Member.ID, Trust: o.EDSKeys, Keys: func() [][]byte {
 		if ring == nil {
 			return nil
@@ -214,8 +214,8 @@ func (o *Options) identity(ring *memberlist.Keyring) link.Identity {
 }
 
 // advertiseAddr returns the address to announce, given the port that was bound.
-func (o *Options) advertise(port uint16) netip.AddrPort {
-	_, addr := o.told()
+func (o *Options) advertiseAddr(port uint16) netip.AddrPort {
+	_, addr := o.publicAddr()
 	if addr.Port() == 0 {
 		addr = netip.AddrPortFrom(addr.Addr(), port)
 	}

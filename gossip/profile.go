@@ -36,17 +36,17 @@ func ParseProfile(s string) (Profile, error) {
 func (p Profile) Config() *memberlist.Config {
 	switch p {
 	case WAN:
-		return wan()
+		return wanConfig()
 	case Fast:
-		return fast()
+		return fastConfig()
 	default:
-		return lan()
+		return lanConfig()
 	}
 }
 
 // lanConfig detects a crash in about half the time of memberlist's default LAN configuration, with no false deaths
 // under 30% packet loss or CPU starvation.
-func lan() *memberlist.Config {
+func lanConfig() *memberlist.Config {
 	// The defaults set QueueCheckInterval. If it is zero, memberlist spins on a core.
 	c := memberlist.DefaultLANConfig()
 	c.ProbeInterval = 500 * time.Millisecond
@@ -66,7 +66,7 @@ func lan() *memberlist.Config {
 }
 
 // wanConfig tunes memberlist's default WAN configuration in the same way as lanConfig.
-func wan() *memberlist.Config {
+func wanConfig() *memberlist.Config {
 	c := memberlist.DefaultWANConfig()
 	c.ProbeInterval = 2 * time.Second
 	c.ProbeTimeout = time.Second
@@ -82,8 +82,8 @@ func wan() *memberlist.Config {
 }
 
 // fastConfig probes more often than lanConfig. An even shorter interval of 200 ms caused false deaths.
-func fast() *memberlist.Config {
-	c := lan()
+func fastConfig() *memberlist.Config {
+	c := lanConfig()
 	c.ProbeInterval = 300 * time.Millisecond
 	c.ProbeTimeout = 150 * time.Millisecond
 	c.SuspicionMult = 4

@@ -11,43 +11,43 @@ import (
 // request the full state right away.
 
 const (
-	refreshFrom  = 3 // Several members are asked at once, because some may have exited during the pause.
-	refreshPause = 250 * time.Millisecond
-	refreshTries = 10
+	refreshPeers         = 3 // Several members are asked at once, because some may have exited during the pause.
+	refreshRetryInterval = 250 * time.Millisecond
+	maxRefreshAttempts   = 10
 )
 
 // Refresh asks the pool to exchange its full member list with another member. An EDS server calls it after the process
 // was paused and may have missed gossip. It has no effect in other roles. Refresh does not wait. Use [Pool.Refreshed]
 // to see when the exchange has completed.
-func (p *Pool) Refresh() { p.stale.Set() }
+func (p *Pool) Refresh() { p.refreshSignal.Set() }
 
 // Refreshed returns the start time of the last successful exchange requested by [Pool.Refresh], or the zero time if
 // there has been none. [Pool.Changed] is notified after each one.
 func (p *Pool) Refreshed() time.Time {
-	if at := p.refreshed.Load(); at != nil {
+	if at := p.refreshedAt.Load(); at != nil {
 		return *at
 	}
 	return time.Time{}
 }
 
 // refreshLoop serves Refresh requests until the pool shuts down.
-func (p *Pool) refresher() {
+func (p *Pool) refreshLoop() {
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case <-p.stale:
+		case <-p.refreshSignal:
 		}
-		for range refreshTries {
-			if began := time.Now(); p.exchange() {
-				p.refreshed.Store(&began)
+		for range maxRefreshAttempts {
+			if began := time.Now(); p.exchangeState() {
+				p.refreshedAt.Store(&began)
 				p.members.changed.Set()
 				break
 			}
 			select {
 			case <-p.ctx.Done():
 				return
-			case <-time.After(refreshPause):
+			case <-time.After(refreshRetryInterval):
 			}
 		}
 	}
@@ -55,13 +55,13 @@ func (p *Pool) refresher() {
 
 // exchangeState joins a few members concurrently and reports whether any of them sent its state. It also returns true
 // if there is no other member.
-func (p *Pool) exchange() bool {
-	asked := p.informed()
-	answered := make(chan bool, len(asked))
-	for _, m := range asked {
+func (p *Pool) exchangeState() bool {
+	peers := p.pickRefreshPeers()
+	answered := make(chan bool, len(peers))
+	for _, m := range peers {
 		p.wg.Go(func() { answered <- p.join(m.Gossip) == nil })
 	}
-	for range asked {
+	for range peers {
 		select {
 		case ok := <-answered:
 			if ok {
@@ -71,11 +71,11 @@ func (p *Pool) exchange() bool {
 			return false
 		}
 	}
-	return len(asked) == 0
+	return len(peers) == 0
 }
 
 // pickRefreshPeers returns a few random live members, preferring other EDS servers.
-func (p *Pool) informed() []*fleet.Member {
+func (p *Pool) pickRefreshPeers() []*fleet.Member {
 	var servers, rest []*fleet.Member
 	for _, m := range p.members.list() {
 		switch {
@@ -90,5 +90,5 @@ func (p *Pool) informed() []*fleet.Member {
 		rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	}
 	all := append(servers, rest...)
-	return all[:min(refreshFrom, len(all))]
+	return all[:min(refreshPeers, len(all))]
 }

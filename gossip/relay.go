@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	questionSize = nonceSize + len(uuid.UUID{})
+	relayRequestSize = nonceSize + len(uuid.UUID{})
 
 	// maxConcurrentRelays limits the relay requests that a member handles at once. Each takes at most the profile's
 	// probe timeout. Further requests are dropped.
-	relaysAtOnce = 32
+	maxConcurrentRelays = 32
 
 	// relayOverhead is the extra time that a relayed challenge may take compared with a direct one.
-	relayed = 150 * time.Millisecond
+	relayOverhead = 150 * time.Millisecond
 )
 
 // relayTracker deduplicates and limits the relay requests that this member is handling. A relay request asks it to
 // challenge another member on behalf of an EDS server, like an indirect probe in SWIM.
-type relaying struct {
+type relayTracker struct {
 	rates *ratelimit.Table // Limits each requester to about one request per member per second.
 
-	mu   sync.Mutex
-	open map[[nonceSize]byte]bool
+	mu     sync.Mutex
+	active map[[nonceSize]byte]bool
 }
 
 // Elsewhere checks m indirectly. It asks each of the relays to challenge m as [Pool.Vouch] does, and reports whether
@@ -40,13 +40,13 @@ type relaying struct {
 // Each request carries its own nonce, which the relay returns after m has answered, so a result can never be older than
 // the request. Relays running older versions ignore the request.
 func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.Member) bool {
-	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout+relayed)
+	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout+relayOverhead)
 	defer cancel()
 	var asking sync.WaitGroup
 	found := make(chan struct{}, len(relays))
 	for _, relay := range relays {
 		asking.Go(func() {
-			if p.nonced(ctx, relay, message.Question, m.ID[:]) {
+			if p.sendAndAwaitEcho(ctx, relay, message.Question, m.ID[:]) {
 				found <- struct{}{}
 				cancel()
 			}
@@ -59,18 +59,18 @@ func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.M
 // onRelayRequest challenges the requested member in the background, and sends a RelayAck if it answers. It accepts
 // requests only from EDS servers, and only about members of the pool. Requests are retransmitted in case of loss, so
 // duplicates of one in progress are ignored.
-func (p *Pool) questioned(m message.Message) {
-	if len(m.Body) != questionSize {
+func (p *Pool) onRelayRequest(m message.Message) {
+	if len(m.Body) != relayRequestSize {
 		return
 	}
 	asker, known := p.members.find(m.Sender)
 	subject, inPool := p.members.find(uuid.UUID(m.Body[nonceSize:]))
 	nonce := [nonceSize]byte(m.Body)
-	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool || subject.Liveness == fleet.Left || !p.relaying.begin(nonce, asker.Gossip.Addr()) {
+	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool || subject.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
 		return
 	}
 	p.wg.Go(func() {
-		defer p.relaying.end(nonce)
+		defer p.relays.end(nonce)
 		if p.Vouch(p.ctx, subject) {
 			p.sendPacket(asker, message.Message{Kind: message.Report, Member: asker.ID, Sender: p.id, Body: nonce[:]})
 		}
@@ -78,24 +78,24 @@ func (p *Pool) questioned(m message.Message) {
 }
 
 // begin reports whether to handle a request from the EDS server at addr. If it returns true, the caller must call end.
-func (r *relaying) begin(nonce [nonceSize]byte, addr netip.Addr) bool {
+func (r *relayTracker) begin(nonce [nonceSize]byte, addr netip.Addr) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.open[nonce] || len(r.open) >= relaysAtOnce {
+	if r.active[nonce] || len(r.active) >= maxConcurrentRelays {
 		return false
 	}
 	if ok, _ := r.rates.Allow(fleet.Party(addr), time.Now()); !ok {
 		return false
 	}
-	if r.open == nil {
-		r.open = make(map[[nonceSize]byte]bool)
+	if r.active == nil {
+		r.active = make(map[[nonceSize]byte]bool)
 	}
-	r.open[nonce] = true
+	r.active[nonce] = true
 	return true
 }
 
-func (r *relaying) end(nonce [nonceSize]byte) {
+func (r *relayTracker) end(nonce [nonceSize]byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.open, nonce)
+	delete(r.active, nonce)
 }

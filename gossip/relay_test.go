@@ -41,7 +41,7 @@ func TestFreshReportsOfOthers(t *testing.T) {
 			t.Error("a member that died is reported, though gossip may still call it alive")
 		}
 		synctest.Wait()
-		if n, left := len(relay.relaying.open), len(server.challenges.open); n != 0 || left != 0 {
+		if n, left := len(relay.relays.active), len(server.challenges.byNonce); n != 0 || left != 0 {
 			t.Errorf("%d questions are still worked on, %d are left", n, left)
 		}
 	})
@@ -49,17 +49,17 @@ func TestFreshReportsOfOthers(t *testing.T) {
 
 // A question that is repeated is worked on once, and many are not worked on all.
 func TestQuestionsAreBounded(t *testing.T) {
-	r := relaying{rates: ratelimit.New(1000, 1000)}
+	r := relayTracker{rates: ratelimit.New(1000, 1000)}
 	server := netip.MustParseAddr("10.0.0.1")
 	begun := 0
-	for i := range 2 * relaysAtOnce {
+	for i := range 2 * maxConcurrentRelays {
 		for range 3 {
 			if r.begin([nonceSize]byte{byte(i)}, server) {
 				begun++
 			}
 		}
 	}
-	if begun != relaysAtOnce {
+	if begun != maxConcurrentRelays {
 		t.Errorf("%d questions are worked on at once", begun)
 	}
 	r.end([nonceSize]byte{0})
@@ -70,7 +70,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 
 func TestQuestionsOfOneServerAreBoundedByRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := relaying{rates: ratelimit.New(100, 100)}
+		r := relayTracker{rates: ratelimit.New(100, 100)}
 		ask := func(server string) (begun int) {
 			for i := range 1000 {
 				nonce := [nonceSize]byte{byte(i), byte(i >> 8)}

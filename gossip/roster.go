@@ -9,7 +9,7 @@ import (
 )
 
 // maxPatchedChanges is the number of changed members above which the roster is rebuilt instead of patched.
-const maxPatch = 32
+const maxPatchedChanges = 32
 
 // roster caches the member list that readers get, sorted by ID. Each new list is a patched copy of the previous one,
 // because in a pool of thousands, collecting and sorting all members would cost more than everything else that one
@@ -20,7 +20,7 @@ type roster struct {
 }
 
 // markChanged records that the named member's entry in list is out of date.
-func (r *roster) note(name string, id uuid.UUID) {
+func (r *roster) markChanged(name string, id uuid.UUID) {
 	if r.changed == nil {
 		r.changed = make(map[string]uuid.UUID)
 	}
@@ -28,9 +28,9 @@ func (r *roster) note(name string, id uuid.UUID) {
 }
 
 // snapshot returns the up-to-date sorted list of the members that are not hidden.
-func (r *roster) of(byName map[string]*record) []*fleet.Member {
+func (r *roster) snapshot(byName map[string]*memberRecord) []*fleet.Member {
 	switch {
-	case len(r.changed) > maxPatch || r.list == nil:
+	case len(r.changed) > maxPatchedChanges || r.list == nil:
 		r.list = make([]*fleet.Member, 0, len(byName))
 		for _, rec := range byName {
 			if !rec.hidden {
@@ -50,7 +50,7 @@ func (r *roster) of(byName map[string]*record) []*fleet.Member {
 }
 
 // patch updates, inserts or deletes one member in list. rec is nil if the member was deleted.
-func (r *roster) patch(id uuid.UUID, rec *record) {
+func (r *roster) patch(id uuid.UUID, rec *memberRecord) {
 	i, found := fleet.FindMember(r.list, id)
 	switch shown := rec != nil && !rec.hidden; {
 	case shown && found:

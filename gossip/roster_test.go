@@ -14,19 +14,19 @@ import (
 func TestARosterIsWhatOneMadeAnewWouldBe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var r roster
-		byName := make(map[string]*record)
+		byName := make(map[string]*memberRecord)
 		var before, kept []*fleet.Member
 		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
-			for range rapid.SampledFrom([]int{0, 1, 2, maxPatch + 8}).Draw(t, "changes") {
+			for range rapid.SampledFrom([]int{0, 1, 2, maxPatchedChanges + 8}).Draw(t, "changes") {
 				name := fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "name"))
 				id := uuid.NewSHA1(uuid.Nil, []byte(name))
-				if byName[name] = (&record{Member: &fleet.Member{ID: id, Revision: uint64(step)}, hidden: rapid.Bool().Draw(t, "hidden")}); rapid.Bool().Draw(t, "forgotten") {
+				if byName[name] = (&memberRecord{Member: &fleet.Member{ID: id, Revision: uint64(step)}, hidden: rapid.Bool().Draw(t, "hidden")}); rapid.Bool().Draw(t, "forgotten") {
 					delete(byName, name)
 				}
-				r.note(name, id)
+				r.markChanged(name, id)
 			}
-			got := r.of(byName)
-			if want := (&roster{}).of(byName); !slices.EqualFunc(got, want, (*fleet.Member).Equal) {
+			got := r.snapshot(byName)
+			if want := (&roster{}).snapshot(byName); !slices.EqualFunc(got, want, (*fleet.Member).Equal) {
 				t.Fatalf("the roster is %v, made again %v", got, want)
 			}
 			if !slices.EqualFunc(before, kept, (*fleet.Member).Equal) {
@@ -41,19 +41,19 @@ func TestARosterIsWhatOneMadeAnewWouldBe(t *testing.T) {
 }
 
 func BenchmarkRoster(b *testing.B) {
-	byName := make(map[string]*record)
+	byName := make(map[string]*memberRecord)
 	var names []string
 	for i := range 10_000 {
 		id := uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i))
 		names = append(names, id.String())
-		byName[id.String()] = &record{Member: &fleet.Member{ID: id}}
+		byName[id.String()] = &memberRecord{Member: &fleet.Member{ID: id}}
 	}
 	var r roster
-	r.of(byName)
+	r.snapshot(byName)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		name := names[i*7919%len(names)]
-		r.note(name, byName[name].ID)
-		r.of(byName)
+		r.markChanged(name, byName[name].ID)
+		r.snapshot(byName)
 	}
 }

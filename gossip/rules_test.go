@@ -69,11 +69,11 @@ func TestKeyFilesAreRead(t *testing.T) {
 		t.Errorf("read %q", keys)
 	}
 	for text, want := range map[string]string{
-		"":                                  "holds no key",
-		"# nothing\n":                       "holds no key",
-		key(32, 'a') + "\nsecret!secret!\n": "line 2: want a key in base64",
-		"\n" + key(20, 'a') + "\n":          "line 2: the key is 20 bytes long: want 16, 24 or 32",
-		strings.Repeat("#", maxKeyFile+1):   "longer than",
+		"":                                    "holds no key",
+		"# nothing\n":                         "holds no key",
+		key(32, 'a') + "\nsecret!secret!\n":   "line 2: want a key in base64",
+		"\n" + key(20, 'a') + "\n":            "line 2: the key is 20 bytes long: want 16, 24 or 32",
+		strings.Repeat("#", maxKeyFileSize+1): "longer than",
 	} {
 		path := write(text)
 		_, err := ReadKeyFile(path)
@@ -129,7 +129,7 @@ func TestMemberlistsLevelsAreKept(t *testing.T) {
 func TestAFloodOfLinesIsLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := newBook(slog.LevelDebug)
-		out := bridge(book.logger(), newThrottle(), nil)
+		out := newMemberlistLogger(book.logger(), newLogThrottle(), nil)
 		for port := range 1000 {
 			out.Printf("[ERR] memberlist: Decrypt packet failed: No installed keys could decrypt the message from=10.0.0.1:%d", port)
 			out.Printf("[ERR] memberlist: discarding packet with unacceptable label \"%d\": from=10.0.0.1:%d", port, port)
@@ -154,7 +154,7 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := (&net.Dialer{}).DialContext(ctx, "tcp", "127.0.0.1:1")
-	bridge(book.logger(), newThrottle(), nil).Printf("[ERR] memberlist: Push/Pull with x failed: %s", err)
+	newMemberlistLogger(book.logger(), newLogThrottle(), nil).Printf("[ERR] memberlist: Push/Pull with x failed: %s", err)
 	if lines := book.grep("level=DEBUG"); len(lines) != 1 {
 		t.Errorf("want a line at debug level, got %q", lines)
 	}
@@ -162,7 +162,7 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 
 func TestThatAMemberThatLeavesIsSilentIsNoNews(t *testing.T) {
 	book := newBook(slog.LevelDebug)
-	out := bridge(book.logger(), newThrottle(), func(name string) bool { return name == "leaver" })
+	out := newMemberlistLogger(book.logger(), newLogThrottle(), func(name string) bool { return name == "leaver" })
 	for _, name := range []string{"leaver", "other"} {
 		out.Printf("[INFO] memberlist: Suspect %s has failed, no acks received", name)
 	}
@@ -172,7 +172,7 @@ func TestThatAMemberThatLeavesIsSilentIsNoNews(t *testing.T) {
 }
 
 func TestAFloodFromManyAddressesIsBounded(t *testing.T) {
-	strangers := newThrottle()
+	strangers := newLogThrottle()
 	loud := 0
 	for i := range 10_000 {
 		if strangers.level(fmt.Sprint(i), slog.LevelWarn) == slog.LevelWarn {
@@ -190,16 +190,16 @@ func TestReasonsAreTheSameForTheSameCause(t *testing.T) {
 		"1 error occurred:\n\t* failed to join 127.0.0.1:1: read tcp 127.0.0.1:41234->127.0.0.1:1: i/o timeout\n\n":                       "i/o timeout",
 		"1 error occurred:\n\t* failed to join 127.0.0.1:1: received invalid msgType (72), expected pushPullMsg (6) from=127.0.0.1:1\n\n": "what listens there does not speak gossip: check the address",
 	} {
-		if got, _ := reason(errors.New(text), "blue"); got != want {
+		if got, _ := explainJoinError(errors.New(text), "blue"); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
 		}
 	}
 	for _, text := range []string{"failed to join x: EOF", "read tcp 127.0.0.1:41234->127.0.0.1:1: read: connection reset by peer\n\n"} {
-		if got, denied := reason(errors.New(text), "blue"); !denied || !strings.Contains(got, "--fleet blue") {
+		if got, denied := explainJoinError(errors.New(text), "blue"); !denied || !strings.Contains(got, "--fleet blue") {
 			t.Errorf("%q becomes %q, %t", text, got, denied)
 		}
 	}
-	if got, _ := reason(errors.New("x: "+strings.Repeat("y", 1<<20)), ""); len(got) > maxReason {
+	if got, _ := explainJoinError(errors.New("x: "+strings.Repeat("y", 1<<20)), ""); len(got) > maxReasonLen {
 		t.Errorf("a long error becomes %d bytes", len(got))
 	}
 }

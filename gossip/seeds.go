@@ -47,9 +47,9 @@ func (o *Options) checkSeeds() ([]seed, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, addr := o.told()
+	name, addr := o.publicAddr()
 	for _, s := range seeds {
-		if s.host == "" && o.local() && elsewhere(s.addr) {
+		if s.host == "" && o.isLoopbackOnly() && isRemoteAddr(s.addr) {
 			return nil, opterr.Errorf("seed %q is on another machine, which cannot reach this member at %s: set %s to an address of this machine that the seed can reach", s.text, addr.Addr(), name)
 		}
 	}
@@ -57,7 +57,7 @@ func (o *Options) checkSeeds() ([]seed, error) {
 }
 
 // publicAddr returns the address that is announced to other members, and the name of the option that it comes from.
-func (o *Options) told() (from opterr.Name, addr netip.AddrPort) {
+func (o *Options) publicAddr() (from opterr.Name, addr netip.AddrPort) {
 	if o.Advertise.IsValid() {
 		return "Advertise", o.Advertise
 	}
@@ -65,14 +65,14 @@ func (o *Options) told() (from opterr.Name, addr netip.AddrPort) {
 }
 
 // isLoopbackOnly reports whether only members on this machine can reach this one.
-func (o *Options) local() bool {
-	_, addr := o.told()
+func (o *Options) isLoopbackOnly() bool {
+	_, addr := o.publicAddr()
 	return o.Transport == nil && addr.Addr().Unmap().IsLoopback()
 }
 
 // isRemoteAddr reports whether addr belongs to another machine. It relies on the kernel choosing a local destination
 // address as the source address too. It sends no packets.
-func elsewhere(addr netip.AddrPort) bool {
+func isRemoteAddr(addr netip.AddrPort) bool {
 	if addr.Addr().IsLoopback() {
 		return false
 	}

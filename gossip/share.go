@@ -15,8 +15,8 @@ import (
 const MaxShare = message.MaxShareSize - message.HeadSize
 
 var (
-	errNotServer = errors.New("only eds servers share what operators decide")
-	errNotMet    = fmt.Errorf("%w, and this sender is not known yet", errNotServer)
+	errNotServer     = errors.New("only eds servers share what operators decide")
+	errUnknownSender = fmt.Errorf("%w, and this sender is not known yet", errNotServer)
 )
 
 // Share sends b to another EDS server, over TCP to its gossip address. The receiver passes it to its [Options.Shared].
@@ -35,7 +35,7 @@ func (p *Pool) Share(m *fleet.Member, b []byte) error {
 // onShare passes data from another EDS server to Options.Shared. It accepts data from a server that is considered dead,
 // because that server may see this one recover first. It drops data from an unknown server, which has only just started
 // and will share its full state once the two have met.
-func (p *Pool) share(m message.Message) error {
+func (p *Pool) onShare(m message.Message) error {
 	if !p.hasJoined() || p.shared == nil {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (p *Pool) share(m message.Message) error {
 func (p *Pool) otherServer(id uuid.UUID) (*fleet.Member, error) {
 	m, ok := p.members.find(id)
 	if !ok {
-		return nil, fmt.Errorf("from %s: %w", id, errNotMet)
+		return nil, fmt.Errorf("from %s: %w", id, errUnknownSender)
 	}
 	if m.Role != fleet.RoleEDS || m.Quarantine != "" || m.ID == p.id {
 		return nil, fmt.Errorf("from %s: %w", id, errNotServer)
@@ -59,7 +59,7 @@ func (p *Pool) otherServer(id uuid.UUID) (*fleet.Member, error) {
 }
 
 // find returns the member with this ID.
-func (ms *members) find(id uuid.UUID) (*fleet.Member, bool) {
+func (ms *memberTable) find(id uuid.UUID) (*fleet.Member, bool) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	r := ms.byName[id.String()]

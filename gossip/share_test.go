@@ -54,7 +54,7 @@ func TestWhatNoEDSServerSentIsNotTaken(t *testing.T) {
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
 	sees(t, p, q.id, is(fleet.Alive))
 	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
-		err := p.accept(message.Message{Kind: message.Share, Member: p.id, Sender: sender, Body: []byte("x")})
+		err := p.dispatch(message.Message{Kind: message.Share, Member: p.id, Sender: sender, Body: []byte("x")})
 		if err == nil || !strings.Contains(err.Error(), "only eds servers") {
 			t.Errorf("%s: %v", who, err)
 		}

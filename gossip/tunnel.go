@@ -21,9 +21,9 @@ import (
 // protocol, such as HTTP, over it. The connection originates from this process's gossip address, and is authenticated
 // if the pool has keys. EDS servers running older versions close it. The caller must close the connection.
 func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeWait)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := p.dialFromHere(ctx, server.Gossip)
+	conn, err := p.dialFromBindAddr(ctx, server.Gossip)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel to %s: %w", server.Gossip, err)
 	}
@@ -31,7 +31,7 @@ func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, erro
 	defer stop()
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	t, err := p.dig(conn, server.ID)
+	t, err := p.tunnelHandshake(conn, server.ID)
 	if err == nil && !stop() {
 		err = ctx.Err()
 	}
@@ -45,7 +45,7 @@ func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, erro
 
 // tunnelHandshake is the agent's side of the handshake. It sends this member's ID and then responds to the server as it
 // would on a link.
-func (p *Pool) dig(conn net.Conn, server uuid.UUID) (net.Conn, error) {
+func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID) (net.Conn, error) {
 	if _, err := conn.Write(append([]byte(link.TunnelPreamble), p.id[:]...)); err != nil {
 		return nil, err
 	}
@@ -61,29 +61,29 @@ func (p *Pool) dig(conn net.Conn, server uuid.UUID) (net.Conn, error) {
 
 // dialFromBindAddr opens a connection whose source address is this process's listening address, if the transport
 // supports that.
-func (p *Pool) dialFromHere(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-	if s, ok := p.transport.(*sockets); ok {
-		return s.dialFromHere(ctx, to)
+func (p *Pool) dialFromBindAddr(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	if s, ok := p.transport.(*socketTransport); ok {
+		return s.dialFromBindAddr(ctx, to)
 	}
 	return p.dial(ctx, to.String())
 }
 
 // tunnelListener is the net.Listener for tunnels, the authenticated connections that agents open to this EDS server's
 // gossip port.
-type tunnels struct {
-	arrived chan net.Conn
-	done    context.Context // Done once the pool or the listener is closed.
-	close   context.CancelFunc
-	address net.Addr
-	removed atomic.Int64 // Number of gossip keys removed so far.
+type tunnelListener struct {
+	incoming    chan net.Conn
+	ctx         context.Context // Done once the pool or the listener is closed.
+	cancel      context.CancelFunc
+	address     net.Addr
+	keysRemoved atomic.Int64 // Number of gossip keys removed so far.
 
 	mu   sync.Mutex
 	open map[uuid.UUID]*link.Tunnel // Open tunnels by agent ID. Each agent has at most one.
 }
 
-func newTunnels(ctx context.Context, bind netip.AddrPort) *tunnels {
+func newTunnelListener(ctx context.Context, bind netip.AddrPort) *tunnelListener {
 	done, end := context.WithCancel(ctx)
-	return &tunnels{arrived: make(chan net.Conn), done: done, close: end, address: net.TCPAddrFromAddrPort(bind), open: make(map[uuid.UUID]*link.Tunnel)}
+	return &tunnelListener{incoming: make(chan net.Conn), ctx: done, cancel: end, address: net.TCPAddrFromAddrPort(bind), open: make(map[uuid.UUID]*link.Tunnel)}
 }
 
 // Tunnels returns the listener on which an EDS server accepts the connections that agents open with [Pool.Tunnel]. The
@@ -97,25 +97,25 @@ func (p *Pool) Tunnels() net.Listener { return p.tunnels }
 
 // acceptTunnel authenticates an incoming tunnel and passes it to the listener.
 func (p *Pool) acceptTunnel(conn net.Conn) {
-	if !p.links.begin(conn) {
+	if !p.links.beginHandshake(conn) {
 		_ = conn.Close()
 		return
 	}
-	_ = conn.SetDeadline(time.Now().Add(handshakeWait))
-	removed := p.tunnels.removed.Load()
-	t, err := p.meet(conn)
-	p.links.end(conn)
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	removed := p.tunnels.keysRemoved.Load()
+	t, err := p.authenticateAgent(conn)
+	p.links.endHandshake(conn)
 	if err != nil {
 		p.log.Debug("refused a tunnel", "from", conn.RemoteAddr(), "reason", err)
 		_ = conn.Close()
 		return
 	}
 	_ = conn.SetDeadline(noDeadline)
-	p.tunnels.hand(t, removed)
+	p.tunnels.deliver(t, removed)
 }
 
 // authenticateAgent is the server's side of the handshake. It verifies that the peer is an agent in the pool.
-func (p *Pool) meet(conn net.Conn) (*link.Tunnel, error) {
+func (p *Pool) authenticateAgent(conn net.Conn) (*link.Tunnel, error) {
 	var id uuid.UUID
 	if _, err := io.ReadFull(conn, id[:]); err != nil {
 		return nil, err
@@ -129,12 +129,12 @@ func (p *Pool) meet(conn net.Conn) (*link.Tunnel, error) {
 
 // onKeyRemoved closes all tunnels, because any of them may have been authenticated with the removed key. Agents that
 // have a remaining key reconnect.
-func (ts *tunnels) keyRemoved() {
-	ts.removed.Add(1)
-	ts.endAll()
+func (ts *tunnelListener) onKeyRemoved() {
+	ts.keysRemoved.Add(1)
+	ts.closeAll()
 }
 
-func (ts *tunnels) endAll() {
+func (ts *tunnelListener) closeAll() {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for _, t := range ts.open {
@@ -144,9 +144,9 @@ func (ts *tunnels) endAll() {
 
 // deliver passes t to Accept, replacing the agent's previous tunnel. removed is the value of keysRemoved when t's
 // handshake began.
-func (ts *tunnels) hand(t *link.Tunnel, removed int64) {
+func (ts *tunnelListener) deliver(t *link.Tunnel, removed int64) {
 	ts.mu.Lock()
-	if ts.removed.Load() != removed { // The agent may have authenticated with the key that was just removed.
+	if ts.keysRemoved.Load() != removed { // The agent may have authenticated with the key that was just removed.
 		ts.mu.Unlock()
 		_ = t.Close()
 		return
@@ -156,18 +156,18 @@ func (ts *tunnels) hand(t *link.Tunnel, removed int64) {
 	}
 	ts.open[t.Peer] = t
 	ts.mu.Unlock()
-	conn := &tunneled{Tunnel: t, of: ts}
-	conn.heard.Store(time.Now().UnixNano())
+	conn := &tunnelConn{Tunnel: t, listener: ts}
+	conn.lastRead.Store(time.Now().UnixNano())
 	select {
-	case ts.arrived <- conn:
-	case <-time.After(handshakeWait):
-		ts.end(t)
-	case <-ts.done.Done():
-		ts.end(t)
+	case ts.incoming <- conn:
+	case <-time.After(handshakeTimeout):
+		ts.closeTunnel(t)
+	case <-ts.ctx.Done():
+		ts.closeTunnel(t)
 	}
 }
 
-func (ts *tunnels) end(t *link.Tunnel) {
+func (ts *tunnelListener) closeTunnel(t *link.Tunnel) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if ts.open[t.Peer] == t {
@@ -177,47 +177,47 @@ func (ts *tunnels) end(t *link.Tunnel) {
 }
 
 // tunnelConn is an accepted tunnel. It records when the agent last sent data, and unregisters itself when closed.
-type tunneled struct {
+type tunnelConn struct {
 	*link.Tunnel
-	of    *tunnels
-	heard atomic.Int64 // In Unix nanoseconds.
+	listener *tunnelListener
+	lastRead atomic.Int64 // In Unix nanoseconds.
 }
 
 // Heard returns the agent's ID and the time at which it last sent data.
-func (t *tunneled) Heard() (agent uuid.UUID, at time.Time) {
-	return t.Peer, time.Unix(0, t.heard.Load())
+func (t *tunnelConn) Heard() (agent uuid.UUID, at time.Time) {
+	return t.Peer, time.Unix(0, t.lastRead.Load())
 }
 
 // Read implements net.Conn.
-func (t *tunneled) Read(b []byte) (int, error) {
+func (t *tunnelConn) Read(b []byte) (int, error) {
 	n, err := t.Tunnel.Read(b)
 	if n > 0 {
-		t.heard.Store(time.Now().UnixNano())
+		t.lastRead.Store(time.Now().UnixNano())
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
-func (t *tunneled) Close() error {
-	t.of.end(t.Tunnel)
+func (t *tunnelConn) Close() error {
+	t.listener.closeTunnel(t.Tunnel)
 	return nil
 }
 
 // Accept implements net.Listener.
-func (ts *tunnels) Accept() (net.Conn, error) {
+func (ts *tunnelListener) Accept() (net.Conn, error) {
 	select {
-	case conn := <-ts.arrived:
+	case conn := <-ts.incoming:
 		return conn, nil
-	case <-ts.done.Done():
+	case <-ts.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener. Accepted tunnels stay open, so that requests in progress can finish.
-func (ts *tunnels) Close() error {
-	ts.close()
+func (ts *tunnelListener) Close() error {
+	ts.cancel()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (ts *tunnels) Addr() net.Addr { return ts.address }
+func (ts *tunnelListener) Addr() net.Addr { return ts.address }

@@ -220,8 +220,8 @@ func TestSinceIsWhenTheWordLastChanged(t *testing.T) {
 		if _, err := pools[1].Announce(change(pools[1].Self())); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(announceWait)
-		if m, _ := find(pools[0], pools[1].id); time.Since(m.Since) > announceWait {
+		time.Sleep(announceTimeout)
+		if m, _ := find(pools[0], pools[1].id); time.Since(m.Since) > announceTimeout {
 			t.Errorf("since is %s after a change at %s", m.Since, time.Now())
 		}
 	})

@@ -13,19 +13,19 @@ var ErrWedged = errors.New("memberlist has deadlocked: this process receives not
 // watchdog detects that a check function hangs. It counts ticks instead of elapsed time, so that a paused process,
 // which gets one tick for the whole pause, is not mistaken for a deadlocked one.
 type watchdog struct {
-	check func() // Returns immediately unless there is a deadlock.
-	every time.Duration
-	ticks int // Number of ticks that one check may take.
+	check    func() // Returns immediately unless there is a deadlock.
+	interval time.Duration
+	maxTicks int // Number of ticks that one check may take.
 }
 
 const (
-	watchEvery = time.Second
-	watchTicks = 10
+	watchdogInterval = time.Second
+	watchdogMaxTicks = 10
 )
 
 // run returns true when check hangs, or false when ctx is done.
 func (w watchdog) run(ctx context.Context) bool {
-	tick := time.NewTicker(w.every)
+	tick := time.NewTicker(w.interval)
 	defer tick.Stop()
 	for {
 		done := make(chan struct{})
@@ -40,7 +40,7 @@ func (w watchdog) run(ctx context.Context) bool {
 			case <-done:
 				done = nil
 			case <-tick.C:
-				if waited == w.ticks {
+				if waited == w.maxTicks {
 					return true
 				}
 			}
@@ -54,10 +54,10 @@ func (w watchdog) run(ctx context.Context) bool {
 }
 
 // startWatchdog runs w in the background, and marks the pool as wedged if it fires.
-func (p *Pool) watch(w watchdog) {
-	ctx, rest := context.WithCancel(context.Background())
-	p.rest = rest
-	p.guard.Go(func() {
+func (p *Pool) startWatchdog(w watchdog) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.stopWatchdog = cancel
+	p.watchdogWG.Go(func() {
 		if w.run(ctx) {
 			close(p.wedged)
 			p.failed <- ErrWedged

@@ -26,8 +26,8 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 		want  bool
 	}{
 		"prompt":             {0, false},
-		"slow":               {watchTicks*watchEvery - time.Millisecond, false},
-		"much too slow":      {watchTicks*watchEvery + 2*watchEvery, true},
+		"slow":               {watchdogMaxTicks*watchdogInterval - time.Millisecond, false},
+		"much too slow":      {watchdogMaxTicks*watchdogInterval + 2*watchdogInterval, true},
 		"hanging, nearly so": {time.Hour, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 				defer cancel()
 				var checks atomic.Int64
-				w := watchdog{every: watchEvery, ticks: watchTicks, check: func() {
+				w := watchdog{interval: watchdogInterval, maxTicks: watchdogMaxTicks, check: func() {
 					if checks.Add(1) == 3 {
 						time.Sleep(c.hangs)
 					}
@@ -61,7 +61,7 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 	const inside = "ROLLCALL_TEST_PAUSE"
 	// The check fills most of each interval, so that a pause is likely to interrupt it.
-	w := watchdog{every: 20 * time.Millisecond, ticks: 20, check: func() { time.Sleep(15 * time.Millisecond) }}
+	w := watchdog{interval: 20 * time.Millisecond, maxTicks: 20, check: func() { time.Sleep(15 * time.Millisecond) }}
 	if os.Getenv(inside) != "" {
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
@@ -91,7 +91,7 @@ func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 				t.Error(err)
 			}
 			// Each pause, and each run between pauses, outlasts the watchdog's limit.
-			time.Sleep(time.Duration(w.ticks+5) * w.every)
+			time.Sleep(time.Duration(w.maxTicks+5) * w.interval)
 		}
 	}
 	_ = stdin.Close()
@@ -131,9 +131,9 @@ func TestADeadlockOfMemberlistIsReportedAndEndsAllWaiting(t *testing.T) {
 	if _, err := p.Announce(self); err != nil { // not noticed yet, and it waits for nothing
 		t.Errorf("an announcement gives %v", err)
 	}
-	p.rest()
-	p.guard.Wait()
-	p.watch(watchdog{check: func() { p.list.NumMembers() }, every: 20 * time.Millisecond, ticks: 5}) // in place of the one that takes ten seconds
+	p.stopWatchdog()
+	p.watchdogWG.Wait()
+	p.startWatchdog(watchdog{check: func() { p.memberlist.NumMembers() }, interval: 20 * time.Millisecond, maxTicks: 5}) // in place of the one that takes ten seconds
 	select {
 	case err := <-p.Failed():
 		if !errors.Is(err, ErrWedged) {

@@ -2,7 +2,7 @@
 
 // The receiver drops a reliable message over 20 MiB, while SendReliable returns nil.
 //
-// Relied on by gossip/sorter.go: maxStream.
+// Relied on by gossip/streammux.go: maxStream.
 package main
 
 import (

@@ -44,11 +44,11 @@ func TestAWordComesBackAsItWasSentAndOnlyFromWhomItIsAbout(t *testing.T) {
 		t.Fatal(err)
 	}
 	word := message.Message{Kind: message.Word, Member: m.ID, Sender: m.ID, Body: meta}
-	if got, err := decodeWord(word); err != nil || !reflect.DeepEqual(got, m) {
+	if got, err := decodeDirectUpdate(word); err != nil || !reflect.DeepEqual(got, m) {
 		t.Errorf("it comes back as %+v, %v, want %+v", got, err, m)
 	}
 	word.Sender = uuid.New()
-	if _, err := decodeWord(word); err == nil {
+	if _, err := decodeDirectUpdate(word); err == nil {
 		t.Error("a member speaks for another one")
 	}
 }
@@ -70,7 +70,7 @@ func FuzzReceiptsAndWords(f *testing.F) {
 		if r, err := fleet.DecodeReceipt(m.Body); err == nil && sanitize.Clean(string(m.Body[13:])) == string(m.Body[13:]) && !bytes.Equal(fleet.EncodeReceipt(r), m.Body) {
 			t.Errorf("%x is read as %+v, which is written %x", m.Body, r, fleet.EncodeReceipt(r))
 		}
-		if word, err := decodeWord(m); err == nil {
+		if word, err := decodeDirectUpdate(m); err == nil {
 			if _, err := fleet.Encode(word); err != nil {
 				t.Errorf("a word was read that cannot be said: %v", err)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-func openSockets(t *testing.T) *sockets {
+func openSockets(t *testing.T) *socketTransport {
 	t.Helper()
 	s, err := listen(t.Context(), netip.MustParseAddrPort("127.0.0.1:0"), log.New(t.Output(), "", 0))
 	if err != nil {
@@ -28,7 +28,7 @@ func openSockets(t *testing.T) *sockets {
 	return s
 }
 
-func (s *sockets) addr() string { return s.tcp.Addr().String() }
+func (s *socketTransport) addr() string { return s.tcp.Addr().String() }
 
 // A packet must stay as it came while later ones are read.
 func TestPacketsDoNotShareTheirBytes(t *testing.T) {
@@ -88,7 +88,7 @@ func TestATakenPortIsNamedWithItsOption(t *testing.T) {
 	if _, err := listen(t.Context(), taken, log.New(t.Output(), "", 0)); err == nil || !strings.Contains(err.Error(), "option Bind "+taken.String()) {
 		t.Fatalf("the error is %v", err)
 	}
-	var s sockets
+	var s socketTransport
 	if err := s.bind(taken); err == nil {
 		t.Fatal("it is bound twice")
 	}
@@ -119,7 +119,7 @@ func TestAStreamWithoutAWordIsNoError(t *testing.T) {
 		}
 	}
 	say("")
-	lines.wait(t, "level=DEBUG", errSilent.Error())
+	lines.wait(t, "level=DEBUG", errNoData.Error())
 	say("hello, unlabelled")
 	lines.wait(t, "level=ERROR", "unacceptable label")
 	if loud := lines.grep("level=ERROR"); len(loud) != 1 {

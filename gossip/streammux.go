@@ -21,10 +21,10 @@ import (
 
 const (
 	// headerTimeout is how long a new connection may take to send the bytes that identify its protocol.
-	firstWordWait = 3 * time.Second
+	headerTimeout = 3 * time.Second
 
 	// maxQueueWait is how long a connection may wait for capacity. Its peer has given up by then.
-	roomWait = 10 * time.Second
+	maxQueueWait = 10 * time.Second
 
 	// maxQueued limits the connections that wait for capacity. One address may have a quarter of them. Further
 	// connections stay in the kernel's backlog.
@@ -32,11 +32,11 @@ const (
 
 	// plainStreamCost is the number of bytes charged for an unencrypted stream, which does not declare its size. The
 	// real size may be anything, but a pool without keys cannot tell members from attackers anyway.
-	plainStream = 1 << 20
+	plainStreamCost = 1 << 20
 
 	// maxStreamSize is the largest message that memberlist 0.7.0 reads (maxPushStateBytes in net.go), plus room for the
 	// encryption overhead.
-	maxStream = 20<<20 + 1<<10
+	maxStreamSize = 20<<20 + 1<<10
 )
 
 // A memberlist stream starts with the pool's label, if it has one, followed by an encrypted message. These are the type
@@ -54,63 +54,63 @@ const (
 
 // errNoData means that a connection closed without sending its header. Either the peer was stopped right after it
 // connected, or it was only checking whether the port is open.
-var errSilent = errors.New("closed before anything was said")
+var errNoData = errors.New("closed before anything was said")
 
 // streamMux wraps a transport and routes each incoming TCP connection, by its first bytes, to memberlist or to the
 // handler for links or tunnels.
 //
 // It also limits resource use before authentication. memberlist reads a whole message before it decrypts it, so
 // streamMux limits both the number of connections and the total size of the messages being read.
-type sorter struct {
+type streamMux struct {
 	memberlist.Transport
-	sorterOptions
+	streamMuxOptions
 	streams chan net.Conn
 	slots   chan struct{} // One slot per open or queued connection. While it is full, no connection is accepted.
 
-	conns, bytes *fairsem.Budget
-	once         sync.Once
-	ctx          context.Context // Cancelled by Shutdown.
-	end          context.CancelFunc
-	readers      sync.WaitGroup
+	connBudget, byteBudget *fairsem.Budget
+	once                   sync.Once
+	ctx                    context.Context // Cancelled by Shutdown.
+	cancel                 context.CancelFunc
+	readers                sync.WaitGroup
 
-	mu   sync.Mutex
-	open map[net.Conn]bool // Connections whose header has not been read yet. Nil after Shutdown.
+	mu       sync.Mutex
+	unrouted map[net.Conn]bool // Connections whose header has not been read yet. Nil after Shutdown.
 }
 
 // streamMuxOptions configures a streamMux.
-type sorterOptions struct {
-	links   func(net.Conn) // Handles a link after its preamble has been read. It may block.
-	tunnels func(net.Conn) // Handles a tunnel after its preamble has been read.
-	refused func()         // Called for each connection that is rejected for lack of capacity.
-	log     *slog.Logger
-	conns   int   // Limit on open connections.
-	bytes   int64 // Limit on the total size of the messages being read.
+type streamMuxOptions struct {
+	onLink   func(net.Conn) // Handles a link after its preamble has been read. It may block.
+	onTunnel func(net.Conn) // Handles a tunnel after its preamble has been read.
+	onReject func()         // Called for each connection that is rejected for lack of capacity.
+	log      *slog.Logger
+	maxConns int   // Limit on open connections.
+	maxBytes int64 // Limit on the total size of the messages being read.
 }
 
-func newSorter(t memberlist.Transport, o sorterOptions) *sorter {
-	s := &sorter{
-		Transport: t, sorterOptions: o, streams: make(chan net.Conn), slots: make(chan struct{}, o.conns+maxQueued),
-		conns: fairsem.New(fairsem.Options{Total: int64(o.conns), Waiting: o.conns + maxQueued, Each: maxQueued / 4, Most: roomWait}),
-		bytes: fairsem.New(fairsem.Options{Total: o.bytes, Waiting: o.conns, Most: roomWait}),
-		open:  make(map[net.Conn]bool),
+func newStreamMux(t memberlist.Transport, o streamMuxOptions) *streamMux {
+	s := &streamMux{
+		Transport: t, streamMuxOptions: o, streams: make(chan net.Conn), slots: make(chan struct{}, o.maxConns+maxQueued),
+		connBudget: fairsem.New(fairsem.Options{Total: int64(o.maxConns), Waiting: o.maxConns + maxQueued, Each: maxQueued / 4, Most: maxQueueWait}),
+		byteBudget: fairsem.New(fairsem.Options{Total: o.maxBytes, Waiting: o.maxConns, Most: maxQueueWait}),
+		unrouted:   make(map[net.Conn]bool),
 	}
-	s.ctx, s.end = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.readers.Go(s.run)
 	return s
 }
 
 // StreamCh implements memberlist.Transport.
-func (s *sorter) StreamCh() <-chan net.Conn { return s.streams }
+func (s *streamMux) StreamCh() <-chan net.Conn { return s.streams }
 
 // Shutdown implements memberlist.Transport. It returns once the reading goroutines have exited.
-func (s *sorter) Shutdown() error {
+func (s *streamMux) Shutdown() error {
 	s.once.Do(func() {
-		s.end()
+		s.cancel()
 		s.mu.Lock()
-		for conn := range s.open {
+		for conn := range s.unrouted {
 			_ = conn.Close()
 		}
-		s.open = nil
+		s.unrouted = nil
 		s.mu.Unlock()
 	})
 	err := s.Transport.Shutdown()
@@ -118,7 +118,7 @@ func (s *sorter) Shutdown() error {
 	return err
 }
 
-func (s *sorter) run() {
+func (s *streamMux) run() {
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -135,10 +135,10 @@ func (s *sorter) run() {
 }
 
 // admit waits until the connection limit allows conn, and then routes it.
-func (s *sorter) admit(conn net.Conn) {
-	a := &admitted{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), sorter: s}
-	if err := s.conns.Take(s.ctx, a.party, 1); err != nil {
-		s.refuse(conn, err)
+func (s *streamMux) admit(conn net.Conn) {
+	a := &admittedConn{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), mux: s}
+	if err := s.connBudget.Take(s.ctx, a.party, 1); err != nil {
+		s.reject(conn, err)
 		_ = conn.Close()
 		<-s.slots
 		return
@@ -147,66 +147,66 @@ func (s *sorter) admit(conn net.Conn) {
 		_ = a.Close()
 		return
 	}
-	s.sort(a)
+	s.route(a)
 }
 
-func (s *sorter) refuse(conn net.Conn, why error) {
+func (s *streamMux) reject(conn net.Conn, why error) {
 	if s.ctx.Err() == nil {
-		s.refused()
+		s.onReject()
 		s.log.Debug("closed a connection to the gossip port", "from", conn.RemoteAddr(), "reason", why)
 	}
 }
 
 // add registers conn to be closed by Shutdown. It returns false if Shutdown has already been called.
-func (s *sorter) add(conn net.Conn) bool {
+func (s *streamMux) add(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open == nil {
+	if s.unrouted == nil {
 		return false
 	}
-	s.open[conn] = true
+	s.unrouted[conn] = true
 	return true
 }
 
-func (s *sorter) remove(conn net.Conn) {
+func (s *streamMux) remove(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, conn)
+	delete(s.unrouted, conn)
 }
 
 // route identifies the connection's protocol from its first bytes, reserves the bytes that its message needs, and
 // passes it on.
-func (s *sorter) sort(a *admitted) {
-	_ = a.SetReadDeadline(time.Now().Add(firstWordWait))
-	size, err := a.begin()
+func (s *streamMux) route(a *admittedConn) {
+	_ = a.SetReadDeadline(time.Now().Add(headerTimeout))
+	size, err := a.readHeader()
 	s.remove(a.Conn)
 	if err == nil && size > 0 {
-		if err = s.bytes.Take(s.ctx, a.party, size); err == nil {
-			a.bytes = size
+		if err = s.byteBudget.Take(s.ctx, a.party, size); err == nil {
+			a.reserved = size
 		} else {
-			s.refuse(a.Conn, err)
+			s.reject(a.Conn, err)
 		}
 	}
 	switch {
 	case err != nil:
 		if errors.Is(err, io.EOF) {
-			err = errSilent
+			err = errNoData
 		}
 		s.log.Debug("closed a connection to the gossip port", "from", a.RemoteAddr(), "reason", err)
 		_ = a.Close()
 	case size == linkStream:
 		a.release() // Links have their own limits.
-		s.links(a.Conn)
+		s.onLink(a.Conn)
 	case size == tunnelStream:
 		a.release()
-		s.tunnels(a.Conn)
+		s.onTunnel(a.Conn)
 	default:
-		s.pass(a)
+		s.passToMemberlist(a)
 	}
 }
 
 // passToMemberlist hands a stream to memberlist, which sets its own deadlines.
-func (s *sorter) pass(conn net.Conn) {
+func (s *streamMux) passToMemberlist(conn net.Conn) {
 	select {
 	case s.streams <- conn:
 	case <-s.ctx.Done():
@@ -215,18 +215,18 @@ func (s *sorter) pass(conn net.Conn) {
 }
 
 // admittedConn is a connection that holds a share of the streamMux's budgets until it is closed.
-type admitted struct {
+type admittedConn struct {
 	net.Conn
-	sorter *sorter
-	party  netip.Addr
-	bytes  int64  // Bytes reserved from the budget.
-	first  []byte // Bytes that peek has read and Read has not yet returned.
-	once   sync.Once
+	mux      *streamMux
+	party    netip.Addr
+	reserved int64  // Bytes reserved from the budget.
+	peeked   []byte // Bytes that peek has read and Read has not yet returned.
+	once     sync.Once
 }
 
 // readHeader reads just enough to identify the stream. For a link or tunnel, it consumes the preamble and returns
 // linkStream or tunnelStream. Otherwise it returns the number of bytes to reserve.
-func (a *admitted) begin() (size int64, err error) {
+func (a *admittedConn) readHeader() (size int64, err error) {
 	kind, err := a.peek(1)
 	if err != nil {
 		return 0, err
@@ -257,50 +257,50 @@ func (a *admitted) begin() (size int64, err error) {
 		}
 	}
 	if kind[0] != streamEncrypted {
-		return plainStream, nil
+		return plainStreamCost, nil
 	}
 	length, err := a.peek(4)
 	if err != nil {
 		return 0, err
 	}
-	if size = int64(binary.BigEndian.Uint32(length)); size > maxStream {
-		return 0, fmt.Errorf("it says that %d bytes follow, at most %d are read", size, maxStream)
+	if size = int64(binary.BigEndian.Uint32(length)); size > maxStreamSize {
+		return 0, fmt.Errorf("it says that %d bytes follow, at most %d are read", size, maxStreamSize)
 	}
 	return max(size, 1), nil
 }
 
 // peek reads the next n bytes and saves them, so that Read returns them again.
-func (a *admitted) peek(n int) ([]byte, error) {
+func (a *admittedConn) peek(n int) ([]byte, error) {
 	b := make([]byte, n)
 	_, err := io.ReadFull(a.Conn, b)
-	a.first = append(a.first, b...)
+	a.peeked = append(a.peeked, b...)
 	return b, err
 }
 
 // Read implements net.Conn.
-func (a *admitted) Read(p []byte) (int, error) {
-	if len(a.first) == 0 {
+func (a *admittedConn) Read(p []byte) (int, error) {
+	if len(a.peeked) == 0 {
 		return a.Conn.Read(p)
 	}
-	n := copy(p, a.first)
-	a.first = a.first[n:]
+	n := copy(p, a.peeked)
+	a.peeked = a.peeked[n:]
 	return n, nil
 }
 
 // Close implements net.Conn.
-func (a *admitted) Close() error {
+func (a *admittedConn) Close() error {
 	err := a.Conn.Close()
 	a.release()
 	return err
 }
 
 // release returns the connection's share of the budgets. It is idempotent.
-func (a *admitted) release() {
+func (a *admittedConn) release() {
 	a.once.Do(func() {
-		if a.bytes > 0 {
-			a.sorter.bytes.Give(a.party, a.bytes)
+		if a.reserved > 0 {
+			a.mux.byteBudget.Give(a.party, a.reserved)
 		}
-		a.sorter.conns.Give(a.party, 1)
-		<-a.sorter.slots
+		a.mux.connBudget.Give(a.party, 1)
+		<-a.mux.slots
 	})
 }

@@ -19,15 +19,15 @@ const nonceSize = 16
 
 // challengeRetryDelays are the delays before each transmission of a challenge. Retries are needed because packets get
 // lost, and because a member that has just joined may not know the challenger yet.
-var challengePauses = []time.Duration{0, 3 * time.Millisecond, 22 * time.Millisecond, 75 * time.Millisecond}
+var challengeRetryDelays = []time.Duration{0, 3 * time.Millisecond, 22 * time.Millisecond, 75 * time.Millisecond}
 
 // pendingChallenges tracks the challenges that are waiting for a reply, by nonce.
-type challenges struct {
-	mu   sync.Mutex
-	open map[[nonceSize]byte]challenge
+type pendingChallenges struct {
+	mu      sync.Mutex
+	byNonce map[[nonceSize]byte]pendingChallenge
 }
 
-type challenge struct {
+type pendingChallenge struct {
 	member   uuid.UUID
 	answered latest.Signal
 }
@@ -44,12 +44,12 @@ func (p *Pool) Vouch(ctx context.Context, m *fleet.Member) bool {
 func (p *Pool) challenge(ctx context.Context, m *fleet.Member, kind message.Kind) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout)
 	defer cancel()
-	return p.nonced(ctx, m, kind, nil)
+	return p.sendAndAwaitEcho(ctx, m, kind, nil)
 }
 
 // sendAndAwaitEcho sends m a message whose body is a new nonce followed by payload, up to four times within 100 ms. It
 // reports whether m echoed the nonce before ctx was done.
-func (p *Pool) nonced(ctx context.Context, m *fleet.Member, kind message.Kind, rest []byte) bool {
+func (p *Pool) sendAndAwaitEcho(ctx context.Context, m *fleet.Member, kind message.Kind, payload []byte) bool {
 	if !m.Gossip.IsValid() || p.ctx.Err() != nil {
 		return false
 	}
@@ -57,14 +57,14 @@ func (p *Pool) nonced(ctx context.Context, m *fleet.Member, kind message.Kind, r
 	_, _ = rand.Read(nonce[:]) // crypto/rand.Read never fails.
 	answered := p.challenges.add(nonce, m.ID)
 	defer p.challenges.remove(nonce)
-	for _, pause := range challengePauses {
-		if pause > 0 && heard(ctx, answered, pause) {
+	for _, pause := range challengeRetryDelays {
+		if pause > 0 && awaitReply(ctx, answered, pause) {
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
-		p.sendPacket(m, message.Message{Kind: kind, Member: m.ID, Sender: p.id, Body: append(nonce[:], rest...)})
+		p.sendPacket(m, message.Message{Kind: kind, Member: m.ID, Sender: p.id, Body: append(nonce[:], payload...)})
 	}
 	select {
 	case <-answered:
@@ -75,7 +75,7 @@ func (p *Pool) nonced(ctx context.Context, m *fleet.Member, kind message.Kind, r
 }
 
 // awaitReply reports whether a reply arrived within d.
-func heard(ctx context.Context, answered <-chan struct{}, d time.Duration) bool {
+func awaitReply(ctx context.Context, answered <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -90,45 +90,45 @@ func heard(ctx context.Context, answered <-chan struct{}, d time.Duration) bool 
 // sendPacket sends a message over UDP. Errors are ignored, because callers expect packet loss.
 func (p *Pool) sendPacket(to *fleet.Member, msg message.Message) {
 	if p.ctx.Err() == nil {
-		_ = p.list.SendBestEffort(nodeOf(to), p.envelopes.Seal(to.ID, msg))
+		_ = p.memberlist.SendBestEffort(nodeOf(to), p.envelopes.Seal(to.ID, msg))
 	}
 }
 
 // answerChallenge echoes a challenge's nonce. It replies only to known members, and only at their known gossip address.
 // That includes members that are considered dead, which may be on the other side of a partition that has just healed.
-func (p *Pool) challenged(m message.Message, answer message.Kind) {
+func (p *Pool) answerChallenge(m message.Message, answer message.Kind) {
 	asker, ok := p.members.find(m.Sender)
 	if ok && asker.Liveness != fleet.Left && len(m.Body) == nonceSize {
 		p.sendPacket(asker, message.Message{Kind: answer, Member: m.Sender, Sender: p.id, Body: m.Body})
 	}
 }
 
-func (c *challenges) add(nonce [nonceSize]byte, member uuid.UUID) <-chan struct{} {
+func (c *pendingChallenges) add(nonce [nonceSize]byte, member uuid.UUID) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open == nil {
-		c.open = make(map[[nonceSize]byte]challenge)
+	if c.byNonce == nil {
+		c.byNonce = make(map[[nonceSize]byte]pendingChallenge)
 	}
 	answered := latest.NewSignal()
-	c.open[nonce] = challenge{member: member, answered: answered}
+	c.byNonce[nonce] = pendingChallenge{member: member, answered: answered}
 	return answered
 }
 
-func (c *challenges) remove(nonce [nonceSize]byte) {
+func (c *pendingChallenges) remove(nonce [nonceSize]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.open, nonce)
+	delete(c.byNonce, nonce)
 }
 
 // deliver wakes the challenge that a reply belongs to, provided it comes from the challenged member. It never blocks.
-func (c *challenges) answer(m message.Message) {
+func (c *pendingChallenges) deliver(m message.Message) {
 	if len(m.Body) != nonceSize {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if open, ok := c.open[[nonceSize]byte(m.Body)]; ok && open.member == m.Sender {
-		open.answered.Set()
+	if pending, ok := c.byNonce[[nonceSize]byte(m.Body)]; ok && pending.member == m.Sender {
+		pending.answered.Set()
 	}
 }
 

@@ -35,7 +35,7 @@ func TestAMemberIsVouchedForWhereItAnswers(t *testing.T) {
 		if p.Vouch(t.Context(), &elsewhere) {
 			t.Error("a member is vouched for where no member is")
 		}
-		if n := len(p.challenges.open); n != 0 {
+		if n := len(p.challenges.byNonce); n != 0 {
 			t.Errorf("%d challenges are left", n)
 		}
 	})

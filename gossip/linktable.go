@@ -15,13 +15,13 @@ import (
 
 const (
 	// handshakeTimeout limits a handshake. At the dialing end it includes the dial.
-	handshakeWait = 3 * time.Second
+	handshakeTimeout = 3 * time.Second
 
 	// maxHandshakes limits concurrent handshakes, and maxHandshakesPerAddr limits those from one IP address. maxLinks
 	// limits established links, and is small because there are few EDS servers.
 	maxHandshakes, maxHandshakesPerAddr, maxLinks = 32, 8, 64
 
-	takersKept = 1024 // Stale entries that linkTable.capable may hold before it is pruned.
+	maxStaleCapable = 1024 // Stale entries that linkTable.capable may hold before it is pruned.
 )
 
 // noDeadline clears a connection's deadline.
@@ -29,13 +29,13 @@ var noDeadline time.Time
 
 // linkTable tracks links, the long-lived connections that EDS servers open to members. On a member it holds the
 // incoming links and handshakes. On an EDS server it also records which members accept links.
-type links struct {
+type linkTable struct {
 	link.Identity
 
-	mu     sync.Mutex
-	shakes []handshake              // Handshakes in progress, oldest first.
-	open   map[uuid.UUID]*link.Conn // Established links by server ID. Nil after close.
-	takers map[uuid.UUID]bool       // Members that are known to accept links.
+	mu         sync.Mutex
+	handshakes []handshake              // Handshakes in progress, oldest first.
+	open       map[uuid.UUID]*link.Conn // Established links by server ID. Nil after close.
+	capable    map[uuid.UUID]bool       // Members that are known to accept links.
 }
 
 type handshake struct {
@@ -43,71 +43,71 @@ type handshake struct {
 	party netip.Addr
 }
 
-func newLinks(i link.Identity) *links {
-	return &links{Identity: i, open: make(map[uuid.UUID]*link.Conn), takers: make(map[uuid.UUID]bool)}
+func newLinkTable(i link.Identity) *linkTable {
+	return &linkTable{Identity: i, open: make(map[uuid.UUID]*link.Conn), capable: make(map[uuid.UUID]bool)}
 }
 
 // isCapable reports whether the member has confirmed that it accepts links.
-func (l *links) takes(member uuid.UUID) bool {
+func (l *linkTable) isCapable(member uuid.UUID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.takers[member]
+	return l.capable[member]
 }
 
 // markLinkCapable records that a member accepts links. When the set grows too large, it drops members that are no
 // longer known.
-func (p *Pool) noteTaker(member uuid.UUID) {
+func (p *Pool) markLinkCapable(member uuid.UUID) {
 	p.links.mu.Lock()
 	defer p.links.mu.Unlock()
-	p.links.takers[member] = true
-	if len(p.links.takers) <= 2*p.members.others()+takersKept {
+	p.links.capable[member] = true
+	if len(p.links.capable) <= 2*p.members.countOthers()+maxStaleCapable {
 		return
 	}
-	for id := range p.links.takers {
+	for id := range p.links.capable {
 		if _, ok := p.members.find(id); !ok {
-			delete(p.links.takers, id)
+			delete(p.links.capable, id)
 		}
 	}
 }
 
 // beginHandshake reports whether a handshake may start on conn. If all slots are in use, it evicts the oldest handshake
 // of the address that has the most, so that addresses that start handshakes and abandon them cannot lock others out.
-func (l *links) begin(conn net.Conn) bool {
+func (l *linkTable) beginHandshake(conn net.Conn) bool {
 	party := fleet.PartyOf(conn.RemoteAddr().String())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	with := make(map[netip.Addr]int)
-	for _, s := range l.shakes {
-		with[s.party]++
+	perParty := make(map[netip.Addr]int)
+	for _, s := range l.handshakes {
+		perParty[s.party]++
 	}
-	if l.open == nil || party.IsValid() && with[party] >= maxHandshakesPerAddr {
+	if l.open == nil || party.IsValid() && perParty[party] >= maxHandshakesPerAddr {
 		return false
 	}
-	if len(l.shakes) >= maxHandshakes {
+	if len(l.handshakes) >= maxHandshakes {
 		oldest := 0
-		for i, s := range l.shakes {
-			if with[s.party] > with[l.shakes[oldest].party] {
+		for i, s := range l.handshakes {
+			if perParty[s.party] > perParty[l.handshakes[oldest].party] {
 				oldest = i
 			}
 		}
-		if with[l.shakes[oldest].party] <= with[party] {
+		if perParty[l.handshakes[oldest].party] <= perParty[party] {
 			return false
 		}
-		_ = l.shakes[oldest].conn.Close()
-		l.shakes = slices.Delete(l.shakes, oldest, oldest+1)
+		_ = l.handshakes[oldest].conn.Close()
+		l.handshakes = slices.Delete(l.handshakes, oldest, oldest+1)
 	}
-	l.shakes = append(l.shakes, handshake{conn, party})
+	l.handshakes = append(l.handshakes, handshake{conn, party})
 	return true
 }
 
-func (l *links) end(conn net.Conn) {
+func (l *linkTable) endHandshake(conn net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shakes = slices.DeleteFunc(l.shakes, func(s handshake) bool { return s.conn == conn })
+	l.handshakes = slices.DeleteFunc(l.handshakes, func(s handshake) bool { return s.conn == conn })
 }
 
 // add registers c, replacing any earlier link from the same server. It returns false if the table is full or closed.
-func (l *links) add(c *link.Conn) bool {
+func (l *linkTable) add(c *link.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.open[c.Peer]
@@ -122,7 +122,7 @@ func (l *links) add(c *link.Conn) bool {
 }
 
 // remove unregisters c. It returns false if c is not registered, for example because a newer link replaced it.
-func (l *links) remove(c *link.Conn) bool {
+func (l *linkTable) remove(c *link.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[c.Peer] != c {
@@ -133,17 +133,17 @@ func (l *links) remove(c *link.Conn) bool {
 }
 
 // forServer returns the link from the given EDS server, or nil.
-func (l *links) to(server uuid.UUID) *link.Conn {
+func (l *linkTable) forServer(server uuid.UUID) *link.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.open[server]
 }
 
 // close closes all links and handshakes, and rejects new ones.
-func (l *links) close() {
+func (l *linkTable) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.shakes {
+	for _, s := range l.handshakes {
 		_ = s.conn.Close()
 	}
 	for _, c := range l.open {
@@ -155,16 +155,16 @@ func (l *links) close() {
 // acceptLink authenticates a link from an EDS server and serves it until it closes.
 func (p *Pool) acceptLink(conn net.Conn) {
 	defer conn.Close()
-	if !p.links.begin(conn) {
+	if !p.links.beginHandshake(conn) {
 		return
 	}
 	var server *fleet.Member
-	_ = conn.SetDeadline(time.Now().Add(handshakeWait))
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	c, err := p.links.Accept(conn, func(id uuid.UUID) (known bool) {
 		server, known = p.members.find(id)
 		return known && server.Role == fleet.RoleEDS && server.Liveness != fleet.Left
 	})
-	p.links.end(conn)
+	p.links.endHandshake(conn)
 	if err != nil {
 		p.log.Debug("refused a link", "from", conn.RemoteAddr(), "reason", err)
 		return
@@ -177,28 +177,28 @@ func (p *Pool) acceptLink(conn net.Conn) {
 		if p.links.remove(c) && p.ctx.Err() == nil {
 			lost := lostServer{id: c.Peer, gossip: server.Gossip}
 			p.log.Debug("the link of an EDS server has ended", "server", lost.id, "gossip", lost.gossip)
-			p.members.lose(lost)
+			p.members.markServerLost(lost)
 		}
 	}()
 	for err = c.Write(p.report().encode()); err == nil; {
 		var b []byte
-		if b, err = c.Read(); err == nil && len(b) > 0 && b[0] == frameAsk {
+		if b, err = c.Read(); err == nil && len(b) > 0 && b[0] == frameReportRequest {
 			err = c.Write(p.report().encode())
 		}
 	}
 }
 
 // report returns the state that this process reports over its links.
-func (p *Pool) report() Report { return *p.reported.Load() }
+func (p *Pool) report() Report { return *p.currentReport.Load() }
 
 // sendUpdateOverLink sends the metadata over the server's link. It returns false if there is no link or the write
 // failed.
-func (p *Pool) tellLinked(server uuid.UUID, meta []byte) bool {
-	c := p.links.to(server)
+func (p *Pool) sendUpdateOverLink(server uuid.UUID, meta []byte) bool {
+	c := p.links.forServer(server)
 	if c == nil {
 		return false
 	}
-	if err := c.Write(append([]byte{frameWord}, meta...)); err != nil {
+	if err := c.Write(append([]byte{frameUpdate}, meta...)); err != nil {
 		_ = c.Close()
 		return false
 	}

@@ -65,7 +65,7 @@ func leaves(t *testing.T, p *Pool) time.Duration {
 	return time.Since(start)
 }
 
-const atOnce = 2 * answerWait // an answer may be lost with a member that leaves too
+const atOnce = 2 * initialHandoffTimeout // an answer may be lost with a member that leaves too
 
 func TestUpstreamsThatLeaveTogetherLeaveAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestAnUpstreamStaysWhereMembersOfOlderVersionsDoNotAnswer(t *testing.T) {
 		p := w.open(Options{Seeds: seedOf(eds...)})
 		rest := slices.Concat(eds, old)
 		w.within(10*time.Second, "it has joined", all(append(rest, p), fleet.Alive, 7))
-		if took := leaves(t, p); took < spread+linger {
+		if took := leaves(t, p); took < propagationDelay+leaveLinger {
 			t.Errorf("it has left after %s", took)
 		}
 		if !all(rest, fleet.Left, 1)() {
@@ -124,9 +124,9 @@ func TestAMemberThatOthersSayLeavesStays(t *testing.T) {
 			t.Fatal(err)
 		}
 		eds[0].receive(message.Message{Kind: message.Leave, Member: eds[0].id, Sender: victim.ID, Body: append(make([]byte, nonceSize), meta...)}.Encode())
-		time.Sleep(2 * spread)
+		time.Sleep(2 * propagationDelay)
 		// A round to return, and one to take the message back; each takes up to half as long again.
-		w.within(wordKeeps+4*rejoinEvery, "it serves again", func() bool {
+		w.within(directUpdateTTL+4*rejoinInterval, "it serves again", func() bool {
 			m, _ := find(eds[0], victim.ID)
 			return m.Liveness == fleet.Alive && m.Endpoint.Health == fleet.Healthy
 		})
@@ -151,11 +151,11 @@ func TestOnlyAnUpstreamThatDrainsIsHelpedToLeave(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := decodeLast(&c.from, meta); (err == nil) != c.ok {
+		if _, err := decodeFinalMeta(&c.from, meta); (err == nil) != c.ok {
 			t.Errorf("%s: error is %v", name, err)
 		}
 	}
-	if _, err := decodeLast(&up, []byte("x")); err == nil {
+	if _, err := decodeFinalMeta(&up, []byte("x")); err == nil {
 		t.Error("what cannot be read is believed")
 	}
 }

@@ -30,7 +30,7 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 				}
 				w.within(10*time.Second, "all know all", func() bool {
 					for _, p := range members {
-						if p.members.others() != n {
+						if p.members.countOthers() != n {
 							return false
 						}
 					}
@@ -39,7 +39,7 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 				_ = server.Close()
 				again := w.open(Options{Member: edsMember(), Bind: addr})
 				for _, p := range members { // as the end of its connection shows at once
-					p.members.lose(lostServer{id: server.id, gossip: addr})
+					p.members.markServerLost(lostServer{id: server.id, gossip: addr})
 				}
 				took := w.within(3*time.Second, "the server knows all", func() bool {
 					for _, p := range members {
@@ -62,9 +62,9 @@ func TestServerJoinsEveryMemberThatItDoesNotKnow(t *testing.T) {
 		server := w.open(Options{Member: edsMember()})
 		addr := server.Self().Gossip
 		for range 20 {
-			w.open(Options{}).members.lose(lostServer{id: uuid.New(), gossip: addr})
+			w.open(Options{}).members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
 		}
-		w.within(5*time.Second, "the server knows all", func() bool { return server.members.others() == 20 })
+		w.within(5*time.Second, "the server knows all", func() bool { return server.members.countOthers() == 20 })
 	})
 }
 
@@ -92,7 +92,7 @@ func TestMemberKnowsACrashedServerForDeadBeforeGossipDoes(t *testing.T) {
 					t.Error("gossip knows it by now")
 				}
 				w.within(30*time.Second, "gossip knows it", func() bool { return count(other, fleet.Dead) == 1 })
-				time.Sleep(2 * wordKeeps)
+				time.Sleep(2 * directUpdateTTL)
 				if m, _ := find(member, server.id); m.Liveness != fleet.Dead || m.Since.Sub(crash) > time.Second {
 					t.Errorf("later it is %s since %s after the crash", m.Liveness, m.Since.Sub(crash))
 				}
@@ -108,12 +108,12 @@ func TestServerThatGossipKeepsAliveIsNotDeadForLong(t *testing.T) {
 		server := w.open(Options{Member: edsMember()})
 		member := w.open(Options{Seeds: seedOf(server)})
 		w.within(10*time.Second, "both see each other", all(w.pools, fleet.Alive, 2))
-		member.members.ended(lostServer{server.id, server.Self().Gossip, time.Now()})
+		member.members.markServerCrashed(lostServer{server.id, server.Self().Gossip, time.Now()})
 		if count(member, fleet.Dead) != 1 {
 			t.Fatal("it is not dead")
 		}
-		w.within(wordKeeps+4*rejoinEvery, "it is alive again", all(w.pools, fleet.Alive, 2))
-		if n := member.members.others(); n != 1 {
+		w.within(directUpdateTTL+4*rejoinInterval, "it is alive again", all(w.pools, fleet.Alive, 2))
+		if n := member.members.countOthers(); n != 1 {
 			t.Errorf("there are %d others, want 1", n)
 		}
 	})
@@ -124,16 +124,16 @@ func TestLostServerIsToldUntilItIsBackAndNotForLong(t *testing.T) {
 		w := newWorld(t, 1)
 		early, late := w.open(Options{}), w.open(Options{})
 		addr := w.addr()
-		early.members.lose(lostServer{id: uuid.New(), gossip: addr})
-		time.Sleep(hereFor - 3*time.Second)
+		early.members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
+		time.Sleep(stillAliveTimeout - 3*time.Second)
 		server := w.open(Options{Member: edsMember(), Bind: addr})
-		w.within(3*time.Second, "it is notified once it is back", func() bool { return server.members.others() == 1 })
+		w.within(3*time.Second, "it is notified once it is back", func() bool { return server.members.countOthers() == 1 })
 		gone := w.addr()
-		late.members.lose(lostServer{id: uuid.New(), gossip: gone})
-		time.Sleep(hereFor + time.Second)
+		late.members.markServerLost(lostServer{id: uuid.New(), gossip: gone})
+		time.Sleep(stillAliveTimeout + time.Second)
 		other := w.open(Options{Member: edsMember(), Bind: gone})
 		time.Sleep(time.Minute)
-		if other.members.others() != 0 {
+		if other.members.countOthers() != 0 {
 			t.Error("a server that was away for longer was still told")
 		}
 	})
@@ -151,10 +151,10 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 		w := newWorld(t, 1)
 		server := w.open(Options{Member: edsMember(), Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}}})
 		upstream := w.open(Options{Seeds: seedOf(server)})
-		w.within(time.Second, "both are there", func() bool { return server.members.others() == 1 })
+		w.within(time.Second, "both are there", func() bool { return server.members.countOthers() == 1 })
 		queued := func(p *Pool, id uuid.UUID, b []byte) int {
-			_ = p.called(message.Message{Kind: message.Here, Member: id, Sender: id, Body: b})
-			return len(p.callers)
+			_ = p.onStillAlive(message.Message{Kind: message.Here, Member: id, Sender: id, Body: b})
+			return len(p.joinQueue)
 		}
 		for what, n := range map[string]int{
 			"an upstream is notified":        queued(upstream, uuid.New(), body("10.0.0.9:1")),
@@ -167,10 +167,10 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 				t.Errorf("%s: an address waits to be joined", what)
 			}
 		}
-		for i := range 10 * callers { // a flood; no member is at any of them
-			_ = server.called(message.Message{Kind: message.Here, Member: uuid.New(), Sender: uuid.New(), Body: body(fmt.Sprintf("10.0.%d.%d:1", 1+i/200, 1+i%200))})
+		for i := range 10 * joinQueueSize { // a flood; no member is at any of them
+			_ = server.onStillAlive(message.Message{Kind: message.Here, Member: uuid.New(), Sender: uuid.New(), Body: body(fmt.Sprintf("10.0.%d.%d:1", 1+i/200, 1+i%200))})
 		}
-		if n := len(server.callers); n > callers {
+		if n := len(server.joinQueue); n > joinQueueSize {
 			t.Errorf("%d addresses wait", n)
 		}
 	})
@@ -197,14 +197,14 @@ func TestServerThatIsCalledWhileItStartsJoinsTheCallerLater(t *testing.T) {
 		member, addr := w.open(Options{}), w.addr()
 		w.wrap = func(t memberlist.Transport) memberlist.Transport {
 			return &earlyCaller{Transport: t, call: func() {
-				member.members.lose(lostServer{id: uuid.New(), gossip: addr})
-				time.Sleep(2 * herePause)
+				member.members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
+				time.Sleep(2 * stillAliveMinBackoff)
 			}}
 		}
 		server := w.open(Options{Member: edsMember(), Bind: addr, Panicked: func(where string) { t.Errorf("a panic in %s", where) }})
-		if n := server.members.others(); n != 0 {
+		if n := server.members.countOthers(); n != 0 {
 			t.Errorf("it knows %d members when it has just started", n)
 		}
-		w.within(3*time.Second, "the server knows the caller", func() bool { return server.members.others() == 1 })
+		w.within(3*time.Second, "the server knows the caller", func() bool { return server.members.countOthers() == 1 })
 	})
 }

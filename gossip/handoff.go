@@ -19,51 +19,51 @@ import (
 const (
 	leaveAgreed, leaveDeclined = 1, 0 // The byte that follows the nonce in a LeaveAnswer.
 
-	leavesAtOnce = 1024 // Leave requests beyond this limit get no answer.
+	maxConcurrentHandoffs = 1024 // Leave requests beyond this limit get no answer.
 
 	// exitGracePeriod is the time allowed for the upstream to exit. While it is running, it would refute anything that
 	// others gossip on its behalf.
-	gone = 100 * time.Millisecond
+	exitGracePeriod = 100 * time.Millisecond
 
 	// These incarnation numbers are higher than any that a member reaches by itself, but leave room for it to refute
 	// the messages if the leave request was forged.
-	drainsAt, leftAt = 1 << 31, 1<<31 + 1<<20
+	drainingIncarnation, leftIncarnation = 1 << 31, 1<<31 + 1<<20
 )
 
 // packetInjector is a transport that can deliver a packet to the local memberlist as if it came from the network.
-type injector interface {
+type packetInjector interface {
 	Inject(packet []byte)
 }
 
 // onLeaveRequest answers a member that is leaving, and finishes its leave in the background unless this process is
 // draining too. It never blocks.
-func (p *Pool) leaveAsked(m message.Message) error {
+func (p *Pool) onLeaveRequest(m message.Message) error {
 	if len(m.Body) < nonceSize {
 		return nil
 	}
 	from, known := p.members.find(m.Sender)
-	own, able := p.transport.(injector)
-	if !known || !able {
+	injector, canInject := p.transport.(packetInjector)
+	if !known || !canInject {
 		return nil
 	}
 	answer, meta := slices.Clone(m.Body[:nonceSize]), slices.Clone(m.Body[nonceSize:])
-	last, err := decodeLast(from, meta)
+	last, err := decodeFinalMeta(from, meta)
 	if err != nil {
 		return fmt.Errorf("leave of %s: %w", m.Sender, err)
 	}
-	p.members.hearLast(last)
+	p.members.applyFinalUpdate(last)
 	if p.report().Health == fleet.Draining {
 		p.answerLeave(from, append(answer, leaveDeclined))
 		return nil
 	}
-	if !p.finishing.TryAcquire(1) {
+	if !p.handoffSlots.TryAcquire(1) {
 		return nil
 	}
 	if !p.inBackground(func() {
-		defer p.finishing.Release(1)
-		p.finish(own, from, meta)
+		defer p.handoffSlots.Release(1)
+		p.finishLeave(injector, from, meta)
 	}) {
-		p.finishing.Release(1)
+		p.handoffSlots.Release(1)
 		return nil
 	}
 	p.answerLeave(from, append(answer, leaveAgreed))
@@ -71,7 +71,7 @@ func (p *Pool) leaveAsked(m message.Message) error {
 }
 
 // decodeFinalMeta decodes the metadata in a leave request, and checks that it describes a draining upstream.
-func decodeLast(from *fleet.Member, meta []byte) (last fleet.Member, err error) {
+func decodeFinalMeta(from *fleet.Member, meta []byte) (last fleet.Member, err error) {
 	last, err = fleet.Decode(meta)
 	switch last.ID = from.ID; {
 	case err != nil:
@@ -93,20 +93,20 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 }
 
 // finishLeave gossips that m is draining and then, once that has had time to reach every member, that m has left.
-func (p *Pool) finish(own injector, m *fleet.Member, meta []byte) {
+func (p *Pool) finishLeave(injector packetInjector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
-	drains, left := swimwire.Alive(label, name, m.Gossip, drainsAt, meta), swimwire.Death(label, name, name, leftAt)
+	drains, left := swimwire.Alive(label, name, m.Gossip, drainingIncarnation, meta), swimwire.Death(label, name, name, leftIncarnation)
 	for _, step := range []struct {
 		after  time.Duration
 		packet []byte
-	}{{gone, drains}, {spread, left}, {spread, left}} {
+	}{{exitGracePeriod, drains}, {propagationDelay, left}, {propagationDelay, left}} {
 		// The last packet is sent twice, because memberlist drops packets when it is overloaded.
 		select {
 		case <-time.After(step.after):
 		case <-p.ctx.Done():
 			return
 		}
-		if now, ok := p.members.find(m.ID); !ok || now.Liveness == fleet.Left {
+		if current, ok := p.members.find(m.ID); !ok || current.Liveness == fleet.Left {
 			return
 		}
 		packet := step.packet
@@ -117,6 +117,6 @@ func (p *Pool) finish(own injector, m *fleet.Member, meta []byte) {
 				return
 			}
 		}
-		own.Inject(packet)
+		injector.Inject(packet)
 	}
 }

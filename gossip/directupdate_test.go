@@ -14,7 +14,7 @@ import (
 // said is n's node with another word of its own, and that word.
 func said(t *testing.T, n *memberlist.Node, revision uint64, change func(*fleet.Member)) (*memberlist.Node, fleet.Member) {
 	t.Helper()
-	m := newTestMembers(t).read(n)
+	m := newTestMembers(t).decodeNode(n)
 	m.Revision = revision
 	change(&m)
 	meta, err := fleet.Encode(m)
@@ -40,26 +40,26 @@ func TestALaterWordOutranksAnEarlierOneWhicheverWayItCame(t *testing.T) {
 		*m = fleet.Member{ID: m.ID, Role: fleet.RoleEDS, Version: m.Version, Started: m.Started, Revision: m.Revision}
 	})
 	for name, c := range map[string]struct {
-		play   func(ms *members)
+		play   func(ms *memberTable)
 		weight uint32
 		is     fleet.Liveness
 	}{
-		"a word is taken":                    {func(ms *members) { ms.hear(word2) }, 2, fleet.Alive},
-		"older gossip does not undo it":      {func(ms *members) { ms.hear(word2); ms.NotifyUpdate(first) }, 2, fleet.Alive},
-		"nor does an older word":             {func(ms *members) { ms.hear(word3); ms.hear(word2) }, 3, fleet.Alive},
-		"nor an older word newer gossip":     {func(ms *members) { ms.NotifyUpdate(third); ms.hear(word2) }, 3, fleet.Alive},
-		"newer gossip does":                  {func(ms *members) { ms.hear(word2); ms.NotifyUpdate(third) }, 3, fleet.Alive},
-		"the same by gossip changes nothing": {func(ms *members) { ms.hear(word2); ms.NotifyUpdate(second) }, 2, fleet.Alive},
-		"a role does not change":             {func(ms *members) { ms.hear(eds) }, 1, fleet.Alive},
-		"the dead say nothing":               {func(ms *members) { ms.NotifyLeave(first); ms.hear(word2) }, 1, fleet.Dead},
-		"a death keeps the last word":        {func(ms *members) { ms.hear(word2); ms.NotifyLeave(first) }, 2, fleet.Dead},
-		"nothing is heard after the end":     {func(ms *members) { ms.close(); ms.hear(word2) }, 1, fleet.Alive},
+		"a word is taken":                    {func(ms *memberTable) { ms.applyDirectUpdate(word2) }, 2, fleet.Alive},
+		"older gossip does not undo it":      {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(first) }, 2, fleet.Alive},
+		"nor does an older word":             {func(ms *memberTable) { ms.applyDirectUpdate(word3); ms.applyDirectUpdate(word2) }, 3, fleet.Alive},
+		"nor an older word newer gossip":     {func(ms *memberTable) { ms.NotifyUpdate(third); ms.applyDirectUpdate(word2) }, 3, fleet.Alive},
+		"newer gossip does":                  {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(third) }, 3, fleet.Alive},
+		"the same by gossip changes nothing": {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(second) }, 2, fleet.Alive},
+		"a role does not change":             {func(ms *memberTable) { ms.applyDirectUpdate(eds) }, 1, fleet.Alive},
+		"the dead say nothing":               {func(ms *memberTable) { ms.NotifyLeave(first); ms.applyDirectUpdate(word2) }, 1, fleet.Dead},
+		"a death keeps the last word":        {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyLeave(first) }, 2, fleet.Dead},
+		"nothing is heard after the end":     {func(ms *memberTable) { ms.close(); ms.applyDirectUpdate(word2) }, 1, fleet.Alive},
 	} {
 		ms := newTestMembers(t)
 		ms.NotifyJoin(first)
 		c.play(ms)
 		got := ms.byName[first.Name].Member
-		if got.Endpoint.Weight != c.weight || got.Liveness != c.is || got.Gossip != address(first) || got.Role != fleet.RoleUpstream {
+		if got.Endpoint.Weight != c.weight || got.Liveness != c.is || got.Gossip != nodeAddr(first) || got.Role != fleet.RoleUpstream {
 			t.Errorf("%s: it is %+v, want weight %d, %s", name, got, c.weight, c.is)
 		}
 	}
@@ -70,16 +70,16 @@ func TestWhoSaidThatItDrainsHasLeftAlthoughGossipHasNotSaidSo(t *testing.T) {
 	n := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(n)
 	_, word := said(t, n, 1, drains)
-	ms.hear(word)
+	ms.applyDirectUpdate(word)
 	ms.NotifyLeave(n) // with the metadata from before
-	if got := ms.byName[n.Name].Liveness; got != fleet.Left || ms.gone != 1 {
-		t.Errorf("it is %s, %d gone, want left and one", got, ms.gone)
+	if got := ms.byName[n.Name].Liveness; got != fleet.Left || ms.departed != 1 {
+		t.Errorf("it is %s, %d gone, want left and one", got, ms.departed)
 	}
 }
 
 func TestAWordOfAStrangerIsIgnored(t *testing.T) {
 	ms := newTestMembers(t)
-	ms.hear(ms.read(node(t, 2, fleet.Healthy)))
+	ms.applyDirectUpdate(ms.decodeNode(node(t, 2, fleet.Healthy)))
 	if n := len(ms.list()); n != 1 {
 		t.Errorf("%d members are listed", n)
 	}
@@ -122,11 +122,11 @@ func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 		case <-time.After(30 * time.Second):
 			t.Fatal("no receipt")
 		}
-		for range 2 * keepReceipts { // without a reader: it must not block
+		for range 2 * receiptQueueSize { // without a reader: it must not block
 			b.receive(message.Message{Kind: message.Receipt, Member: b.id, Sender: a.id, Body: fleet.EncodeReceipt(fleet.Receipt{State: fleet.ReceiptGone})}.Encode())
 		}
-		if n := len(b.Receipts()); n != keepReceipts {
-			t.Errorf("%d receipts are kept, want %d", n, keepReceipts)
+		if n := len(b.Receipts()); n != receiptQueueSize {
+			t.Errorf("%d receipts are kept, want %d", n, receiptQueueSize)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestAWordAgainstItselfIsUrgent(t *testing.T) {
 		{func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, true},
 	} {
 		_, word := said(t, n, uint64(revision+2), c.change)
-		ms.hear(word)
+		ms.applyDirectUpdate(word)
 		urgent := false
 		select {
 		case <-ms.urgent:

@@ -19,12 +19,12 @@ import (
 const (
 	// maxBindAttempts applies to port 0. The kernel picks a free TCP port, but the UDP port with the same number may be
 	// in use.
-	bindTries = 10
+	maxBindAttempts = 10
 
-	maxPacket = 64 << 10 // In bytes. No UDP packet is larger.
+	maxPacketSize = 64 << 10 // In bytes. No UDP packet is larger.
 	// Requested socket buffer in bytes, to absorb bursts. It is halved until the kernel accepts it.
-	receiveBuffer = 2 << 20
-	acceptAgain   = 100 * time.Millisecond // Delay after an error such as too many open files.
+	receiveBufferSize = 2 << 20
+	socketRetryDelay  = 100 * time.Millisecond // Delay after an error such as too many open files.
 )
 
 // keepAlive detects within 30 seconds that the peer's machine is down. It is needed because links can be idle for a
@@ -35,7 +35,7 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interv
 // packets into one reusable buffer and copies only the bytes received, because allocating 64 KiB per packet caused most
 // of a joining member's garbage. And it closes outgoing connections when ctx is done, so that a push/pull with a hung
 // member cannot delay shutdown.
-type sockets struct {
+type socketTransport struct {
 	ctx context.Context
 	log *log.Logger
 	tcp *net.TCPListener
@@ -49,26 +49,26 @@ type sockets struct {
 	closed chan struct{}
 }
 
-var _ memberlist.NodeAwareTransport = (*sockets)(nil)
+var _ memberlist.NodeAwareTransport = (*socketTransport)(nil)
 
-func listen(ctx context.Context, bind netip.AddrPort, logger *log.Logger) (*sockets, error) {
+func listen(ctx context.Context, bind netip.AddrPort, logger *log.Logger) (*socketTransport, error) {
 	tries := 1
 	if bind.Port() == 0 {
-		tries = bindTries
+		tries = maxBindAttempts
 	}
 	var err error
 	for range tries {
-		s := &sockets{ctx: ctx, log: logger, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
+		s := &socketTransport{ctx: ctx, log: logger, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
 		if err = s.bind(bind); err == nil {
-			s.readers.Go(s.accept)
-			s.readers.Go(s.receive)
+			s.readers.Go(s.acceptLoop)
+			s.readers.Go(s.readLoop)
 			return s, nil
 		}
 	}
 	return nil, opterr.Listen(opterr.Name("Bind"), bind, err)
 }
 
-func (s *sockets) bind(addr netip.AddrPort) (err error) {
+func (s *socketTransport) bind(addr netip.AddrPort) (err error) {
 	lc := net.ListenConfig{KeepAliveConfig: keepAlive}
 	ln, err := lc.Listen(s.ctx, "tcp", addr.String())
 	if err != nil {
@@ -78,20 +78,20 @@ func (s *sockets) bind(addr netip.AddrPort) (err error) {
 	if s.udp, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr.Addr(), s.port()))); err != nil {
 		return errors.Join(err, s.tcp.Close())
 	}
-	for size := receiveBuffer; size > 0 && s.udp.SetReadBuffer(size) != nil; {
+	for size := receiveBufferSize; size > 0 && s.udp.SetReadBuffer(size) != nil; {
 		size /= 2
 	}
 	return nil
 }
 
-func (s *sockets) port() uint16 { return s.tcp.Addr().(*net.TCPAddr).AddrPort().Port() }
+func (s *socketTransport) port() uint16 { return s.tcp.Addr().(*net.TCPAddr).AddrPort().Port() }
 
 // acceptLoop passes incoming connections to StreamCh until Shutdown.
-func (s *sockets) accept() {
+func (s *socketTransport) acceptLoop() {
 	for {
 		conn, err := s.tcp.Accept()
 		if err != nil {
-			if s.ended(err, "accept a connection") {
+			if s.shouldStop(err, "accept a connection") {
 				return
 			}
 			continue
@@ -106,13 +106,13 @@ func (s *sockets) accept() {
 }
 
 // readLoop passes incoming packets to PacketCh until Shutdown.
-func (s *sockets) receive() {
-	buf := make([]byte, maxPacket)
+func (s *socketTransport) readLoop() {
+	buf := make([]byte, maxPacketSize)
 	for {
 		n, from, err := s.udp.ReadFromUDPAddrPort(buf)
 		now := time.Now()
 		if err != nil {
-			if s.ended(err, "read a packet") {
+			if s.shouldStop(err, "read a packet") {
 				return
 			}
 			continue
@@ -130,7 +130,7 @@ func (s *sockets) receive() {
 }
 
 // Inject delivers a packet to memberlist as if it had come from the network.
-func (s *sockets) Inject(b []byte) {
+func (s *socketTransport) Inject(b []byte) {
 	select {
 	case s.packets <- &memberlist.Packet{Buf: b, From: s.udp.LocalAddr(), Timestamp: time.Now()}:
 	case <-s.closed:
@@ -139,13 +139,13 @@ func (s *sockets) Inject(b []byte) {
 
 // shouldStop reports whether the socket has been closed. For any other error, it logs err and sleeps briefly, because
 // an immediate retry would probably fail in the same way.
-func (s *sockets) ended(err error, what string) bool {
+func (s *socketTransport) shouldStop(err error, what string) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return true
 	}
 	s.log.Printf("[WARN] memberlist: cannot %s: %v", what, err)
 	select {
-	case <-time.After(acceptAgain):
+	case <-time.After(socketRetryDelay):
 		return false
 	case <-s.closed:
 		return true
@@ -153,7 +153,7 @@ func (s *sockets) ended(err error, what string) bool {
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport. The pool always configures an explicit address.
-func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+func (s *socketTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr, err := netip.ParseAddr(ip)
 	if err != nil {
 		return nil, 0, fmt.Errorf("gossip address to announce: %w", err)
@@ -162,7 +162,7 @@ func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 }
 
 // WriteTo implements memberlist.Transport.
-func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
+func (s *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return time.Time{}, err
@@ -172,18 +172,18 @@ func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
-func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+func (s *socketTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	return s.WriteTo(b, a.Addr)
 }
 
 // PacketCh implements memberlist.Transport.
-func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
+func (s *socketTransport) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
 // StreamCh implements memberlist.Transport.
-func (s *sockets) StreamCh() <-chan net.Conn { return s.streams }
+func (s *socketTransport) StreamCh() <-chan net.Conn { return s.streams }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
-func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (s *socketTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	conn, err := s.DialContext(ctx, a.Addr)
@@ -192,32 +192,32 @@ func (s *sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	}
 	_ = conn.SetDeadline(time.Now().Add(timeout)) // memberlist sets no deadline when it sends a message.
 	stop := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
-	return boundConn{Conn: conn, stop: stop}, nil
+	return cancelableConn{Conn: conn, stop: stop}, nil
 }
 
 // DialContext opens a TCP connection. The caller is responsible for its deadlines and for closing it.
-func (s *sockets) DialContext(ctx context.Context, addr string) (net.Conn, error) {
+func (s *socketTransport) DialContext(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	return d.DialContext(ctx, "tcp", addr)
 }
 
 // dialFromBindAddr is like DialContext, but uses the listening address as the source address, unless that is a wildcard
 // or belongs to the other IP family.
-func (s *sockets) dialFromHere(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+func (s *socketTransport) dialFromBindAddr(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
-	if here := s.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(); !here.IsUnspecified() && here.Is4() == to.Addr().Unmap().Is4() {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(here, 0))
+	if local := s.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(); !local.IsUnspecified() && local.Is4() == to.Addr().Unmap().Is4() {
+		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(local, 0))
 	}
 	return d.DialContext(ctx, "tcp", to.String())
 }
 
 // DialTimeout implements memberlist.Transport.
-func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (s *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return s.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
 // Shutdown implements memberlist.Transport. It returns once the reading goroutines have exited.
-func (s *sockets) Shutdown() error {
+func (s *socketTransport) Shutdown() error {
 	var err error
 	s.once.Do(func() {
 		close(s.closed)
@@ -228,13 +228,13 @@ func (s *sockets) Shutdown() error {
 }
 
 // cancelableConn is a connection that is closed automatically when the transport's context is done.
-type boundConn struct {
+type cancelableConn struct {
 	net.Conn
 	stop func() bool
 }
 
 // Close implements net.Conn.
-func (c boundConn) Close() error {
+func (c cancelableConn) Close() error {
 	c.stop()
 	return c.Conn.Close()
 }

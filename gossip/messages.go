@@ -19,10 +19,10 @@ import (
 )
 
 // pingCount is how many pings Ping sends at once, to tolerate packet loss.
-const pings = 3
+const pingCount = 3
 
 const (
-	keepReceipts = 64 // Unread receipts beyond this are dropped.
+	receiptQueueSize = 64 // Unread receipts beyond this are dropped.
 )
 
 // Ping reports whether the member with the given ID responds at addr. It sends three UDP pings at once, and waits for
@@ -35,14 +35,14 @@ func (p *Pool) Ping(ctx context.Context, id uuid.UUID, addr netip.AddrPort) bool
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout)
 	defer cancel()
 	// Buffered, so that each goroutine can exit after the probe timeout even if Ping has returned.
-	answers := make(chan bool, pings)
-	for range pings {
+	answers := make(chan bool, pingCount)
+	for range pingCount {
 		go func() {
-			_, err := p.list.Ping(id.String(), net.UDPAddrFromAddrPort(addr))
+			_, err := p.memberlist.Ping(id.String(), net.UDPAddrFromAddrPort(addr))
 			answers <- err == nil
 		}()
 	}
-	for range pings {
+	for range pingCount {
 		select {
 		case answered := <-answers:
 			if answered {
@@ -81,7 +81,7 @@ func (p *Pool) send(m *fleet.Member, msg message.Message) error {
 	if !m.Gossip.IsValid() {
 		return errors.New("its gossip address is not known")
 	}
-	return p.list.SendReliable(nodeOf(m), p.envelopes.Seal(m.ID, msg))
+	return p.memberlist.SendReliable(nodeOf(m), p.envelopes.Seal(m.ID, msg))
 }
 
 // Missing returns a channel that receives a value when another member reports that it considers this one dead.
@@ -93,13 +93,13 @@ func (p *Pool) Missing() <-chan struct{} { return p.missing }
 // as missing. Check it before rejoining under a new ID: a new member must prove its address over UDP, whereas a known
 // member stays in service as long as its endpoint responds.
 func (p *Pool) Heard(ctx context.Context) bool {
-	ask := p.servers()
-	if m := p.accuser.Load(); m != nil && m.Liveness != fleet.Alive {
-		ask = append(ask, m)
+	targets := p.otherServers()
+	if m := p.missingReporter.Load(); m != nil && m.Liveness != fleet.Alive {
+		targets = append(targets, m)
 	}
 	var lost atomic.Bool
 	var pings sync.WaitGroup
-	for _, m := range ask {
+	for _, m := range targets {
 		pings.Go(func() {
 			if !p.Ping(ctx, m.ID, m.Gossip) {
 				lost.Store(true)
@@ -123,60 +123,60 @@ func (p *Pool) receive(b []byte) {
 	}
 	m, err := p.envelopes.Open(b)
 	if err == nil {
-		err = p.accept(m)
+		err = p.dispatch(m)
 	}
 	if errors.Is(err, message.ErrUnsigned) || errors.Is(err, message.ErrReplayed) {
-		p.counts.forged.Add(1)
+		p.rejections.forged.Add(1)
 	}
 	switch {
 	case err == nil, errors.Is(err, message.ErrUnknownKind):
-	case errors.Is(err, errNotMet):
+	case errors.Is(err, errUnknownSender):
 		p.log.Debug("ignored a message of a member that is still unknown", "reason", err)
 	default:
-		p.log.Log(noContext, p.quiet.level("message", slog.LevelWarn), "ignored a message that cannot be read", "reason", err)
+		p.log.Log(noContext, p.throttle.level("message", slog.LevelWarn), "ignored a message that cannot be read", "reason", err)
 	}
 }
 
 // messageHandler handles one kind of message. Exactly one of its fields is set.
-type handler struct {
-	forMember func(message.Message) error // Called only if the message's Member is this process.
-	forAny    func(message.Message) error // Called regardless of the message's Member.
+type messageHandler struct {
+	forSelf func(message.Message) error // Called only if the message's Member is this process.
+	forAny  func(message.Message) error // Called regardless of the message's Member.
 }
 
 // newHandlers returns the handlers for all message kinds that this version knows.
-func (p *Pool) newHandlers() map[message.Kind]handler {
-	never := func(f func(message.Message)) func(message.Message) error {
+func (p *Pool) newHandlers() map[message.Kind]messageHandler {
+	noError := func(f func(message.Message)) func(message.Message) error {
 		return func(m message.Message) error { f(m); return nil }
 	}
-	return map[message.Kind]handler{
-		message.Word:      {forAny: p.word},
-		message.Here:      {forAny: p.called},
-		message.Challenge: {forMember: never(func(m message.Message) { p.challenged(m, message.Answer) })},
-		message.Offer:     {forMember: never(func(m message.Message) { p.challenged(m, message.Takes) })},
-		message.Question:  {forMember: never(p.questioned)},
-		message.Answer:    {forMember: never(p.challenges.answer)},
-		message.Takes:     {forMember: never(p.challenges.answer)},
-		message.Report:    {forMember: never(p.challenges.answer)},
-		message.KeyAnswer: {forMember: p.keysAnswered},
-		message.KeyQuery:  {forMember: never(p.keysAsked)},
-		message.Missing:   {forMember: never(p.isMissing)},
-		message.Share:     {forMember: p.share},
-		message.Receipt:   {forMember: p.receipt},
+	return map[message.Kind]messageHandler{
+		message.Word:      {forAny: p.onDirectUpdate},
+		message.Here:      {forAny: p.onStillAlive},
+		message.Challenge: {forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.Answer) })},
+		message.Offer:     {forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.Takes) })},
+		message.Question:  {forSelf: noError(p.onRelayRequest)},
+		message.Answer:    {forSelf: noError(p.challenges.deliver)},
+		message.Takes:     {forSelf: noError(p.challenges.deliver)},
+		message.Report:    {forSelf: noError(p.challenges.deliver)},
+		message.KeyAnswer: {forSelf: p.onKeyAnswer},
+		message.KeyQuery:  {forSelf: noError(p.onKeyQuery)},
+		message.Missing:   {forSelf: noError(p.onMissing)},
+		message.Share:     {forSelf: p.onShare},
+		message.Receipt:   {forSelf: p.onReceipt},
 
-		message.ServerQuery:  {forMember: p.serverAsked},
-		message.ServerAnswer: {forMember: never(p.queried.answer)},
-		message.Leave:        {forMember: p.leaveAsked},
-		message.LeaveAnswer:  {forMember: never(p.queried.answer)},
+		message.ServerQuery:  {forSelf: p.onServerQuery},
+		message.ServerAnswer: {forSelf: noError(p.pendingQueries.deliver)},
+		message.Leave:        {forSelf: p.onLeaveRequest},
+		message.LeaveAnswer:  {forSelf: noError(p.pendingQueries.deliver)},
 	}
 }
 
-func (p *Pool) accept(m message.Message) error {
+func (p *Pool) dispatch(m message.Message) error {
 	switch h := p.handlers[m.Kind]; {
 	case h.forAny != nil:
 		return h.forAny(m)
-	case h.forMember != nil && m.Member == p.id:
+	case h.forSelf != nil && m.Member == p.id:
 		// Otherwise the message was meant for a previous owner of this address.
-		return h.forMember(m)
+		return h.forSelf(m)
 	default:
 		return nil
 	}
@@ -184,46 +184,46 @@ func (p *Pool) accept(m message.Message) error {
 
 // onDirectUpdate applies the metadata that a member sent ahead of gossip. If gossip considers the sender dead, it is
 // queued for a join so that its updates take effect again, because it may be draining and waiting for a receipt.
-func (p *Pool) word(m message.Message) error {
-	word, err := decodeWord(m)
+func (p *Pool) onDirectUpdate(m message.Message) error {
+	update, err := decodeDirectUpdate(m)
 	if err == nil {
-		err = p.members.vet(word)
+		err = p.members.verifyRole(update)
 	}
 	if err != nil {
 		return err
 	}
-	p.members.hear(word)
+	p.members.applyDirectUpdate(update)
 	if from, ok := p.members.find(m.Sender); ok && from.Liveness == fleet.Dead {
-		p.callBack(from.Gossip)
+		p.enqueueJoin(from.Gossip)
 	}
 	return nil
 }
 
 // decodeDirectUpdate decodes the metadata in a DirectUpdate message. A member may only update itself.
-func decodeWord(m message.Message) (fleet.Member, error) {
+func decodeDirectUpdate(m message.Message) (fleet.Member, error) {
 	if m.Member != m.Sender {
 		return fleet.Member{}, fmt.Errorf("%s speaks for %s", m.Sender, m.Member)
 	}
-	word, err := fleet.Decode(m.Body)
-	word.ID = m.Member
-	return word, err
+	update, err := fleet.Decode(m.Body)
+	update.ID = m.Member
+	return update, err
 }
 
 // onKeyQuery queues a key query for keyLoop, or drops it if the queue is full.
-func (p *Pool) keysAsked(m message.Message) {
+func (p *Pool) onKeyQuery(m message.Message) {
 	m.Body = bytes.Clone(m.Body)
 	select {
-	case p.queries <- m:
+	case p.keyQueries <- m:
 	default:
 	}
 }
 
 // onMissing signals Pool.Missing, whose reader announces this member again.
-func (p *Pool) isMissing(m message.Message) {
+func (p *Pool) onMissing(m message.Message) {
 	if from, ok := p.members.find(m.Sender); ok {
-		p.accuser.Store(from)
+		p.missingReporter.Store(from)
 	}
-	p.log.Log(noContext, p.quiet.level("missing", slog.LevelInfo), "another member takes this one for dead", "member", m.Sender)
+	p.log.Log(noContext, p.throttle.level("missing", slog.LevelInfo), "another member takes this one for dead", "member", m.Sender)
 	p.missing.Set()
 }
 
@@ -235,7 +235,7 @@ func readReceipt(m message.Message) (fleet.Receipt, error) {
 }
 
 // onReceipt queues a receipt, or drops it if the queue is full.
-func (p *Pool) receipt(m message.Message) error {
+func (p *Pool) onReceipt(m message.Message) error {
 	r, err := readReceipt(m)
 	if err != nil {
 		return err

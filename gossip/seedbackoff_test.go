@@ -41,7 +41,7 @@ type throughVirtualAddress struct {
 	*virtualAddress
 }
 
-func (t throughVirtualAddress) Inject(b []byte) { t.Transport.(injector).Inject(b) }
+func (t throughVirtualAddress) Inject(b []byte) { t.Transport.(packetInjector).Inject(b) }
 
 func (t throughVirtualAddress) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	if addr == t.addr {
@@ -106,7 +106,7 @@ func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
 				if c.crashes {
 					_ = server.Close()
 					for _, p := range upstreams { // as the end of its connection shows at once
-						p.members.lose(lostServer{id: server.id, gossip: server.Self().Gossip})
+						p.members.markServerLost(lostServer{id: server.id, gossip: server.Self().Gossip})
 					}
 				} else if err := server.Leave(t.Context()); err != nil {
 					t.Error(err)
@@ -130,11 +130,11 @@ func TestSeedsOfALargePoolAreNotJoinedByAllAtOnce(t *testing.T) {
 	seed, start := netip.MustParseAddrPort("10.9.9.9:7946"), time.Now()
 	joins := make([]int, 60) // in each second after a loss
 	for range members {
-		r := rests{seed: {next: start.Add(restMost), wait: restMost}}
-		r.wake(start, members*each)
-		for now := start.Add(rand.N(rejoinEvery)); now.Sub(start) < restless; now = now.Add(rejoinEvery + rand.N(rejoinEvery/2)) {
-			if r.due(seed, now) {
-				r.joined(seed, now, start, members*each)
+		r := seedBackoffs{seed: {next: start.Add(maxSeedBackoff), delay: maxSeedBackoff}}
+		r.expedite(start, members*each)
+		for now := start.Add(rand.N(rejoinInterval)); now.Sub(start) < settlingPeriod; now = now.Add(rejoinInterval + rand.N(rejoinInterval/2)) {
+			if r.isDue(seed, now) {
+				r.recordJoin(seed, now, start, members*each)
 				joins[now.Sub(start)/time.Second]++
 			}
 		}

@@ -27,15 +27,15 @@ import (
 // the member's identity by joining it, and applies the usual checks.
 
 const (
-	hereFor   = 15 * time.Second // How long a member keeps notifying a lost server's address.
-	herePause = 100 * time.Millisecond
-	hereMost  = time.Second           // The delay between notifications doubles up to this limit.
-	hereEach  = time.Millisecond      // The random initial delay grows by this much per member of the pool.
-	hereLoad  = 2 * time.Second       // Upper limit of the random initial delay.
-	hereLost  = 16                    // Limit on lost servers that are notified concurrently.
-	callers   = 64                    // Number of addresses that a server queues for joining.
-	callsAll  = 4                     // Number of concurrent joins.
-	callPause = 20 * time.Millisecond // Pause between one worker's joins, which limits the cost of a message flood.
+	stillAliveTimeout         = 15 * time.Second // How long a member keeps notifying a lost server's address.
+	stillAliveMinBackoff      = 100 * time.Millisecond
+	stillAliveMaxBackoff      = time.Second           // The delay between notifications doubles up to this limit.
+	stillAliveJitterPerMember = time.Millisecond      // The random initial delay grows by this much per member of the pool.
+	stillAliveMaxJitter       = 2 * time.Second       // Upper limit of the random initial delay.
+	maxLostServers            = 16                    // Limit on lost servers that are notified concurrently.
+	joinQueueSize             = 64                    // Number of addresses that a server queues for joining.
+	joinWorkers               = 4                     // Number of concurrent joins.
+	joinWorkerPause           = 20 * time.Millisecond // Pause between one worker's joins, which limits the cost of a message flood.
 )
 
 // lostServer is an EDS server whose link to this process has closed, or that gossip no longer considers alive. It may
@@ -48,40 +48,40 @@ type lostServer struct {
 
 // markServerLost starts sending StillAlive messages to a lost server's address, and wakes the rejoin loop to look for
 // another server. It never blocks.
-func (ms *members) lose(s lostServer) {
+func (ms *memberTable) markServerLost(s lostServer) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.loseLocked(s)
+	ms.markServerLostLocked(s)
 }
 
 // markServerLostLocked is markServerLost for a caller that holds mu.
-func (ms *members) loseLocked(s lostServer) {
+func (ms *memberTable) markServerLostLocked(s lostServer) {
 	s.since = time.Now()
-	ms.unsettled = s.since
+	ms.disruptedAt = s.since
 	ms.serverLost.Set()
 	select {
-	case ms.lost <- s:
+	case ms.lostServers <- s:
 	default:
 	}
 }
 
 // notifyLostServersLoop runs notifyLostServer for each lost server, at most once per address at a time, until the pool
 // shuts down.
-func (p *Pool) tellLost() {
-	telling := make(map[netip.AddrPort]bool)
-	told := make(chan netip.AddrPort, hereLost)
+func (p *Pool) notifyLostServersLoop() {
+	notifying := make(map[netip.AddrPort]bool)
+	finished := make(chan netip.AddrPort, maxLostServers)
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case addr := <-told:
-			delete(telling, addr)
-		case s := <-p.members.lost:
-			if !telling[s.gossip] && len(telling) < hereLost {
-				telling[s.gossip] = true
+		case addr := <-finished:
+			delete(notifying, addr)
+		case s := <-p.members.lostServers:
+			if !notifying[s.gossip] && len(notifying) < maxLostServers {
+				notifying[s.gossip] = true
 				p.wg.Go(func() {
-					p.tellHere(s)
-					told <- s.gossip // The buffer has room for every goroutine.
+					p.notifyLostServer(s)
+					finished <- s.gossip // The buffer has room for every goroutine.
 				})
 			}
 		}
@@ -91,50 +91,50 @@ func (p *Pool) tellLost() {
 // notifyLostServer sends StillAlive messages to a lost server's address with exponential backoff, until a new server at
 // that address has received one and is known, or stillAliveTimeout passes. The initial jitter grows with the pool, so
 // that its members do not all send at once.
-func (p *Pool) tellHere(s lostServer) {
-	ctx, cancel := context.WithTimeout(p.ctx, hereFor)
+func (p *Pool) notifyLostServer(s lostServer) {
+	ctx, cancel := context.WithTimeout(p.ctx, stillAliveTimeout)
 	defer cancel()
-	spread := min(hereLoad, time.Duration(p.members.others()+1)*hereEach)
-	for pause, wait := herePause, rand.N(spread); ; pause, wait = min(2*pause, hereMost), pause+rand.N(pause) {
+	jitter := min(stillAliveMaxJitter, time.Duration(p.members.countOthers()+1)*stillAliveJitterPerMember)
+	for pause, wait := stillAliveMinBackoff, rand.N(jitter); ; pause, wait = min(2*pause, stillAliveMaxBackoff), pause+rand.N(pause) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
 		}
-		err := p.sendHere(s.gossip)
+		err := p.sendStillAlive(s.gossip)
 		if err != nil {
 			p.log.Debug("lost EDS server has not returned", "gossip", s.gossip, "reason", err)
 		}
-		back := err == nil && p.members.replaced(s)
-		if back || errors.Is(err, syscall.ECONNREFUSED) {
-			p.members.ended(s)
+		replaced := err == nil && p.members.isServerReplaced(s)
+		if replaced || errors.Is(err, syscall.ECONNREFUSED) {
+			p.members.markServerCrashed(s)
 		}
-		if back {
+		if replaced {
 			return
 		}
 	}
 }
 
-func (p *Pool) sendHere(addr netip.AddrPort) error {
+func (p *Pool) sendStillAlive(addr netip.AddrPort) error {
 	self, err := p.Self().Gossip.MarshalBinary()
 	if err != nil {
 		return err
 	}
 	to := &memberlist.Node{Addr: addr.Addr().AsSlice(), Port: addr.Port()}
-	return p.list.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.Here, Member: p.id, Sender: p.id, Body: self}))
+	return p.memberlist.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.Here, Member: p.id, Sender: p.id, Body: self}))
 }
 
 // markServerCrashed marks a lost server as dead, seconds before gossip would. The caller has evidence of the crash: the
 // link has closed, and the port either refuses connections or belongs to another process.
-func (ms *members) ended(s lostServer) {
+func (ms *memberTable) markServerCrashed(s lostServer) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	r := ms.byName[s.id.String()]
 	if ms.closed || r == nil || r.Liveness != fleet.Alive || r.Gossip != s.gossip || r.Endpoint.Health == fleet.Draining {
 		return
 	}
-	if r.behind == nil {
-		r.behind, r.heard = r.Member, s.since
+	if r.gossiped == nil {
+		r.gossiped, r.aheadSince = r.Member, s.since
 	}
 	m := *r.Member
 	m.Liveness, m.Since = fleet.Dead, s.since
@@ -142,7 +142,7 @@ func (ms *members) ended(s lostServer) {
 }
 
 // isServerReplaced reports whether a different EDS server is alive at the lost server's address.
-func (ms *members) replaced(s lostServer) bool {
+func (ms *memberTable) isServerReplaced(s lostServer) bool {
 	return slices.ContainsFunc(ms.list(), func(m *fleet.Member) bool {
 		return m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Gossip == s.gossip && m.ID != s.id
 	})
@@ -150,7 +150,7 @@ func (ms *members) replaced(s lostServer) bool {
 
 // onStillAlive handles a StillAlive message. If this is an EDS server that does not know the sender as alive, it queues
 // the sender for joining. It never blocks.
-func (p *Pool) called(m message.Message) error {
+func (p *Pool) onStillAlive(m message.Message) error {
 	var addr netip.AddrPort
 	if err := addr.UnmarshalBinary(m.Body); err != nil {
 		return fmt.Errorf("read where a member gossips: %w", err)
@@ -164,28 +164,28 @@ func (p *Pool) called(m message.Message) error {
 	if known, ok := p.members.find(m.Sender); ok && known.Liveness == fleet.Alive {
 		return nil
 	}
-	if !p.members.allowed(addr.Addr()) {
-		return errStranger
+	if !p.members.allowsAddr(addr.Addr()) {
+		return errAddrNotAllowed
 	}
-	p.callBack(addr)
+	p.enqueueJoin(addr)
 	return nil
 }
 
 // enqueueJoin asks a joinWorker to join the member at addr. It never blocks.
-func (p *Pool) callBack(addr netip.AddrPort) {
+func (p *Pool) enqueueJoin(addr netip.AddrPort) {
 	select {
-	case p.callers <- addr:
+	case p.joinQueue <- addr:
 	default: // The queue is full. The member will send another message.
 	}
 }
 
 // joinWorker joins the members in joinQueue until the pool shuts down.
-func (p *Pool) answerCalls() {
+func (p *Pool) joinWorker() {
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
-		case addr := <-p.callers:
+		case addr := <-p.joinQueue:
 			if alive, _ := p.members.addresses(); alive[addr] {
 				continue
 			}
@@ -193,12 +193,12 @@ func (p *Pool) answerCalls() {
 				p.log.Debug("could not join a member that said it is alive", "gossip", addr, "reason", err)
 				break
 			}
-			p.log.Log(noContext, p.quiet.level("called", slog.LevelInfo), "a member said that it is alive and was joined", "gossip", addr, "others", p.members.others())
+			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo), "a member said that it is alive and was joined", "gossip", addr, "others", p.members.countOthers())
 		}
 		select {
 		case <-p.ctx.Done():
 			return
-		case <-time.After(callPause):
+		case <-time.After(joinWorkerPause):
 		}
 	}
 }
