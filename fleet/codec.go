@@ -12,49 +12,48 @@ import (
 	"unicode/utf8"
 )
 
-// MaxMeta is the size limit of metadata in bytes (memberlist.MetaMaxSize). memberlist
-// panics above it, so the size is checked here.
+// MaxMeta is the size limit of a member's encoded metadata, in bytes. It equals memberlist.MetaMaxSize. memberlist
+// panics on larger metadata, so this package enforces the limit.
 const MaxMeta = 512
 
-// FormatVersion is the metadata format that this code writes. Decode rejects every
-// other version, and ignores unknown fields within this one.
+// FormatVersion is the version of the metadata format that [Encode] writes. [Decode] rejects every other version, and
+// tolerates unknown fields within this one.
 const FormatVersion = 1
 
-// wire is the encoded metadata: a JSON object with one-letter names, which saves space and
-// stays readable in a packet capture. docs/internals/wire.md lists the size of each field. Add a new
-// field at the end, before the signature, with a name that does not differ from another
-// one only in case: see Member.Unknown.
+// wireMember is the encoded form of a Member. It is a JSON object with one-letter keys, which saves space but stays
+// readable in a packet capture. docs/internals/wire.md lists the size of each field. Add new fields at the end, before
+// the signature, and do not choose a key that differs from another only in case (see Member.Unknown).
 type wire struct {
 	Version  uint64            `json:"v"`
 	Role     Role              `json:"r"`
-	Started  int64             `json:"t"` // Unix milliseconds
+	Started  int64             `json:"t"` // In Unix milliseconds.
 	Revision uint64            `json:"n,omitempty"`
 	Service  string            `json:"s,omitempty"`
 	Addr     string            `json:"a,omitempty"`
-	Weight   uint32            `json:"w,omitempty"` // absent: 1
+	Weight   uint32            `json:"w,omitempty"` // Defaults to 1.
 	Region   string            `json:"g,omitempty"`
 	Zone     string            `json:"z,omitempty"`
 	Canary   bool              `json:"c,omitempty"`
 	Tags     map[string]string `json:"k,omitempty"`
-	Health   Health            `json:"h,omitempty"` // absent: healthy
-	Probe    ProbeKind         `json:"p,omitempty"` // absent: http
-	Path     string            `json:"q,omitempty"` // absent: /healthz
+	Health   Health            `json:"h,omitempty"` // Defaults to healthy.
+	Probe    ProbeKind         `json:"p,omitempty"` // Defaults to http.
+	Path     string            `json:"q,omitempty"` // Defaults to /healthz.
 	OnBehalf bool              `json:"o,omitempty"`
-	Interval int64             `json:"i,omitempty"` // milliseconds; absent: the EDS server's
-	Timeout  int64             `json:"d,omitempty"` // milliseconds; absent: the EDS server's
+	Interval int64             `json:"i,omitempty"` // In milliseconds. Defaults to the EDS server's setting.
+	Timeout  int64             `json:"d,omitempty"` // In milliseconds. Defaults to the EDS server's setting.
 	Routes   []string          `json:"u,omitempty"`
-	Protocol string            `json:"b,omitempty"` // absent: HTTP/1.1
-	Signed   string            `json:"x,omitempty"` // see Sign; always last
+	Protocol string            `json:"b,omitempty"` // Defaults to HTTP/1.1.
+	Signed   string            `json:"x,omitempty"` // See Sign. This must be the last field.
 }
 
-// maxYear is the last year that RFC 3339, and so a time in JSON, can express.
+// maxYear is the last year that RFC 3339, and therefore a time in JSON, can represent.
 const maxYear = 9999
 
-// DefaultHealthPath is the path of the health probe of an endpoint that sets none.
+// DefaultHealthPath is the path used for HTTP health checks when an endpoint does not set one.
 const DefaultHealthPath = "/healthz"
 
-// Encode encodes the fields that m itself announces, not those that observers set. It
-// returns an error when m is not valid or does not fit into MaxMeta bytes.
+// Encode returns the gossip metadata for m. It includes only the fields that a member announces about itself, not those
+// that an observer sets. It returns an error if m is invalid or does not fit in [MaxMeta] bytes.
 func Encode(m Member) ([]byte, error) {
 	if err := m.check(); err != nil {
 		return nil, err
@@ -69,7 +68,7 @@ func Encode(m Member) ([]byte, error) {
 	return b, nil
 }
 
-// encode does not limit the length.
+// encode encodes m without validating it or limiting its size.
 func (m Member) encode() ([]byte, error) {
 	w := wire{Version: FormatVersion, Role: m.Role, Started: m.Started.UnixMilli(), Revision: m.Revision}
 	if m.Role == RoleUpstream {
@@ -104,13 +103,14 @@ func (m Member) encode() ([]byte, error) {
 	return append(b, '}'), nil
 }
 
-// Decode decodes metadata from the network. The result is valid if the error is nil. With
-// an error it still has the format version, if that could be read.
+// Decode parses and validates metadata received from the network. On error, the returned member's Version is still set
+// if the version could be read.
 func Decode(b []byte) (Member, error) {
 	if len(b) > MaxMeta {
 		return Member{}, fmt.Errorf("metadata takes %d bytes, at most %d are allowed", len(b), MaxMeta)
 	}
-	if !utf8.Valid(b) { // the JSON decoder would replace bytes, and the result could exceed MaxMeta
+	// The JSON decoder would replace invalid bytes, and the re-encoded result could exceed MaxMeta.
+	if !utf8.Valid(b) {
 		return Member{}, errors.New("metadata is not UTF-8")
 	}
 	var version struct {
@@ -176,7 +176,7 @@ func (w wire) member() (Member, error) {
 	return m, m.check()
 }
 
-// check reports why a member cannot be announced or accepted.
+// validate returns an error if m cannot be announced or accepted.
 func (m Member) check() error {
 	if m.Started.UnixMilli() <= 0 || m.Started.Year() > maxYear {
 		return fmt.Errorf("start time is not between 1970 and %d", maxYear)
@@ -197,13 +197,13 @@ func (m Member) check() error {
 	return errors.Join(CheckService(m.Service), m.Endpoint.Check(), m.Probe.check(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
 }
 
-// The bounds of a check's interval and timeout, where they are set.
+// MinInterval is the shortest allowed health check interval. MaxCheck is the longest allowed interval or timeout.
 const (
 	MinInterval = 100 * time.Millisecond
 	MaxCheck    = time.Hour
 )
 
-// checkTime converts ms to a duration. 0 means not set, and is allowed.
+// parseProbeDuration converts ms to a duration and checks its range. Zero means unset and is always allowed.
 func checkTime(what string, ms int64, least time.Duration) (time.Duration, error) {
 	if ms != 0 && (ms < least.Milliseconds() || ms > MaxCheck.Milliseconds()) {
 		return 0, fmt.Errorf("%s of the health check is %d ms: want %s to %s", what, ms, least, MaxCheck)
@@ -239,7 +239,7 @@ func (p Probe) check() error {
 	}
 }
 
-// omit returns the zero value for the default, so that the field is left out.
+// omitDefault returns the zero value if v equals def, so that the field is omitted from the JSON.
 func omit[T comparable](v, def T) T {
 	if v == def {
 		var zero T

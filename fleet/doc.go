@@ -1,6 +1,7 @@
-// Package fleet is the vocabulary of rollcall: members of the gossip pool, the services that
-// they offer, the endpoints that serve them, and the codec for the 512 bytes of metadata by
-// which a member describes itself. It holds no state and does no I/O.
+// Package fleet defines the types that all other rollcall packages share: the members of the gossip pool, their
+// endpoints and routes, and the receipts that EDS servers send them. It also validates, encodes and signs the metadata,
+// at most 512 bytes, in which a member describes itself.
 //
-// Import it beside any other package of rollcall; their types are made of its types.
+// The package has no state and does no I/O. You will usually import it alongside another rollcall package whose API
+// uses these types.
 package fleet

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// knownFields are the names of wire's fields.
+// knownFields lists the JSON keys of wireMember.
 var knownFields = func() []string {
 	var names []string
 	for f := range reflect.TypeFor[wire]().Fields() {
@@ -19,10 +19,9 @@ var knownFields = func() []string {
 	return names
 }()
 
-// unknownFields returns the text of the fields of a valid JSON object that wire does not
-// have. It rejects what two decoders could read differently: a name that occurs twice
-// (encoding/json takes the last value), and a known name in another case (encoding/json
-// treats both as the same).
+// unknownFields returns the raw text of the fields in object that wireMember does not have. object must be a valid JSON
+// object. It rejects input that two decoders could interpret differently: a duplicate key (encoding/json uses the last
+// value), or a known key in a different case (encoding/json matches keys case-insensitively).
 func unknownFields(object []byte) (string, error) {
 	var unknown []string
 	err := eachField(object, func(name string, field, value []byte) error {
@@ -33,7 +32,8 @@ func unknownFields(object []byte) (string, error) {
 				return fmt.Errorf("field %q differs from %q only in case", name, knownFields[i])
 			}
 		}
-		if name == "k" && value[0] == '{' { // any other type is rejected later
+		// Check the tags for duplicates too. Tags of any other JSON type are rejected later.
+		if name == "k" && value[0] == '{' {
 			return eachField(value, func(string, []byte, []byte) error { return nil })
 		}
 		return nil
@@ -43,8 +43,8 @@ func unknownFields(object []byte) (string, error) {
 
 const jsonSpace = " \t\r\n"
 
-// eachField yields the fields of a valid JSON object: the name, the text from the name
-// to the end of the value, and the value. It rejects a name that occurs twice.
+// eachField calls yield for each field of a valid JSON object, with the key, the raw text of the whole field, and the
+// raw value. It returns an error for a duplicate key.
 func eachField(object []byte, yield func(name string, field, value []byte) error) error {
 	seen := make([]string, 0, len(knownFields))
 	rest := bytes.TrimLeft(object, jsonSpace)[1:]
@@ -72,7 +72,7 @@ func eachField(object []byte, yield func(name string, field, value []byte) error
 	}
 }
 
-// valueEnd is the length of the JSON value that valid JSON begins with.
+// valueEnd returns the length of the JSON value at the start of b, which must be part of a valid JSON document.
 func valueEnd(b []byte) int {
 	depth, quoted := 0, false
 	for i := 0; i < len(b); i++ {
@@ -91,7 +91,7 @@ func valueEnd(b []byte) int {
 			if depth--; depth == 0 {
 				return i + 1
 			}
-			if depth < 0 { // the end of the enclosing value
+			if depth < 0 { // This bracket closes the enclosing value.
 				return i
 			}
 		case depth == 0 && strings.IndexByte(",:"+jsonSpace, c) >= 0:

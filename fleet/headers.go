@@ -1,8 +1,12 @@
 package fleet
 
-// The HTTP headers of rollcall.
+// HTTP headers that rollcall defines.
 const (
-	IDHeader        = "X-Rollcall-Id"        // in an upstream's responses: the uuid of its process, by which a probe notices a new process at an old address
-	ActorHeader     = "X-Rollcall-Actor"     // in a request to the API: the name of the operator, for the audit
-	UnsettledHeader = "X-Rollcall-Unsettled" // in a response of the API: gossip has not settled, and the list may be incomplete
+	// IDHeader carries an upstream's member ID in its responses, so that a health check can detect a new process at an
+	// old address.
+	IDHeader = "X-Rollcall-Id"
+	// ActorHeader carries the operator's name in an API request, for the audit log.
+	ActorHeader = "X-Rollcall-Actor"
+	// UnsettledHeader in an API response means that gossip has not settled yet, so the result may be incomplete.
+	UnsettledHeader = "X-Rollcall-Unsettled"
 )

@@ -9,15 +9,16 @@ import (
 
 const (
 	anyMachine  = "*"
-	machineMark = 4                             // bytes
-	maxMachines = (maxBehind - 4) / machineMark // beside the number of programs
+	machineMark = 4                             // In bytes.
+	maxMachines = (maxBehind - 4) / machineMark // Four bytes of the receipt are reserved for Receipt.Programs.
 )
 
-// Machines is a set of machines (see Party) that fits into a receipt: a mark of each. It may have a
-// machine that was not put in, one in 100,000.
+// Machines is a set of machines (see [Party]) that is compact enough to fit in a [Receipt]. It stores a short hash of
+// each machine, so [Machines.Has] can return a false positive, at most about once in 100,000 lookups.
 type Machines string
 
-// MachinesOf returns the set of list. With more than 99 it has all machines.
+// MachinesOf returns the set of the given machines, each of which must be a result of [Party]. If there are more than
+// 99, it returns the set that contains every machine.
 func MachinesOf(list []netip.Addr) Machines {
 	if len(list) > maxMachines {
 		return anyMachine
@@ -29,7 +30,7 @@ func MachinesOf(list []netip.Addr) Machines {
 	return Machines(all.String())
 }
 
-// Has reports whether the machine with this address is in the set.
+// Has reports whether the machine that owns addr is in the set.
 func (m Machines) Has(addr netip.Addr) bool {
 	mark := markOf(Party(addr))
 	for rest := string(m); len(rest) >= machineMark; rest = rest[machineMark:] {

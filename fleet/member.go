@@ -11,39 +11,40 @@ import (
 	"github.com/google/uuid"
 )
 
-// Role is what a member does in the pool.
+// Role is the function that a member has in the gossip pool.
 type Role string
 
-// The roles a member can have.
+// The roles of members.
 const (
-	RoleUpstream Role = "upstream" // serves requests for one service
-	RoleEDS      Role = "eds"      // watches the pool and serves EDS to Envoys
-	RoleAgent    Role = "agent"    // speaks for what runs on its machine
+	RoleUpstream Role = "upstream" // Serves requests for one service.
+	RoleEDS      Role = "eds"      // Watches the pool and serves endpoints to xDS clients.
+	RoleAgent    Role = "agent"    // Registers the containers and applications on its machine.
 )
 
-// Liveness is the state of a member in gossip. It is not health: a live member can be
-// unhealthy, and a dead one was often healthy until it died.
+// Liveness is a member's state according to gossip. It is independent of [Health]: a live member can be unhealthy, and
+// a dead member's last announced health is often healthy.
 type Liveness string
 
-// The states of liveness.
+// The values of Liveness.
 const (
 	Alive Liveness = "alive"
-	Left  Liveness = "left" // it announced draining before it left
-	Dead  Liveness = "dead" // it disappeared without announcing draining
+	Left  Liveness = "left" // The member announced that it was draining and then left.
+	Dead  Liveness = "dead" // The member disappeared without announcing that it was draining.
 )
 
-// Health is the health that an endpoint announces for itself.
+// Health is the state that an endpoint announces about itself.
 type Health string
 
-// The states of health.
+// The values of Health.
 const (
 	Healthy   Health = "healthy"
 	Unhealthy Health = "unhealthy"
-	Hanging   Health = "hanging" // its checks get no answer in time, which the only endpoint of a service survives
-	Draining  Health = "draining"
+	// Health checks time out. The endpoint keeps getting traffic only if no other endpoint of its service responds.
+	Hanging  Health = "hanging"
+	Draining Health = "draining"
 )
 
-// Locality is where an endpoint runs, in Envoy's terms.
+// Locality is the region and zone in which an endpoint runs, as used by Envoy's locality-aware load balancing.
 type Locality struct {
 	Region string `json:"Region"`
 	Zone   string `json:"Zone"`
@@ -54,102 +55,107 @@ func (l Locality) Compare(o Locality) int {
 	return cmp.Or(cmp.Compare(l.Region, o.Region), cmp.Compare(l.Zone, o.Zone))
 }
 
-// Endpoint is one backend of a service.
+// Endpoint is one address of a service, with its load balancing attributes.
 type Endpoint struct {
-	Addr     netip.AddrPort    `json:"Addr"`
-	Weight   uint32            `json:"Weight"` // load balancing weight, 1 to 65535
-	Locality Locality          `json:"Locality"`
-	Canary   bool              `json:"Canary"`
-	Tags     map[string]string `json:"Tags"` // further tags; nil when there are none; never written after creation
-	Health   Health            `json:"Health"`
+	Addr     netip.AddrPort `json:"Addr"`
+	Weight   uint32         `json:"Weight"` // Load balancing weight, from 1 to 65535.
+	Locality Locality       `json:"Locality"`
+	Canary   bool           `json:"Canary"`
+	// Labels for subset load balancing, or nil. The map must not be modified.
+	Tags   map[string]string `json:"Tags"`
+	Health Health            `json:"Health"`
 }
 
-// Member is a process in the gossip pool, as seen by this one. It is immutable, and lists
-// of members share it: a reader may keep one. A member that does not change is the same
-// pointer from one list to the next.
+// Member is a process in the gossip pool, as observed by this process.
+//
+// A *Member is immutable and is shared between member lists, so it is safe to retain. A member that has not changed has
+// the same pointer in consecutive lists.
 type Member struct {
-	ID      uuid.UUID `json:"ID"` // new at each start of the process; its name in the pool
+	ID      uuid.UUID `json:"ID"` // The member's name in the pool. It is new each time the process starts.
 	Role    Role      `json:"Role"`
-	Started time.Time `json:"Started"` // by the member's own clock, to the millisecond
-	Version uint64    `json:"Version"` // its metadata format version
+	Started time.Time `json:"Started"` // Start time by the member's own clock, with millisecond precision.
+	Version uint64    `json:"Version"` // Format version of the member's metadata.
 
-	// Revision counts the member's announcements: a later one replaces an earlier one, in
-	// whatever order they arrive.
+	// Revision numbers the member's announcements. A higher revision replaces a lower one, regardless of the order in
+	// which they arrive.
 	Revision uint64 `json:"Revision"`
 
-	// Signature is the signature that Sign makes, in base64; "" if there is none. It proves
-	// nothing before Verify has checked it.
+	// Signature is the base64 signature created by [Sign], or "" if the member is unsigned. Do not trust it without
+	// calling [Verify].
 	Signature string `json:"Signature"`
 
-	// Unknown is the text of the fields that this version of rollcall does not know. It is
-	// kept since the signature covers them.
+	// Unknown is the raw JSON of any metadata fields that this version of rollcall does not recognise. It is retained
+	// because the signature covers those fields.
 	Unknown string `json:"Unknown"`
 
-	// Set for RoleUpstream only, except Endpoint.Health, which is Draining for any member
-	// that is about to leave.
+	// These fields are set only for RoleUpstream. The exception is Endpoint.Health, which is Draining for a member of
+	// any role that is about to leave.
 	Service  string   `json:"Service"`
 	Endpoint Endpoint `json:"Endpoint"`
 	Probe    Probe    `json:"Probe"`
-	Routes   []Route  `json:"Routes,omitempty"`   // beside the service's own name; never written after creation
-	Protocol string   `json:"Protocol,omitempty"` // that the endpoint speaks: "" for HTTP/1.1, or ProtocolH2
+	// Routes in addition to the service's own name. The slice must not be modified.
+	Routes   []Route `json:"Routes,omitempty"`
+	Protocol string  `json:"Protocol,omitempty"` // The endpoint's protocol: "" for HTTP/1.1, or ProtocolH2.
 
-	// Set by the observer, never by the member itself.
-	Gossip     netip.AddrPort `json:"Gossip"` // the address it gossips at
-	Liveness   Liveness       `json:"Liveness"`
-	Since      time.Time      `json:"Since"`      // when the observer last saw Liveness or the metadata change
-	Quarantine string         `json:"Quarantine"` // why the member is not served; "": it is not quarantined
+	// These fields are set by the observer, never by the member itself.
+	Gossip   netip.AddrPort `json:"Gossip"` // The member's gossip address.
+	Liveness Liveness       `json:"Liveness"`
+	Since    time.Time      `json:"Since"` // When the observer last saw the liveness or the metadata change.
+	// Why the member is quarantined and therefore not served, or "" if it is not.
+	Quarantine string `json:"Quarantine"`
 
-	// Registered is set for an endpoint that was registered over HTTP: it is no process of the pool, and
-	// Gossip is not valid.
+	// Registered is set for an endpoint that was registered over HTTP. Such an endpoint is not really a member of the
+	// pool, so its Gossip address is invalid.
 	Registered Registered `json:"Registered,omitzero"`
 }
 
-// Registered says who registered an endpoint over HTTP.
+// Registered describes who registered an endpoint over HTTP, and what has been observed about it since.
 type Registered struct {
-	By    string `json:"By"`    // the name of its token or certificate, or the IP address that the request came from
-	Named bool   `json:"Named"` // that may register the service since it is named for it, not since it may register any
+	By    string `json:"By"`    // The name of the caller's token or certificate, or else the caller's IP address.
+	Named bool   `json:"Named"` // The caller is authorised for this service by name, rather than for all services.
 
-	// Refused says that the endpoint's port has refused connections since: who answers there now is another program.
+	// Refused is true if the endpoint's port has refused connections since it was registered. Anything that answers
+	// there now is a different process.
 	Refused bool `json:"Refused"`
 
-	// Watched says that the agent of its machine checks the program, and has registered it.
+	// Watched is true if the machine's agent registered the endpoint and checks its health.
 	Watched bool `json:"Watched"`
 
-	// Vanished says that nothing of its machine was heard when its agent fell silent.
+	// Vanished is true if nothing else on the endpoint's machine responded when its agent became unreachable.
 	Vanished bool `json:"Vanished"`
 }
 
-// ProbeKind is how EDS servers may check an endpoint.
+// ProbeKind is the kind of health check that EDS servers may use for an endpoint.
 type ProbeKind string
 
-// The kinds of probe.
+// The values of ProbeKind.
 const (
-	ProbeHTTP ProbeKind = "http" // GET Path on the serving port
-	ProbeTCP  ProbeKind = "tcp"  // the serving port accepts a connection
-	ProbeNone ProbeKind = "none" // no checks: only the announced health counts
+	ProbeHTTP ProbeKind = "http" // Send a GET request for Probe.Path to the endpoint's port.
+	ProbeTCP  ProbeKind = "tcp"  // Check that the endpoint's port accepts a connection.
+	ProbeNone ProbeKind = "none" // Do not check the endpoint, and rely on its announced health.
 )
 
-// Probe configures the checks of an endpoint by EDS servers.
+// Probe configures how EDS servers check an endpoint's health.
 type Probe struct {
 	Kind ProbeKind `json:"Kind"`
-	Path string    `json:"Path"` // for ProbeHTTP; begins with a slash
+	Path string    `json:"Path"` // The path for ProbeHTTP. It begins with a slash.
 
-	// OnBehalf is true when another process serves the endpoint than the one that gossips,
-	// so that the state of the gossip port proves nothing about the endpoint.
+	// OnBehalf is true if the member announces an endpoint that a different process serves. The state of the gossip
+	// port then says nothing about the endpoint.
 	OnBehalf bool `json:"OnBehalf"`
 
-	// Port is the one that is asked; 0: the endpoint's. It is not announced: only endpoints that are registered over
-	// HTTP have another one.
+	// Port is the port to check, or 0 for the endpoint's own port. It is not part of the gossip metadata, so only
+	// endpoints registered over HTTP can set it.
 	Port uint16 `json:"Port,omitzero"`
 
-	// Interval and Timeout of a check; 0: the EDS server's own. Whole milliseconds, at most
-	// MaxCheck. Interval is at least MinInterval.
+	// Interval and Timeout override the EDS server's health check settings unless they are zero. Both must be whole
+	// milliseconds and at most [MaxCheck]. Interval must be at least [MinInterval].
 	Interval time.Duration `json:"Interval"`
 	Timeout  time.Duration `json:"Timeout"`
 }
 
-// CompareIDs orders members by id. It compares pointers first: fetching thousands of members
-// from memory would dominate the cost of comparing lists.
+// CompareIDs orders members by ID. It compares the pointers first, because loading thousands of members from memory
+// would otherwise dominate the cost of comparing two lists.
 func CompareIDs(a, b *Member) int {
 	if a == b {
 		return 0
@@ -157,11 +163,11 @@ func CompareIDs(a, b *Member) int {
 	return bytes.Compare(a.ID[:], b.ID[:])
 }
 
-// SortMembers orders members by id, so that equal pools give equal lists.
+// SortMembers sorts members by ID, so that the same set of members always gives the same list.
 func SortMembers(ms []*Member) { slices.SortFunc(ms, CompareIDs) }
 
-// FindMember returns the position of id in members, which are sorted by id, or where it would
-// be inserted, and whether it exists.
+// FindMember searches for id in members, which must be sorted by ID. It returns the index at which the member is or
+// would be inserted, and whether it was found.
 func FindMember(members []*Member, id uuid.UUID) (int, bool) {
 	i := sort.Search(len(members), func(i int) bool { return bytes.Compare(members[i].ID[:], id[:]) >= 0 })
 	return i, i < len(members) && members[i].ID == id

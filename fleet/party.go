@@ -2,12 +2,12 @@ package fleet
 
 import "net/netip"
 
-// loopback stands for all loopback addresses.
+// loopback represents all loopback addresses.
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
-// Party groups the addresses that one machine can use at will, so that limits count them
-// together: one IPv4 address, all IPv6 addresses with the same first 64 bits, or all
-// loopback addresses.
+// Party maps addr to a key for per-source limits. All addresses that one machine can freely switch between map to the
+// same key, so that it cannot evade a limit by changing its address. A party is a single IPv4 address, an IPv6 /64
+// network, or all loopback addresses.
 func Party(addr netip.Addr) netip.Addr {
 	addr = addr.Unmap().WithZone("")
 	if addr.IsLoopback() {
@@ -16,12 +16,12 @@ func Party(addr netip.Addr) netip.Addr {
 	if addr.Is4() || !addr.IsValid() {
 		return addr
 	}
-	p, _ := addr.Prefix(64) // of a valid address
+	p, _ := addr.Prefix(64) // This cannot fail for a valid IPv6 address.
 	return p.Addr()
 }
 
-// PartyOf is the Party of an address with its port, as connections have it. Addresses
-// that cannot be parsed are one Party.
+// PartyOf returns the [Party] of an "ip:port" string, such as a connection's remote address. All strings that cannot be
+// parsed belong to the same party.
 func PartyOf(address string) netip.Addr {
 	addr, _ := netip.ParseAddrPort(address)
 	return Party(addr.Addr())

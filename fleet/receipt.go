@@ -8,41 +8,45 @@ import (
 )
 
 const (
-	receiptSize = 8 + 1 + 4 // bytes, without Behind
+	receiptSize = 8 + 1 + 4 // In bytes: Revision, State and Clients.
 	maxBehind   = 400
 )
 
-// ReceiptState says how far an announcement has come.
+// ReceiptState describes how far an announcement has propagated to an EDS server's clients.
 type ReceiptState byte
 
-// The states of a receipt.
+// The values of ReceiptState.
 const (
-	ReceiptPending ReceiptState = 1 // some Envoy has not acknowledged it yet
-	ReceiptServing ReceiptState = 2 // every Envoy has the endpoint
-	ReceiptGone    ReceiptState = 3 // no Envoy has it
-	ReceiptDenied  ReceiptState = 4 // the server refuses to serve it
+	ReceiptPending ReceiptState = 1 // At least one client has not acknowledged the announcement yet.
+	ReceiptServing ReceiptState = 2 // Every client has the endpoint.
+	ReceiptGone    ReceiptState = 3 // Every client has removed the endpoint.
+	ReceiptDenied  ReceiptState = 4 // The EDS server refuses to serve the endpoint.
 )
 
-// Receipt is how far a member's announcement has come, as an EDS server reports it to the
-// member.
+// Receipt is a message from an EDS server to a member, reporting whether the server's xDS clients have acknowledged the
+// member's announcement. An upstream uses receipts to learn that it is in service and that a drain is complete.
 type Receipt struct {
-	Server   uuid.UUID // who says so; filled in by the receiver
-	Revision uint64    // of the announcement, see fleet.Member
+	Server   uuid.UUID // ID of the EDS server that sent the receipt. The receiver fills it in.
+	Revision uint64    // The announcement that the receipt refers to. See Member.Revision.
 	State    ReceiptState
-	Clients  int // xDS clients of the service at that server
-	Programs int // of them, gRPC programs without a proxy; with ReceiptServing and ReceiptGone
+	Clients  int // Number of xDS clients of the service at that server.
+	// How many of Clients are proxyless gRPC applications. Set only for ReceiptServing and ReceiptGone.
+	Programs int
 
-	// Behind has, shortened, with ReceiptPending the node ids that are missing, with ReceiptServing the names of
-	// Programs, and with ReceiptDenied why. With ReceiptGone it is the Machines of clients that may still have
-	// requests in flight, which no report says: their connections to the endpoint tell.
+	// Behind holds details that depend on State, and may be truncated:
+	//   - ReceiptPending: the node IDs of the clients that have not acknowledged.
+	//   - ReceiptServing: the names of the gRPC applications counted in Programs.
+	//   - ReceiptDenied: the reason.
+	//   - ReceiptGone: the [Machines] of clients that may still have requests in flight but do not report them. The
+	//     member can check their connections to the endpoint instead.
 	Behind string
 }
 
-// counts reports whether a receipt carries Programs. Earlier members take them for a part of Behind, which
-// they do not read then.
+// hasProgramCount reports whether the encoded receipt includes Programs. Older members parse those bytes as part of
+// Behind, which they ignore in these states.
 func (r Receipt) counts() bool { return r.State == ReceiptServing || r.State == ReceiptGone }
 
-// EncodeReceipt writes a receipt, without its Server.
+// EncodeReceipt returns the wire form of r. It omits r.Server.
 func EncodeReceipt(r Receipt) []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, receiptSize+len(r.Behind)), r.Revision)
 	b = append(b, byte(r.State))
@@ -56,8 +60,8 @@ func EncodeReceipt(r Receipt) []byte {
 	return append(b, r.Behind[:min(len(r.Behind), receiptSize+maxBehind-len(b))]...)
 }
 
-// DecodeReceipt reads what EncodeReceipt wrote, from the network. Behind is as the sender
-// wrote it.
+// DecodeReceipt parses the output of [EncodeReceipt]. Behind is returned exactly as it was sent, so sanitise it before
+// displaying it.
 func DecodeReceipt(b []byte) (Receipt, error) {
 	if len(b) < receiptSize || len(b) > receiptSize+maxBehind {
 		return Receipt{}, fmt.Errorf("receipt is %d bytes long", len(b))

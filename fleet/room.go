@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// CheckRoom returns an error when m cannot be announced now, or would not fit in one of the
-// states that it may reach later: any health, weight, revision, and start time. signed is
-// true when announcements are signed.
+// CheckRoom returns an error if m is invalid, or if its metadata would exceed [MaxMeta] either now or after any later
+// change of health, weight, revision or start time. If signed is true, it also reserves room for a signature.
 func CheckRoom(m Member, signed bool) error {
 	m.Signature = ""
 	now, err := m.size()
@@ -31,7 +30,7 @@ func CheckRoom(m Member, signed bool) error {
 	return nil
 }
 
-// size is the length of m's metadata in bytes, which may exceed MaxMeta.
+// encodedSize validates m and returns the size of its metadata in bytes, which may exceed MaxMeta.
 func (m Member) size() (int, error) {
 	if err := m.check(); err != nil {
 		return 0, err
@@ -40,10 +39,10 @@ func (m Member) size() (int, error) {
 	return len(b), err
 }
 
-// longest is m in the state with the longest metadata.
+// worstCase returns m in the state that has the largest metadata.
 func (m Member) longest() Member {
 	m.Revision = math.MaxUint64
-	m.Started = time.Date(maxYear, 12, 31, 0, 0, 0, 0, time.UTC) // the clock may be set ahead
+	m.Started = time.Date(maxYear, 12, 31, 0, 0, 0, 0, time.UTC) // The clock may be set forward.
 	m.Endpoint.Health = Draining
 	if m.Role == RoleUpstream {
 		m.Endpoint.Health, m.Endpoint.Weight = Unhealthy, MaxWeight

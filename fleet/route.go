@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// The limits of routes.
+// Limits on routes.
 const (
-	MaxRoute  = 300 // bytes of one
-	MaxRoutes = 32  // of a member
+	MaxRoute  = 300 // Maximum length of one route, in bytes.
+	MaxRoutes = 32  // Maximum number of routes per member.
 )
 
-// Route is a host, and the part of its paths, that a service answers.
+// Route is a host name and path prefix whose requests are sent to a service.
 type Route struct {
-	Host   string `json:"Host"`   // in lower case, without a port
-	Prefix string `json:"Prefix"` // "/" for all paths, or whole segments like "/api"
+	Host   string `json:"Host"`   // In lower case, without a port.
+	Prefix string `json:"Prefix"` // Either "/" for all paths, or whole path segments such as "/api".
 }
 
-// ParseRoute parses "HOST[/PREFIX]", like "shop.example.org/api".
+// ParseRoute parses a route of the form "HOST[/PREFIX]", such as "shop.example.org/api".
 func ParseRoute(s string) (Route, error) {
 	if len(s) > MaxRoute {
 		return Route{}, fmt.Errorf("route is %d bytes long, at most %d are allowed", len(s), MaxRoute)
@@ -36,8 +36,8 @@ func ParseRoute(s string) (Route, error) {
 	return Route{Host: strings.ToLower(host), Prefix: "/" + prefix}, nil
 }
 
-// String returns the canonical form that ParseRoute reads: "shop.example.org/api", or the host
-// alone for all paths.
+// String returns the route in the canonical form that [ParseRoute] accepts, such as "shop.example.org/api". A route for
+// all paths is only the host name.
 func (r Route) String() string {
 	if r.Prefix == "/" {
 		return r.Host
@@ -45,7 +45,7 @@ func (r Route) String() string {
 	return r.Host + r.Prefix
 }
 
-// Compare orders routes as they are matched: by host, then the longest prefix first.
+// Compare orders routes by matching priority: by host, and then with the longest prefix first.
 func (r Route) Compare(o Route) int {
 	if c := strings.Compare(r.Host, o.Host); c != 0 {
 		return c
@@ -56,8 +56,8 @@ func (r Route) Compare(o Route) int {
 	return strings.Compare(r.Prefix, o.Prefix)
 }
 
-// IsHostName reports whether a client can send s as Host. It allows underscores, which service
-// names and internal DNS often have.
+// IsHostName reports whether s is a valid host name for an HTTP Host header, without a port. It allows underscores,
+// which are common in service names and internal DNS.
 func IsHostName(s string) bool {
 	if len(s) > 253 {
 		return false
@@ -72,8 +72,8 @@ func IsHostName(s string) bool {
 
 func notHostChar(r rune) bool { return !alphanumeric(r) && r != '-' && r != '_' }
 
-// notPathChar reports what RFC 3986 does not allow in a segment as it is. An escape is refused,
-// too: proxies and servers differ in what they decode.
+// isInvalidPathChar reports whether RFC 3986 forbids r unescaped in a path segment. That includes the percent sign, so
+// escapes are rejected: proxies and servers differ in which ones they decode.
 func notPathChar(r rune) bool {
 	return !alphanumeric(r) && !strings.ContainsRune("-._~!$&'()*+,;=:@", r)
 }
@@ -82,10 +82,10 @@ func alphanumeric(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 }
 
-// ProtocolH2 is HTTP/2 without an upgrade, also where there is no TLS.
+// ProtocolH2 is HTTP/2 with prior knowledge, meaning without an upgrade, even on connections without TLS.
 const ProtocolH2 = "h2"
 
-// CheckProtocol reports why p cannot be the protocol of an endpoint. "" is HTTP/1.1.
+// CheckProtocol returns an error unless p is a valid endpoint protocol: [ProtocolH2], or "" for HTTP/1.1.
 func CheckProtocol(p string) error {
 	if p != "" && p != ProtocolH2 {
 		return fmt.Errorf("protocol %.20q: want h2, or none for HTTP/1.1", p)
@@ -93,7 +93,7 @@ func CheckProtocol(p string) error {
 	return nil
 }
 
-// checkRoutes reports why a member cannot announce routes.
+// checkRoutes returns an error if there are too many routes, or if one is invalid, duplicated or not in canonical form.
 func checkRoutes(routes []Route) error {
 	if len(routes) > MaxRoutes {
 		return fmt.Errorf("%d routes, at most %d are allowed", len(routes), MaxRoutes)
@@ -111,9 +111,9 @@ func checkRoutes(routes []Route) error {
 	return nil
 }
 
-// parseRoutes reads routes from the network.
+// parseRoutes parses routes received from the network, which must be in canonical form.
 func parseRoutes(list []string) ([]Route, error) {
-	if len(list) > MaxRoutes { // before any work
+	if len(list) > MaxRoutes { // Check the count before spending time on parsing.
 		return nil, checkRoutes(make([]Route, len(list)))
 	}
 	var routes []Route

@@ -9,15 +9,14 @@ import (
 	"slices"
 )
 
-// signatureRoom is the size of a signature in the metadata, in bytes: the name of the JSON
-// field and 86 characters of base64.
+// signatureFieldSize is the number of metadata bytes that a signature takes: the JSON key and 86 characters of base64.
 const signatureRoom = len(`,"x":""`) + 86
 
 var signatureCoding = base64.RawStdEncoding.Strict()
 
-// Sign returns m with an Ed25519 signature over the fleet's name, m's id and all fields that
-// m announces, so each announcement needs its own. It returns an error when m is not valid,
-// or does not fit into MaxMeta bytes with the signature.
+// Sign returns a copy of m with an Ed25519 signature. The signature covers the fleet's name, m's ID and every announced
+// field, so each announcement must be signed separately. Sign returns an error if m is invalid, or does not fit in
+// [MaxMeta] bytes with the signature.
 func Sign(fleetName string, m Member, key ed25519.PrivateKey) (Member, error) {
 	b, err := m.signed(fleetName)
 	if err != nil {
@@ -28,7 +27,7 @@ func Sign(fleetName string, m Member, key ed25519.PrivateKey) (Member, error) {
 	return m, err
 }
 
-// Verify reports whether m has a valid signature by one of keys.
+// Verify reports whether m has a valid signature, as created by [Sign], from any of the keys.
 func Verify(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 	signature, err := signatureCoding.DecodeString(m.Signature)
 	if err != nil || len(signature) != ed25519.SignatureSize || len(keys) == 0 {
@@ -38,13 +37,14 @@ func Verify(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 	return err == nil && slices.ContainsFunc(keys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, b, signature) })
 }
 
-// SignEndpoint returns the signature by which the agent of a machine shows that the endpoint at addr may serve a service. It
-// covers no more than these two, so that it holds whatever else is said of the endpoint.
+// SignEndpoint returns the signature with which an agent proves that the endpoint at addr is authorised to serve a
+// service. It covers only the fleet, the service and the address, so it stays valid when the endpoint's other
+// attributes change.
 func SignEndpoint(fleetName, service string, addr netip.AddrPort, key ed25519.PrivateKey) string {
 	return signatureCoding.EncodeToString(ed25519.Sign(key, endpointSigned(fleetName, service, addr)))
 }
 
-// VerifyEndpoint reports whether m has a valid signature of SignEndpoint by one of keys.
+// VerifyEndpoint reports whether m has a valid signature, as created by [SignEndpoint], from any of the keys.
 func VerifyEndpoint(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 	signature, err := signatureCoding.DecodeString(m.Signature)
 	if err != nil || len(signature) != ed25519.SignatureSize {
@@ -58,8 +58,8 @@ func endpointSigned(fleetName, service string, addr netip.AddrPort) []byte {
 	return fmt.Appendf(nil, "rollcall endpoint 1\x00%d\x00%s%d\x00%s%s", len(fleetName), fleetName, len(service), service, addr)
 }
 
-// signed returns the bytes that m's signature covers. They include the id, so that another
-// member cannot reuse the metadata.
+// signedBytes returns the bytes that m's signature covers. They include the ID, so that another member cannot reuse the
+// metadata.
 func (m Member) signed(fleetName string) ([]byte, error) {
 	m.Signature = ""
 	meta, err := Encode(m)
@@ -70,7 +70,7 @@ func (m Member) signed(fleetName string) ([]byte, error) {
 	return append(append(b, m.ID[:]...), meta...), nil
 }
 
-// checkSignature checks the form of s. "" is allowed: the metadata is unsigned.
+// checkSignature checks that s is well-formed, without verifying it. The empty string is allowed and means unsigned.
 func checkSignature(s string) error {
 	if s == "" {
 		return nil

@@ -10,20 +10,20 @@ import (
 	"unicode/utf8"
 )
 
-// The limits of an endpoint's fields.
+// Limits and defaults for an endpoint's fields.
 const (
-	MaxServiceName = 200   // bytes
-	MaxWeight      = 65535 // Envoy sums the weights of a locality in 32 bits
+	MaxServiceName = 200   // In bytes.
+	MaxWeight      = 65535 // Envoy sums the weights of a locality in 32 bits.
 	DefaultWeight  = 1
 	MaxTags        = 32
 )
 
-// XDSCluster is the cluster of the EDS servers in every Envoy's bootstrap. A service has a cluster
-// of its own name, so none may have this one.
+// XDSCluster is the name of the cluster through which Envoy reaches the EDS servers in a generated bootstrap. Every
+// service becomes a cluster with the service's name, so no service may use this name.
 const XDSCluster = "xds_cluster"
 
-// CheckService reports why name cannot be the name of a service: it becomes an
-// EDS resource name and one segment of a URL path.
+// CheckService returns an error if name is not a valid service name. The name must be usable both as an EDS resource
+// name and as one segment of a URL path.
 func CheckService(name string) error {
 	switch {
 	case name == "":
@@ -46,7 +46,7 @@ func CheckService(name string) error {
 	return nil
 }
 
-// CheckAddr reports why addr cannot be given to Envoy as an endpoint.
+// CheckAddr returns an error if addr cannot be sent to Envoy as the address of an endpoint.
 func CheckAddr(addr netip.AddrPort) error {
 	ip := addr.Addr()
 	switch {
@@ -68,7 +68,7 @@ func CheckAddr(addr netip.AddrPort) error {
 	return nil
 }
 
-// CheckWeight reports why w cannot be a load balancing weight.
+// CheckWeight returns an error unless w is between 1 and [MaxWeight].
 func CheckWeight(w uint32) error {
 	if w < 1 || w > MaxWeight {
 		return fmt.Errorf("weight is %d: want 1 to %d", w, MaxWeight)
@@ -76,7 +76,7 @@ func CheckWeight(w uint32) error {
 	return nil
 }
 
-// Check reports everything that is wrong with an endpoint, joined.
+// Check validates the endpoint, and returns all problems joined into one error.
 func (e Endpoint) Check() error {
 	errs := []error{CheckAddr(e.Addr), CheckWeight(e.Weight), CheckText("region", e.Locality.Region), CheckText("az", e.Locality.Zone)}
 	switch e.Health {
@@ -87,10 +87,10 @@ func (e Endpoint) Check() error {
 	return errors.Join(append(errs, CheckTags(e.Tags))...)
 }
 
-// reservedTags are metadata keys that rollcall sets from other fields.
+// reservedTags are the metadata keys that rollcall sets from other fields.
 var reservedTags = []string{"az", "region", "canary", "load_balancing_weight"}
 
-// CheckTags reports why tags cannot become subset metadata.
+// CheckTags returns an error if tags cannot be used as Envoy's subset load balancing metadata.
 func CheckTags(tags map[string]string) error {
 	if len(tags) > MaxTags {
 		return fmt.Errorf("%d tags, at most %d are allowed", len(tags), MaxTags)
@@ -109,8 +109,8 @@ func CheckTags(tags map[string]string) error {
 	return nil
 }
 
-// CheckText rejects text that is longer than MaxServiceName, or that a protobuf string, a log line or a terminal cannot
-// represent.
+// CheckText returns an error if s is longer than [MaxServiceName] bytes, or contains characters that are unsafe in a
+// protobuf string, a log line or a terminal. The error refers to the value by the name given in what.
 func CheckText(what, s string) error {
 	if len(s) > MaxServiceName {
 		return fmt.Errorf("%s is %d bytes long, at most %d are allowed", what, len(s), MaxServiceName)
@@ -121,6 +121,6 @@ func CheckText(what, s string) error {
 	return nil
 }
 
-// unprintable reports control characters, and characters that break lines, change the writing
-// direction or are invisible, with which one name could look like another.
+// isUnprintable reports whether r is a control character, a line break, a change of writing direction or an invisible
+// character. Such characters could make one name look like another.
 func unprintable(r rune) bool { return !unicode.IsPrint(r) }
