@@ -23,7 +23,7 @@ const FormatVersion = 1
 // wireMember is the encoded form of a Member. It is a JSON object with one-letter keys, which saves space but stays
 // readable in a packet capture. docs/internals/wire.md lists the size of each field. Add new fields at the end, before
 // the signature, and do not choose a key that differs from another only in case (see Member.Unknown).
-type wire struct {
+type wireMember struct {
 	Version  uint64            `json:"v"`
 	Role     Role              `json:"r"`
 	Started  int64             `json:"t"` // In Unix milliseconds.
@@ -55,7 +55,7 @@ const DefaultHealthPath = "/healthz"
 // Encode returns the gossip metadata for m. It includes only the fields that a member announces about itself, not those
 // that an observer sets. It returns an error if m is invalid or does not fit in [MaxMeta] bytes.
 func Encode(m Member) ([]byte, error) {
-	if err := m.check(); err != nil {
+	if err := m.validate(); err != nil {
 		return nil, err
 	}
 	b, err := m.encode()
@@ -70,15 +70,15 @@ func Encode(m Member) ([]byte, error) {
 
 // encode encodes m without validating it or limiting its size.
 func (m Member) encode() ([]byte, error) {
-	w := wire{Version: FormatVersion, Role: m.Role, Started: m.Started.UnixMilli(), Revision: m.Revision}
+	w := wireMember{Version: FormatVersion, Role: m.Role, Started: m.Started.UnixMilli(), Revision: m.Revision}
 	if m.Role == RoleUpstream {
 		e := m.Endpoint
 		w.Service, w.Addr, w.Region, w.Zone = m.Service, e.Addr.String(), e.Locality.Region, e.Locality.Zone
 		w.Canary, w.Tags, w.OnBehalf = e.Canary, e.Tags, m.Probe.OnBehalf
-		w.Weight = omit(e.Weight, DefaultWeight)
-		w.Health = omit(e.Health, Healthy)
-		w.Probe = omit(m.Probe.Kind, ProbeHTTP)
-		w.Path = omit(m.Probe.Path, DefaultHealthPath)
+		w.Weight = omitDefault(e.Weight, DefaultWeight)
+		w.Health = omitDefault(e.Health, Healthy)
+		w.Probe = omitDefault(m.Probe.Kind, ProbeHTTP)
+		w.Path = omitDefault(m.Probe.Path, DefaultHealthPath)
 		w.Interval, w.Timeout = m.Probe.Interval.Milliseconds(), m.Probe.Timeout.Milliseconds()
 		w.Protocol = m.Protocol
 		for _, r := range m.Routes {
@@ -127,16 +127,16 @@ func Decode(b []byte) (Member, error) {
 	if err != nil {
 		return m, fmt.Errorf("metadata does not follow format version %d: %w", FormatVersion, err)
 	}
-	var w wire
+	var w wireMember
 	if err := json.Unmarshal(b, &w); err != nil {
 		return m, fmt.Errorf("metadata does not follow format version %d: %w", FormatVersion, err)
 	}
-	m, err = w.member()
+	m, err = w.toMember()
 	m.Unknown = unknown
 	return m, err
 }
 
-func (w wire) member() (Member, error) {
+func (w wireMember) toMember() (Member, error) {
 	m := Member{Version: w.Version, Role: w.Role, Started: time.UnixMilli(w.Started).UTC(), Revision: w.Revision, Signature: w.Signed}
 	if m.Role == RoleUpstream {
 		addr, err := netip.ParseAddrPort(w.Addr)
@@ -148,23 +148,23 @@ func (w wire) member() (Member, error) {
 		}
 		m.Service = w.Service
 		m.Endpoint = Endpoint{
-			Addr: addr, Weight: fill(w.Weight, DefaultWeight), Locality: Locality{Region: w.Region, Zone: w.Zone},
-			Canary: w.Canary, Health: fill(w.Health, Healthy),
+			Addr: addr, Weight: orDefault(w.Weight, DefaultWeight), Locality: Locality{Region: w.Region, Zone: w.Zone},
+			Canary: w.Canary, Health: orDefault(w.Health, Healthy),
 		}
 		if len(w.Tags) > 0 {
 			m.Endpoint.Tags = w.Tags
 		}
-		interval, err := checkTime("interval", w.Interval, MinInterval)
+		interval, err := parseProbeDuration("interval", w.Interval, MinInterval)
 		if err != nil {
 			return m, err
 		}
-		timeout, err := checkTime("timeout", w.Timeout, time.Millisecond)
+		timeout, err := parseProbeDuration("timeout", w.Timeout, time.Millisecond)
 		if err != nil {
 			return m, err
 		}
-		m.Probe = Probe{Kind: fill(w.Probe, ProbeHTTP), OnBehalf: w.OnBehalf, Interval: interval, Timeout: timeout}
+		m.Probe = Probe{Kind: orDefault(w.Probe, ProbeHTTP), OnBehalf: w.OnBehalf, Interval: interval, Timeout: timeout}
 		if m.Probe.Kind == ProbeHTTP {
-			m.Probe.Path = fill(w.Path, DefaultHealthPath)
+			m.Probe.Path = orDefault(w.Path, DefaultHealthPath)
 		}
 		m.Protocol = w.Protocol
 		if m.Routes, err = parseRoutes(w.Routes); err != nil {
@@ -173,11 +173,11 @@ func (w wire) member() (Member, error) {
 	} else {
 		m.Endpoint.Health = w.Health
 	}
-	return m, m.check()
+	return m, m.validate()
 }
 
 // validate returns an error if m cannot be announced or accepted.
-func (m Member) check() error {
+func (m Member) validate() error {
 	if m.Started.UnixMilli() <= 0 || m.Started.Year() > maxYear {
 		return fmt.Errorf("start time is not between 1970 and %d", maxYear)
 	}
@@ -194,7 +194,7 @@ func (m Member) check() error {
 	default:
 		return fmt.Errorf("role %q: want upstream, eds or agent", m.Role)
 	}
-	return errors.Join(CheckService(m.Service), m.Endpoint.Check(), m.Probe.check(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
+	return errors.Join(CheckService(m.Service), m.Endpoint.Check(), m.Probe.validate(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
 }
 
 // MinInterval is the shortest allowed health check interval. MaxCheck is the longest allowed interval or timeout.
@@ -204,20 +204,20 @@ const (
 )
 
 // parseProbeDuration converts ms to a duration and checks its range. Zero means unset and is always allowed.
-func checkTime(what string, ms int64, least time.Duration) (time.Duration, error) {
-	if ms != 0 && (ms < least.Milliseconds() || ms > MaxCheck.Milliseconds()) {
-		return 0, fmt.Errorf("%s of the health check is %d ms: want %s to %s", what, ms, least, MaxCheck)
+func parseProbeDuration(field string, ms int64, minimum time.Duration) (time.Duration, error) {
+	if ms != 0 && (ms < minimum.Milliseconds() || ms > MaxCheck.Milliseconds()) {
+		return 0, fmt.Errorf("%s of the health check is %d ms: want %s to %s", field, ms, minimum, MaxCheck)
 	}
 	return time.Duration(ms) * time.Millisecond, nil
 }
 
-func (p Probe) check() error {
+func (p Probe) validate() error {
 	if p.Interval%time.Millisecond != 0 || p.Timeout%time.Millisecond != 0 {
 		return errors.New("interval and timeout of the health check: want whole milliseconds")
 	}
-	_, interval := checkTime("interval", p.Interval.Milliseconds(), MinInterval)
-	_, timeout := checkTime("timeout", p.Timeout.Milliseconds(), time.Millisecond)
-	if err := errors.Join(interval, timeout); err != nil {
+	_, intervalErr := parseProbeDuration("interval", p.Interval.Milliseconds(), MinInterval)
+	_, timeoutErr := parseProbeDuration("timeout", p.Timeout.Milliseconds(), time.Millisecond)
+	if err := errors.Join(intervalErr, timeoutErr); err != nil {
 		return err
 	}
 	if p.Port != 0 {
@@ -240,7 +240,7 @@ func (p Probe) check() error {
 }
 
 // omitDefault returns the zero value if v equals def, so that the field is omitted from the JSON.
-func omit[T comparable](v, def T) T {
+func omitDefault[T comparable](v, def T) T {
 	if v == def {
 		var zero T
 		return zero
@@ -248,7 +248,7 @@ func omit[T comparable](v, def T) T {
 	return v
 }
 
-func fill[T comparable](v, def T) T {
+func orDefault[T comparable](v, def T) T {
 	var zero T
 	if v == zero {
 		return def

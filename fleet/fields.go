@@ -12,7 +12,7 @@ import (
 // knownFields lists the JSON keys of wireMember.
 var knownFields = func() []string {
 	var names []string
-	for f := range reflect.TypeFor[wire]().Fields() {
+	for f := range reflect.TypeFor[wireMember]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		names = append(names, name)
 	}

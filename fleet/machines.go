@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	anyMachine  = "*"
-	machineMark = 4                             // In bytes.
-	maxMachines = (maxBehind - 4) / machineMark // Four bytes of the receipt are reserved for Receipt.Programs.
+	anyMachine     = "*"
+	machineHashLen = 4                                   // In bytes.
+	maxMachines    = (maxBehindLen - 4) / machineHashLen // Four bytes of the receipt are reserved for Receipt.Programs.
 )
 
 // Machines is a set of machines (see [Party]) that is compact enough to fit in a [Receipt]. It stores a short hash of
@@ -25,23 +25,23 @@ func MachinesOf(list []netip.Addr) Machines {
 	}
 	var all strings.Builder
 	for _, m := range list {
-		all.WriteString(markOf(m))
+		all.WriteString(machineHash(m))
 	}
 	return Machines(all.String())
 }
 
 // Has reports whether the machine that owns addr is in the set.
 func (m Machines) Has(addr netip.Addr) bool {
-	mark := markOf(Party(addr))
-	for rest := string(m); len(rest) >= machineMark; rest = rest[machineMark:] {
-		if rest[:machineMark] == mark {
+	hash := machineHash(Party(addr))
+	for rest := string(m); len(rest) >= machineHashLen; rest = rest[machineHashLen:] {
+		if rest[:machineHashLen] == hash {
 			return true
 		}
 	}
 	return m == anyMachine
 }
 
-func markOf(machine netip.Addr) string {
+func machineHash(machine netip.Addr) string {
 	digest := sha256.Sum256(machine.AsSlice())
 	return base64.RawURLEncoding.EncodeToString(digest[:3])
 }

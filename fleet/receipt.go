@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	receiptSize = 8 + 1 + 4 // In bytes: Revision, State and Clients.
-	maxBehind   = 400
+	receiptHeaderSize = 8 + 1 + 4 // In bytes: Revision, State and Clients.
+	maxBehindLen      = 400
 )
 
 // ReceiptState describes how far an announcement has propagated to an EDS server's clients.
@@ -44,33 +44,33 @@ type Receipt struct {
 
 // hasProgramCount reports whether the encoded receipt includes Programs. Older members parse those bytes as part of
 // Behind, which they ignore in these states.
-func (r Receipt) counts() bool { return r.State == ReceiptServing || r.State == ReceiptGone }
+func (r Receipt) hasProgramCount() bool { return r.State == ReceiptServing || r.State == ReceiptGone }
 
 // EncodeReceipt returns the wire form of r. It omits r.Server.
 func EncodeReceipt(r Receipt) []byte {
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, receiptSize+len(r.Behind)), r.Revision)
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, receiptHeaderSize+len(r.Behind)), r.Revision)
 	b = append(b, byte(r.State))
 	b = binary.BigEndian.AppendUint32(b, uint32(max(r.Clients, 0)))
-	if r.counts() {
+	if r.hasProgramCount() {
 		if r.Programs <= 0 && r.Behind == "" {
 			return b
 		}
 		b = binary.BigEndian.AppendUint32(b, uint32(max(r.Programs, 0)))
 	}
-	return append(b, r.Behind[:min(len(r.Behind), receiptSize+maxBehind-len(b))]...)
+	return append(b, r.Behind[:min(len(r.Behind), receiptHeaderSize+maxBehindLen-len(b))]...)
 }
 
 // DecodeReceipt parses the output of [EncodeReceipt]. Behind is returned exactly as it was sent, so sanitise it before
 // displaying it.
 func DecodeReceipt(b []byte) (Receipt, error) {
-	if len(b) < receiptSize || len(b) > receiptSize+maxBehind {
+	if len(b) < receiptHeaderSize || len(b) > receiptHeaderSize+maxBehindLen {
 		return Receipt{}, fmt.Errorf("receipt is %d bytes long", len(b))
 	}
 	r := Receipt{
 		Revision: binary.BigEndian.Uint64(b), State: ReceiptState(b[8]),
 		Clients: int(binary.BigEndian.Uint32(b[9:])),
 	}
-	if b = b[receiptSize:]; r.counts() && len(b) > 0 {
+	if b = b[receiptHeaderSize:]; r.hasProgramCount() && len(b) > 0 {
 		if len(b) < 4 {
 			return Receipt{}, fmt.Errorf("receipt has %d bytes too many", len(b))
 		}

@@ -10,29 +10,29 @@ import (
 // change of health, weight, revision or start time. If signed is true, it also reserves room for a signature.
 func CheckRoom(m Member, signed bool) error {
 	m.Signature = ""
-	now, err := m.size()
+	size, err := m.encodedSize()
 	if err != nil {
 		return err
 	}
-	most, err := m.longest().size()
+	worstSize, err := m.worstCase().encodedSize()
 	if err != nil {
 		return err
 	}
-	left := MaxMeta - (most - now)
-	kept := fmt.Sprintf("%d are kept for later states", most-now)
+	available := MaxMeta - (worstSize - size)
+	reserved := fmt.Sprintf("%d are kept for later states", worstSize-size)
 	if signed {
-		left -= signatureRoom
-		kept += fmt.Sprintf(" and %d for the signature", signatureRoom)
+		available -= signatureFieldSize
+		reserved += fmt.Sprintf(" and %d for the signature", signatureFieldSize)
 	}
-	if now > left {
-		return fmt.Errorf("metadata takes %d bytes, %d more than are left (of %d, %s): shorten the service name, the locality, the health path, the tags or the routes", now, now-left, MaxMeta, kept)
+	if size > available {
+		return fmt.Errorf("metadata takes %d bytes, %d more than are left (of %d, %s): shorten the service name, the locality, the health path, the tags or the routes", size, size-available, MaxMeta, reserved)
 	}
 	return nil
 }
 
 // encodedSize validates m and returns the size of its metadata in bytes, which may exceed MaxMeta.
-func (m Member) size() (int, error) {
-	if err := m.check(); err != nil {
+func (m Member) encodedSize() (int, error) {
+	if err := m.validate(); err != nil {
 		return 0, err
 	}
 	b, err := m.encode()
@@ -40,7 +40,7 @@ func (m Member) size() (int, error) {
 }
 
 // worstCase returns m in the state that has the largest metadata.
-func (m Member) longest() Member {
+func (m Member) worstCase() Member {
 	m.Revision = math.MaxUint64
 	m.Started = time.Date(maxYear, 12, 31, 0, 0, 0, 0, time.UTC) // The clock may be set forward.
 	m.Endpoint.Health = Draining

@@ -29,7 +29,7 @@ func ParseRoute(s string) (Route, error) {
 	}
 	prefix := strings.TrimSuffix(path, "/")
 	for segment := range strings.SplitSeq(prefix, "/") {
-		if path != "" && (segment == "" || segment == "." || segment == ".." || strings.ContainsFunc(segment, notPathChar)) {
+		if path != "" && (segment == "" || segment == "." || segment == ".." || strings.ContainsFunc(segment, isInvalidPathChar)) {
 			return Route{}, fmt.Errorf("route %q: path %q: want segments like /api/v1, without escapes", s, "/"+path)
 		}
 	}
@@ -63,22 +63,22 @@ func IsHostName(s string) bool {
 		return false
 	}
 	for label := range strings.SplitSeq(s, ".") {
-		if label == "" || len(label) > 63 || strings.ContainsFunc(label, notHostChar) {
+		if label == "" || len(label) > 63 || strings.ContainsFunc(label, isInvalidHostChar) {
 			return false
 		}
 	}
 	return true
 }
 
-func notHostChar(r rune) bool { return !alphanumeric(r) && r != '-' && r != '_' }
+func isInvalidHostChar(r rune) bool { return !isAlphanumeric(r) && r != '-' && r != '_' }
 
 // isInvalidPathChar reports whether RFC 3986 forbids r unescaped in a path segment. That includes the percent sign, so
 // escapes are rejected: proxies and servers differ in which ones they decode.
-func notPathChar(r rune) bool {
-	return !alphanumeric(r) && !strings.ContainsRune("-._~!$&'()*+,;=:@", r)
+func isInvalidPathChar(r rune) bool {
+	return !isAlphanumeric(r) && !strings.ContainsRune("-._~!$&'()*+,;=:@", r)
 }
 
-func alphanumeric(r rune) bool {
+func isAlphanumeric(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 }
 

@@ -10,30 +10,30 @@ import (
 )
 
 // signatureFieldSize is the number of metadata bytes that a signature takes: the JSON key and 86 characters of base64.
-const signatureRoom = len(`,"x":""`) + 86
+const signatureFieldSize = len(`,"x":""`) + 86
 
-var signatureCoding = base64.RawStdEncoding.Strict()
+var signatureEncoding = base64.RawStdEncoding.Strict()
 
 // Sign returns a copy of m with an Ed25519 signature. The signature covers the fleet's name, m's ID and every announced
 // field, so each announcement must be signed separately. Sign returns an error if m is invalid, or does not fit in
 // [MaxMeta] bytes with the signature.
 func Sign(fleetName string, m Member, key ed25519.PrivateKey) (Member, error) {
-	b, err := m.signed(fleetName)
+	b, err := m.signedBytes(fleetName)
 	if err != nil {
 		return m, err
 	}
-	m.Signature = signatureCoding.EncodeToString(ed25519.Sign(key, b))
+	m.Signature = signatureEncoding.EncodeToString(ed25519.Sign(key, b))
 	_, err = Encode(m)
 	return m, err
 }
 
 // Verify reports whether m has a valid signature, as created by [Sign], from any of the keys.
 func Verify(fleetName string, m Member, keys []ed25519.PublicKey) bool {
-	signature, err := signatureCoding.DecodeString(m.Signature)
+	signature, err := signatureEncoding.DecodeString(m.Signature)
 	if err != nil || len(signature) != ed25519.SignatureSize || len(keys) == 0 {
 		return false
 	}
-	b, err := m.signed(fleetName)
+	b, err := m.signedBytes(fleetName)
 	return err == nil && slices.ContainsFunc(keys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, b, signature) })
 }
 
@@ -41,26 +41,26 @@ func Verify(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 // service. It covers only the fleet, the service and the address, so it stays valid when the endpoint's other
 // attributes change.
 func SignEndpoint(fleetName, service string, addr netip.AddrPort, key ed25519.PrivateKey) string {
-	return signatureCoding.EncodeToString(ed25519.Sign(key, endpointSigned(fleetName, service, addr)))
+	return signatureEncoding.EncodeToString(ed25519.Sign(key, endpointSignedBytes(fleetName, service, addr)))
 }
 
 // VerifyEndpoint reports whether m has a valid signature, as created by [SignEndpoint], from any of the keys.
 func VerifyEndpoint(fleetName string, m Member, keys []ed25519.PublicKey) bool {
-	signature, err := signatureCoding.DecodeString(m.Signature)
+	signature, err := signatureEncoding.DecodeString(m.Signature)
 	if err != nil || len(signature) != ed25519.SignatureSize {
 		return false
 	}
-	b := endpointSigned(fleetName, m.Service, m.Endpoint.Addr)
+	b := endpointSignedBytes(fleetName, m.Service, m.Endpoint.Addr)
 	return slices.ContainsFunc(keys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, b, signature) })
 }
 
-func endpointSigned(fleetName, service string, addr netip.AddrPort) []byte {
+func endpointSignedBytes(fleetName, service string, addr netip.AddrPort) []byte {
 	return fmt.Appendf(nil, "rollcall endpoint 1\x00%d\x00%s%d\x00%s%s", len(fleetName), fleetName, len(service), service, addr)
 }
 
 // signedBytes returns the bytes that m's signature covers. They include the ID, so that another member cannot reuse the
 // metadata.
-func (m Member) signed(fleetName string) ([]byte, error) {
+func (m Member) signedBytes(fleetName string) ([]byte, error) {
 	m.Signature = ""
 	meta, err := Encode(m)
 	if err != nil {
@@ -75,7 +75,7 @@ func checkSignature(s string) error {
 	if s == "" {
 		return nil
 	}
-	if b, err := signatureCoding.DecodeString(s); err != nil || len(b) != ed25519.SignatureSize {
+	if b, err := signatureEncoding.DecodeString(s); err != nil || len(b) != ed25519.SignatureSize {
 		return errors.New("signature is not base64 of 64 bytes")
 	}
 	return nil

@@ -74,11 +74,11 @@ func TestSignatureCoversUnknownFields(t *testing.T) {
 	m, key, pub := signedMember(t)
 	later := m
 	later.Signature, later.Unknown = "", `"i":5000,"later":{"a":[1, 2]}` // as a later version of rollcall writes them
-	b, err := later.signed("rollcall")
+	b, err := later.signedBytes("rollcall")
 	if err != nil {
 		t.Fatal(err)
 	}
-	later.Signature = signatureCoding.EncodeToString(ed25519.Sign(key, b))
+	later.Signature = signatureEncoding.EncodeToString(ed25519.Sign(key, b))
 	meta, err := Encode(later)
 	if err != nil {
 		t.Fatal(err)

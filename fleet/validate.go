@@ -40,7 +40,7 @@ func CheckService(name string) error {
 		return errors.New(`service name "*" is xDS's wildcard`)
 	case name == XDSCluster:
 		return fmt.Errorf("service name %q is that of the cluster of EDS servers in each Envoy", name)
-	case !utf8.ValidString(name) || strings.ContainsFunc(name, unprintable):
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, isUnprintable):
 		return fmt.Errorf("service name %q has unprintable characters", name)
 	}
 	return nil
@@ -115,7 +115,7 @@ func CheckText(what, s string) error {
 	if len(s) > MaxServiceName {
 		return fmt.Errorf("%s is %d bytes long, at most %d are allowed", what, len(s), MaxServiceName)
 	}
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, unprintable) {
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, isUnprintable) {
 		return fmt.Errorf("%s %q has unprintable characters", what, s)
 	}
 	return nil
@@ -123,4 +123,4 @@ func CheckText(what, s string) error {
 
 // isUnprintable reports whether r is a control character, a line break, a change of writing direction or an invisible
 // character. Such characters could make one name look like another.
-func unprintable(r rune) bool { return !unicode.IsPrint(r) }
+func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }

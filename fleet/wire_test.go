@@ -13,7 +13,7 @@ import (
 )
 
 // longestFields has each field that has a bound of its own at its longest.
-var longestFields = map[string]wire{
+var longestFields = map[string]wireMember{
 	"v": {Version: FormatVersion},
 	"r": {Role: RoleUpstream},
 	"t": {Started: time.Date(maxYear, 12, 31, 23, 59, 59, 0, time.UTC).UnixMilli()},
@@ -30,7 +30,7 @@ var longestFields = map[string]wire{
 	"i": {Interval: MaxCheck.Milliseconds()},
 	"d": {Timeout: MaxCheck.Milliseconds()},
 	"b": {Protocol: ProtocolH2},
-	"x": {Signed: strings.Repeat("A", signatureRoom-len(`,"x":""`))},
+	"x": {Signed: strings.Repeat("A", signatureFieldSize-len(`,"x":""`))},
 }
 
 func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
@@ -55,7 +55,7 @@ func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
 }
 
 // fieldSize is how long the field of this name is in w.
-func fieldSize(t *testing.T, w wire, name string) int {
+func fieldSize(t *testing.T, w wireMember, name string) int {
 	t.Helper()
 	object, err := json.Marshal(w)
 	if err != nil {
@@ -78,13 +78,13 @@ func TestBudgetTextSaysWhatIsLeft(t *testing.T) {
 	left := func(addr string, signed bool) int {
 		m := Member{Role: RoleUpstream, Started: time.UnixMilli(1_753_000_000_123)}
 		m.Endpoint.Addr = netip.MustParseAddrPort(addr)
-		b, err := m.longest().encode()
+		b, err := m.worstCase().encode()
 		if err != nil {
 			t.Fatal(err)
 		}
 		n := MaxMeta - len(b)
 		if signed {
-			n -= signatureRoom
+			n -= signatureFieldSize
 		}
 		return n
 	}
