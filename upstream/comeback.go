@@ -14,36 +14,37 @@ import (
 )
 
 const (
-	// settle is how long a new announcement may take to reach a member that missed one.
+	// reannounceGrace is how long a repeated announcement may take to reach a member that missed the earlier one.
 	settle = 3 * time.Second
 
-	// forget is the time after which a report of being missing is a new incident.
+	// incidentWindow is the time after which a further missing report counts as a new incident.
 	forget = 2 * time.Minute
 
-	// renewEvery limits how often a false report can cause a new id.
+	// minRejoinInterval limits how often false reports can force a new ID.
 	renewEvery = 30 * time.Second
 
-	// retryEvery is the interval between attempts to restart gossip.
+	// restartRetryInterval is the time between attempts to restart gossip.
 	retryEvery = time.Second
 
-	// firstJoins is how many members of the old pool a new one tries to join at once.
+	// maxRememberedPeers is how many members of the old pool the new pool tries to join through.
 	firstJoins = 16
 )
 
-// remedy is the reaction to a report that this member is missing.
+// recoveryAction is the response to a report that another member considers this one dead.
 type remedy int
 
 const (
 	wait     remedy = iota
-	announce        // again, under a higher incarnation
-	renew           // rejoin under a new id
+	announce        // Announce the member again with a higher incarnation number.
+	renew           // Rejoin the pool under a new ID.
 )
 
-// comeback chooses the remedy for each report that this member is missing. A new
-// announcement repairs a lost update, but cannot refute a death message with the highest
-// possible incarnation.
+// recoveryPolicy decides how to respond when another member reports that it considers this one dead. It first announces
+// the member again, which repairs a lost update. If the reports continue, it escalates to a new ID, because an
+// announcement cannot refute a death message that has the highest possible incarnation number.
 type comeback struct {
-	announced, renewed time.Time // when last; zero: never, or under another id
+	// When each action was last taken. Zero means never, and reannouncedAt is reset along with the ID.
+	announced, renewed time.Time
 }
 
 func (c *comeback) missing(now time.Time) remedy {
@@ -60,12 +61,12 @@ func (c *comeback) missing(now time.Time) remedy {
 	}
 }
 
-// watch owns the pool between Register and Close.
+// eventLoop handles the pool's events from Register until Close.
 func (r *Registration) watch() {
 	var c comeback
-	joined := r.Joined() // of the first pool only
+	joined := r.Joined() // Only the first pool's join is logged.
 	for {
-		pool := r.pool.Load() // only watch replaces it
+		pool := r.pool.Load() // Only this goroutine replaces the pool.
 		select {
 		case <-r.done:
 			return
@@ -92,7 +93,8 @@ func (r *Registration) comeBack(pool *gossip.Pool, what remedy) {
 			r.opts.log.Warn("could not announce this member again", "err", err)
 		}
 	case renew:
-		if !pool.Heard(context.Background()) { // takes as long as a ping; EDS servers would not believe a new id
+		// This takes as long as a ping. Without working UDP, EDS servers could not verify a new ID.
+		if !pool.Heard(context.Background()) {
 			r.opts.log.Warn("another member still considers this one dead, and UDP packets between them are lost: keeping the id; let them pass between the gossip ports",
 				"id", r.ID(), "gossip", r.Member().Gossip)
 			return
@@ -102,7 +104,7 @@ func (r *Registration) comeBack(pool *gossip.Pool, what remedy) {
 	}
 }
 
-// renew retries until there is a new pool or the registration is closed.
+// rejoinWithNewID retries replacePool until it succeeds or the registration is closed.
 func (r *Registration) renew() {
 	log := logthrottle.Logger(r.opts.log)
 	for {
@@ -123,8 +125,8 @@ func (r *Registration) renew() {
 	}
 }
 
-// replace starts a new pool under a new id, with everything else unchanged. It closes the old
-// pool without announcing draining, which EDS servers would apply to the endpoint.
+// replacePool starts a new pool with a new ID and otherwise identical metadata. It closes the old pool without
+// announcing a drain, because EDS servers would apply that to the endpoint.
 func (r *Registration) replace() error {
 	r.announcing.Lock()
 	defer r.announcing.Unlock()
@@ -136,9 +138,10 @@ func (r *Registration) replace() error {
 	m.ID, m.Started = uuid.New(), now()
 	remembered := neighbours(old)
 	if r.opts.gossip.Port() != 0 {
-		_ = old.Close() // it uses the port
+		_ = old.Close() // The new pool needs the same port.
 	}
-	r.member.Store(&m) // before joining: a server that learns the new id expects it in the next probe response
+	// Store the ID before joining, because a server that learns it expects it in the next health check response.
+	r.member.Store(&m)
 	joined := m
 	pool, err := r.opts.join(&joined, remembered)
 	if err != nil {
@@ -151,8 +154,8 @@ func (r *Registration) replace() error {
 	return old.Close()
 }
 
-// neighbours returns live members to join through, EDS servers first: they should learn the
-// new id by gossip before they see it in a probe response.
+// peersToRejoin returns live members to join through. EDS servers come first, so that they learn the new ID by gossip
+// before they see it in a health check response.
 func neighbours(p *gossip.Pool) []netip.AddrPort {
 	self := p.Self().ID
 	var servers, others []netip.AddrPort

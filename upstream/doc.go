@@ -1,10 +1,13 @@
-// Package upstream registers a server with a rollcall fleet: it joins the gossip pool,
-// publishes which service is served at which address, announces changes of weight, tags
-// and health, and drains before it leaves, so that no request is lost when the program
-// stops.
+// Package upstream registers a Go server with a rollcall fleet, so that Envoy and gRPC clients send it requests. It
+// joins the gossip pool, announces the service's name and address, and publishes later changes of weight, tags and
+// health. On shutdown it drains: it keeps serving until every client has removed the endpoint, so that no request is
+// lost.
 //
-// Import it in a Go server that Envoys should send requests to. [ListenAndServe] does all
-// of it around an [http.Server]; [Register] does the registration alone and leaves serving
-// to the caller. The package starts goroutines only for a [Registration] and ends them with
-// it, handles no signals and never ends the process.
+// There are three entry points:
+//   - [ListenAndServe] listens, registers, serves and drains an [http.Server] in one call.
+//   - [Register] only registers a listener, and leaves serving to the caller. Use it for gRPC and other servers.
+//   - [RegisterEndpoint] registers an endpoint that another process serves.
+//
+// The package does not handle signals and never exits the process. Every goroutine that it starts belongs to a
+// [Registration] and stops when that is closed.
 package upstream

@@ -7,20 +7,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// drain is what EDS servers are asked while an endpoint drains.
+// drainTracker tracks one drain, using the receipts in which EDS servers confirm that their clients have removed the
+// endpoint.
 type drain struct {
 	*ledger
 	began    time.Time
-	revision uint64    // of the announcement that they are to answer
-	asked    time.Time // when it was made
+	revision uint64    // Revision of the announcement that the servers must confirm.
+	asked    time.Time // When that announcement was made.
 
-	// again makes the same announcement again, so that all of them answer again. It is nil if their
-	// answers do not depend on the requests that Envoys have in flight.
+	// reannounce repeats the announcement with a new revision, so that every server sends a new receipt. It is nil if
+	// the receipts do not depend on the requests that Envoys have in flight.
 	again func() (revision uint64, err error)
 }
 
-// standing returns the state of the drain. Once the Envoys of a lost EDS server have found the others,
-// these answer again: they did not know before that those Envoys may have requests in flight.
+// progress returns the current state of the drain. If an EDS server was lost, it waits for that server's Envoys to fail
+// over and then requests new receipts, because the earlier ones did not account for the requests that those Envoys may
+// have in flight.
 func (d *drain) standing(members []*fleet.Member) standing {
 	st := d.ledger.standing(members, d.revision, d.began)
 	due := d.due(members)
@@ -28,7 +30,7 @@ func (d *drain) standing(members []*fleet.Member) standing {
 		return st
 	}
 	if now := time.Now(); !now.Before(due) {
-		if revision, err := d.again(); err == nil { // else it is tried again
+		if revision, err := d.again(); err == nil { // After an error, the next call retries.
 			d.revision, d.asked = revision, now
 			return d.ledger.standing(members, d.revision, d.began)
 		}
@@ -37,8 +39,9 @@ func (d *drain) standing(members []*fleet.Member) standing {
 	return st
 }
 
-// due returns when the Envoys of all lost EDS servers have found others; zero if there is none to
-// report to. One that had answered before it was lost knew of no request.
+// failoverDeadline returns the time by which the Envoys of all lost EDS servers will have connected to another server.
+// It returns the zero time if no server remains for them to connect to. A server that confirmed the drain before it was
+// lost is ignored, because it knew of no requests in flight.
 func (d *drain) due(members []*fleet.Member) (at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

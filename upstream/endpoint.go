@@ -10,11 +10,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
-// RegisterEndpoint is [Register] for an endpoint that another process serves at
-// addr. The caller watches that process and reports its health with
-// [Registration.SetHealthy]; Serve cannot be used. Gossip is bound to [EndpointGossip],
-// unless [WithGossip] is given. [WithHealthPath] or [WithProbe] set what EDS servers may
-// check.
+// RegisterEndpoint is like [Register], but for an endpoint that another process serves at addr. The caller is
+// responsible for monitoring that process and reporting its health with [Registration.SetHealthy]. [Registration.Serve]
+// cannot be used.
+//
+// Gossip listens on the address that [EndpointGossip] returns, unless [WithGossip] is given. Use [WithHealthPath] or
+// [WithProbe] to set how EDS servers check the endpoint.
 func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opts ...Option) (*Registration, error) {
 	o := endpointOptions(opts)
 	if !o.gossip.IsValid() {
@@ -26,11 +27,12 @@ func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opt
 	return register(ctx, net.TCPAddrFromAddrPort(addr), svc, o)
 }
 
-// EndpointGossip returns the address, with port 0, at which to gossip for an endpoint at addr:
-// addr's IP address if it belongs to this machine, which proves that the endpoint runs here;
-// otherwise the address from which this machine reaches a seed given by IP address, on
-// another machine if possible; without such a seed, the one from which it reaches addr. It
-// sends nothing.
+// EndpointGossip chooses the local address, with port 0, on which to gossip for an endpoint at addr. It sends no
+// packets. In order of preference, it returns:
+//   - addr's IP address, if that belongs to this machine, which proves that the endpoint runs here
+//   - the source address that this machine uses to reach a seed given as an IP address, preferring seeds that are not
+//     on loopback
+//   - the source address that this machine uses to reach addr
 func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (netip.AddrPort, error) {
 	here, err := sourceTo(ctx, addr)
 	if err == nil && (here.Addr() == addr.Addr().Unmap() || here.Addr().IsLoopback()) {
@@ -57,14 +59,14 @@ func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (n
 	return here, err
 }
 
-// CheckEndpoint returns the error that RegisterEndpoint would return for an invalid
-// announcement. It announces nothing.
+// CheckEndpoint validates the announcement that [RegisterEndpoint] would make with the same arguments, without
+// registering anything.
 func CheckEndpoint(addr netip.AddrPort, svc Service, opts ...Option) error {
 	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, endpointOptions(opts))
 	return err
 }
 
-// Check is CheckEndpoint for Register, of a server that listens at addr.
+// Check validates the announcement that [Register] would make for a listener on addr, without registering anything.
 func Check(addr netip.AddrPort, svc Service, opts ...Option) error {
 	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, newOptions(opts))
 	return err
@@ -76,8 +78,7 @@ func endpointOptions(opts []Option) options {
 	return o
 }
 
-// sourceTo returns the address, with port 0, from which this machine reaches addr. It sends
-// nothing.
+// sourceAddrFor returns the source address, with port 0, that this machine uses to reach addr. It sends no packets.
 func sourceTo(ctx context.Context, addr netip.AddrPort) (netip.AddrPort, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "udp", addr.String())

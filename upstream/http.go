@@ -8,8 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Healthz answers health probes: 200 "ok", or 503 while the endpoint is draining
-// or unhealthy.
+// Healthz returns a handler for health checks. It responds with 200 and the body "ok", or with 503 if the endpoint is
+// draining or unhealthy or the [WithHealth] function returns an error.
 func (r *Registration) Healthz() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		status, body := http.StatusOK, "ok"
@@ -23,12 +23,12 @@ func (r *Registration) Healthz() http.Handler {
 		w.Header().Set(fleet.IDHeader, r.ID().String())
 		w.Header().Set("Content-Type", "text/plain")
 		w.WriteHeader(status)
-		io.WriteString(w, body) // an error means that the prober has disconnected
+		io.WriteString(w, body) // An error only means that the client has disconnected.
 	})
 }
 
-// Handler answers the health path if the endpoint is probed over HTTP, and passes every other
-// request to next. All responses have the header [fleet.IDHeader].
+// Handler wraps next so that it answers health checks. If the endpoint is checked over HTTP, requests for the health
+// path go to [Registration.Healthz]. All other requests go to next. Every response gets the header [fleet.IDHeader].
 func (r *Registration) Handler(next http.Handler) http.Handler {
 	healthz := r.Healthz()
 	path := probePath(r.Member().Probe)
@@ -44,8 +44,8 @@ func (r *Registration) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// probePath is the path of the probe's requests as in [http.Request], or "" if the probe does
-// not use HTTP.
+// probePath returns the path of health check requests as it appears in http.Request.URL.Path, or "" if the endpoint is
+// not checked over HTTP.
 func probePath(p fleet.Probe) string {
 	if p.Kind != fleet.ProbeHTTP {
 		return ""

@@ -10,14 +10,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// linger bounds how long a drained server waits for its clients to close their connections.
-// Each worker thread of an Envoy closes its connections to a removed endpoint a moment after
-// the main thread has acknowledged the removal. Until then it may send requests, and a
-// request is lost when the server closes its connection first.
+// lingerTimeout limits how long a drained server waits for its clients to close their connections. Each of Envoy's
+// worker threads closes its connections to a removed endpoint shortly after the main thread has acknowledged the
+// removal. Until then it may still send requests, and one would be lost if the server closed the connection first.
 const linger = time.Second
 
-// conns are a server's connections, except those that carry only health probes: EDS servers
-// keep theirs open.
+// connTracker tracks an HTTP server's open connections. It excludes connections whose latest request was a health
+// check, because EDS servers keep those open.
 type conns struct {
 	upgraded *upgraded
 
@@ -29,7 +28,7 @@ type conns struct {
 
 type connKey struct{}
 
-// followConns tracks srv's connections.
+// trackConns installs hooks on srv that track its connections. Existing hooks are still called.
 func followConns(srv *http.Server) *conns {
 	c := &conns{upgraded: newUpgraded(), open: make(map[net.Conn]bool), closed: latest.NewSignal()}
 	connState, ctxOf := srv.ConnState, srv.ConnContext
@@ -69,7 +68,7 @@ func (c *conns) set(conn net.Conn, open bool) {
 	c.closed.Set()
 }
 
-// noteRequest records whether the latest request of a connection is a health probe.
+// noteRequest records whether the latest request on a connection is a health check.
 func noteRequest(req *http.Request, probe bool) {
 	if note, ok := req.Context().Value(connKey{}).(func(bool)); ok {
 		note(probe)
@@ -82,7 +81,8 @@ func (c *conns) count() int {
 	return len(c.open)
 }
 
-// shutdown is srv.Shutdown, but returns once the last connection has closed: that one looks every 500 ms.
+// shutdown is like srv.Shutdown, but returns as soon as the last connection closes. srv.Shutdown only polls, at
+// intervals of up to 500 ms.
 func (c *conns) shutdown(ctx context.Context, srv *http.Server) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -97,12 +97,12 @@ func (c *conns) shutdown(ctx context.Context, srv *http.Server) error {
 		if c.count() == 0 {
 			cancel()
 			<-done
-			return srv.Close() // what is left carries only probes
+			return srv.Close() // The remaining connections carry only health checks.
 		}
 	}
 }
 
-// wait returns when no connection is open, or after linger.
+// wait returns once no connection is open, or after lingerTimeout.
 func (c *conns) wait(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, linger)
 	defer cancel()

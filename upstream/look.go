@@ -14,14 +14,16 @@ import (
 )
 
 const (
-	lookFirst  = 10 * time.Millisecond // after registering; then the pause doubles
+	lookFirst  = 10 * time.Millisecond // Delay before the first self-check. It doubles after each failure.
 	lookLast   = time.Minute
 	lookWithin = 2 * time.Second
-	warnAfter  = 3 * time.Second // of failures: a program may register before it serves
+	// Earlier failures are not logged, because an application may register before it serves.
+	warnAfter = 3 * time.Second
 )
 
-// lookAtHealth asks a listener that the program serves by itself for its health, as EDS servers do,
-// until the answer is good. They would take the endpoint out, and nothing here would say so.
+// selfCheckLoop checks the health of a listener that the application serves itself, in the same way as an EDS server
+// would, until a check passes. It logs a warning about failures, because otherwise EDS servers would remove the
+// endpoint and nothing in this process's log would explain why. It also detects servers that speak only HTTP/2.
 func (r *Registration) lookAtHealth() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -55,7 +57,7 @@ func (r *Registration) lookAtHealth() {
 	}
 }
 
-// speakHTTP2 announces how to reach a server that speaks HTTP/2 alone, as those of gRPC do.
+// announceHTTP2 announces that the endpoint speaks only HTTP/2, as gRPC servers do, and disables HTTP health checks.
 func (r *Registration) speakHTTP2() {
 	_, err := r.change(func(m *fleet.Member) {
 		m.Probe.Kind, m.Probe.Path, m.Protocol = fleet.ProbeNone, "", fleet.ProtocolH2
@@ -69,11 +71,13 @@ func (r *Registration) speakHTTP2() {
 
 var errHTTP2 = errors.New("it speaks HTTP/2 alone")
 
-// askHealth returns nil for an answer that EDS servers accept, or that is this registration's own.
+// checkOwnHealth sends one health check to the listener. It returns nil for a 2xx response, or for any response from
+// this registration's own handler.
 func (r *Registration) askHealth(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, lookWithin)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.ln.Addr().String()) // an unspecified IP address is this machine
+	// Dialing an unspecified IP address connects to this machine.
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.ln.Addr().String())
 	if err != nil {
 		return err
 	}
@@ -97,8 +101,9 @@ func (r *Registration) askHealth(ctx context.Context, path string) error {
 	return nil
 }
 
-// isSettings reports whether an answer begins with a SETTINGS frame: with that, an HTTP/2 server begins
-// whatever it was sent (RFC 9113, sections 3.4 and 4.1: 3 bytes of length, the type 4, flags, stream 0).
+// isSettingsFrame reports whether the response starts with an HTTP/2 SETTINGS frame, which an HTTP/2 server sends first
+// whatever it received. The frame header has 3 bytes of length, the type 4, the flags, and stream ID 0 (RFC 9113,
+// sections 3.4 and 4.1).
 func isSettings(answer *bufio.Reader) bool {
 	const header = 9
 	b, err := answer.Peek(header)

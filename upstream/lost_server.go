@@ -11,10 +11,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// tallies is how many counts of an EDS server are kept.
+// maxClientSamples is how many client counts are kept for each EDS server.
 const tallies = 8
 
-// tally is how many clients an EDS server had at a time.
+// clientSample records how many clients an EDS server had at one time. When a server crashes, a drain uses these
+// samples to work out whether all of its clients have reconnected to other servers.
 type tally struct {
 	at time.Time
 	fleet.Receipt
@@ -24,7 +25,7 @@ func envoys(r fleet.Receipt) int { return r.Clients - r.Programs }
 
 func programs(r fleet.Receipt) int { return r.Programs }
 
-// appendTally appends t to the counts of one EDS server, and drops the oldest one beyond the bound.
+// appendSample appends t to one server's samples, dropping the oldest if there are too many.
 func appendTally(of []tally, t tally) []tally {
 	if len(of) == tallies {
 		of = slices.Delete(of, 0, 1)
@@ -32,21 +33,23 @@ func appendTally(of []tally, t tally) []tally {
 	return append(of, t)
 }
 
-// servers are the EDS servers of a pool.
+// serverSet classifies the EDS servers in the pool for a drain.
 type servers struct {
-	here  []uuid.UUID
-	lost  []lostServer // that crashed shortly before a drain began, or since
-	until time.Time    // by then Envoys with the keepalive of our bootstrap have left the lost ones
-	slow  time.Time    // by then others have too; those still missing stay unknown
+	here []uuid.UUID
+	lost []lostServer // Servers that crashed during the drain or shortly before it.
+	// By this time, Envoys with the keepalive settings of rollcall's bootstrap have left the lost servers.
+	until time.Time
+	// By this time, other Envoys have left too. The drain stops waiting for any that are still missing.
+	slow time.Time
 
-	byAddress map[netip.AddrPort][]uuid.UUID // all of them, dead ones too, by their gossip address
+	byAddress map[netip.AddrPort][]uuid.UUID // All servers, including dead ones, by gossip address.
 }
 
-// lostServer is an EDS server that died without notice.
+// lostServer is an EDS server that crashed.
 type lostServer struct {
 	id     uuid.UUID
 	gossip netip.AddrPort
-	since  time.Time // when gossip noticed
+	since  time.Time // When gossip detected the crash.
 }
 
 func serversOf(members []*fleet.Member, began time.Time) (s servers) {
@@ -73,14 +76,14 @@ func serversOf(members []*fleet.Member, began time.Time) (s servers) {
 	return s
 }
 
-// serves reports whether an EDS server is there, and not about to leave.
+// isActive reports whether an EDS server is alive and not about to leave.
 func serves(m *fleet.Member) bool {
 	return m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining
 }
 
-// missing returns how many clients of a kind fewer the EDS servers have now than there were when one
-// of the lost servers died. A client that was at one server after another is one client, so
-// only what servers had at the same time is added up.
+// missingClients returns how many fewer clients the active EDS servers have now than all servers had when one of the
+// lost servers crashed. count selects the kind of client. It adds up only counts from the same point in time, so that a
+// client that moved between servers is not counted twice.
 func (l *ledger) missing(s servers, count func(fleet.Receipt) int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,17 +108,20 @@ func (l *ledger) missing(s servers, count func(fleet.Receipt) int) int {
 	return max(before, 0)
 }
 
-// unnoticed is how long gossip may take to notice a death.
+// maxDetectionDelay is how long gossip may take to detect a crash.
 const unnoticed = 10 * time.Second
 
-// death returns when a server died at the latest: gossip notices it seconds later, and by
-// then its clients may be at a new server at the same address, or at one that had none before.
+// estimateCrashTime returns the latest time at which a lost server can have crashed. Gossip detects a crash seconds
+// later. By then the server's clients may already have moved to a new server at the same address, or to a server that
+// had no clients before, so the first sample from such a server gives an earlier limit.
 func (l *ledger) death(lost lostServer, s servers) time.Time {
 	first, at := l.served[lost.id], lost.since
 	for _, id := range s.here {
 		next := l.served[id]
 		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-unnoticed)) || next[0].at.Sub(first[0].at) < time.Second {
-			continue // servers that have clients report a new endpoint together
+			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a
+			// failover.
+			continue
 		}
 		if t := next[0].at.Add(-1); t.Before(at) {
 			at = t
@@ -133,7 +139,8 @@ func (l *ledger) death(lost lostServer, s servers) time.Time {
 	return at
 }
 
-// lastUntil returns the last count that a server sent until then, the zero one if it had sent none.
+// sampleAt returns the last ReceiptServing that a server sent at or before the given time, or the zero receipt if there
+// is none.
 func (l *ledger) lastUntil(id uuid.UUID, then time.Time) (r fleet.Receipt) {
 	for _, t := range l.served[id] {
 		if !t.at.After(then) {
@@ -143,7 +150,7 @@ func (l *ledger) lastUntil(id uuid.UUID, then time.Time) (r fleet.Receipt) {
 	return r
 }
 
-// programsOf names the gRPC programs that the lost servers had.
+// lostGRPCClients returns the names of the gRPC applications that were connected to the lost servers.
 func (l *ledger) programsOf(s servers) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,27 +13,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// Defaults of the options.
+// Default values for [WithDrainTimeout] and [WithShutdownTimeout].
 const (
 	DefaultDrainTimeout    = 10 * time.Second
 	DefaultShutdownTimeout = 10 * time.Second
 )
 
-// Option changes how an upstream registers, drains and stops.
+// Option configures how an upstream registers, drains and stops.
 type Option func(*options)
 
 type options struct {
-	id        uuid.UUID      // zero: a new one
-	advertise netip.AddrPort // of the endpoint; invalid: the listener's own address
+	id        uuid.UUID      // If zero, a new ID is generated.
+	advertise netip.AddrPort // The endpoint's address. If invalid, the listener's address is used.
 	probe     fleet.Probe
-	health    func(context.Context) error // nil: always healthy
-	unhealthy bool                        // from the start
+	health    func(context.Context) error // Nil means always healthy.
+	unhealthy bool                        // Start as unhealthy.
 	routes    []string
 	protocol  string
 
 	seeds           []string
-	gossip          netip.AddrPort // invalid: the listener's IP, port 0
-	gossipAdvertise netip.AddrPort // invalid: what gossip is bound to
+	gossip          netip.AddrPort // If invalid, the listener's IP address is used with port 0.
+	gossipAdvertise netip.AddrPort // If invalid, the gossip bind address is used.
 	keys            [][]byte
 	fleet           string
 	profile         gossip.Profile
@@ -57,41 +57,38 @@ func newOptions(opts []Option) options {
 	return o
 }
 
-// WithID sets the first id of the registration. It must be new: EDS servers would mistake a
-// process with a used id for the earlier one.
+// WithID sets the registration's initial member ID, which is random by default. The ID must never have been used
+// before, or EDS servers would mistake this process for the earlier one.
 func WithID(id uuid.UUID) Option {
 	return func(o *options) { o.id = id }
 }
 
-// WithSeeds names members to join through, as host:port or ip:port; usually the
-// EDS servers' gossip addresses. Seeds that do not answer are retried for as long
-// as the registration lasts.
+// WithSeeds sets the members to join the pool through, as host:port or ip:port. These are usually the gossip addresses
+// of the EDS servers. Unreachable seeds are retried until the registration is closed.
 func WithSeeds(seeds ...string) Option {
 	return func(o *options) { o.seeds = slices.Clone(seeds) }
 }
 
-// WithAdvertise sets the address at which Envoy reaches the endpoint, for a
-// listener on 0.0.0.0 or behind address translation. Port 0 stands for the
-// listener's port.
+// WithAdvertise sets the address at which clients reach the endpoint. You need it if the listener is on 0.0.0.0 or
+// behind NAT. Port 0 means the listener's port.
 func WithAdvertise(addr netip.AddrPort) Option {
 	return func(o *options) { o.advertise = addr }
 }
 
-// WithGossip sets the address to gossip at, for UDP and TCP; port 0 picks a free
-// port. The default is the listener's IP address (the advertised one when the
-// listener is on every interface) and port 0.
+// WithGossip sets the address on which gossip listens, for both UDP and TCP. Port 0 picks a free port. The default is a
+// free port on the listener's IP address, or on the advertised address if the listener is on all interfaces.
 func WithGossip(bind netip.AddrPort) Option {
 	return func(o *options) { o.gossip = bind }
 }
 
-// WithGossipAdvertise sets the gossip address that is announced to other members, for a bind
-// address of 0.0.0.0 or behind address translation.
+// WithGossipAdvertise sets the gossip address that is announced to other members. You need it if gossip listens on
+// 0.0.0.0 or is behind NAT.
 func WithGossipAdvertise(addr netip.AddrPort) Option {
 	return func(o *options) { o.gossipAdvertise = addr }
 }
 
-// WithKeys encrypts gossip. Keys are 16, 24 or 32 bytes long; the first one
-// encrypts, all of them decrypt. [WithKeyFile] reads them from a file, and follows a rotation.
+// WithKeys encrypts gossip with the given keys, each 16, 24 or 32 bytes long. The first key is used to encrypt, and all
+// are used to decrypt. To support key rotation, use [WithKeyFile].
 func WithKeys(keys ...[]byte) Option {
 	return func(o *options) { o.keys = slices.Clone(keys) }
 }
@@ -101,29 +98,29 @@ func WithFleet(name string) Option {
 	return func(o *options) { o.fleet = name }
 }
 
-// WithProfile sets how fast gossip detects a crash, and at what cost. The default is
-// [gossip.LAN]. All members of a fleet need the same one.
+// WithProfile selects the gossip timers, which trade the speed of failure detection against network and CPU cost. The
+// default is [gossip.LAN]. Use the same profile for all members of a fleet.
 func WithProfile(p gossip.Profile) Option {
 	return func(o *options) { o.profile = p }
 }
 
-// WithHealthPath sets the path of the HTTP health probe, which begins with a slash. The
-// default is [fleet.DefaultHealthPath].
+// WithHealthPath sets the path that EDS servers request for HTTP health checks. It must begin with a slash. The default
+// is [fleet.DefaultHealthPath].
 func WithHealthPath(path string) Option {
 	return func(o *options) { o.probe.Kind, o.probe.Path = fleet.ProbeHTTP, path }
 }
 
-// WithChecks sets the interval and the timeout of checks by EDS servers. If another process
-// serves the endpoint, the EDS servers share the interval. Both are whole milliseconds up to
-// [fleet.MaxCheck]; the interval is at least [fleet.MinInterval]. 0 is the default and leaves
-// the value to the EDS servers.
+// WithChecks sets the interval and timeout of the EDS servers' health checks. Zero, the default, uses the EDS servers'
+// own settings. Both values must be whole milliseconds and at most [fleet.MaxCheck], and the interval must be at least
+// [fleet.MinInterval]. If another process serves the endpoint, the interval applies to all EDS servers together rather
+// than to each of them.
 func WithChecks(interval, timeout time.Duration) Option {
 	return func(o *options) { o.probe.Interval, o.probe.Timeout = interval, timeout }
 }
 
-// WithProbe sets how EDS servers may probe an endpoint that does not speak HTTP:
-// [fleet.ProbeTCP], or [fleet.ProbeNone] to rely only on the announced health. The latter is the
-// default for a listener that speaks HTTP/2 alone, as those of gRPC servers do.
+// WithProbe sets how EDS servers check an endpoint that does not speak HTTP. [fleet.ProbeTCP] checks that the port
+// accepts connections, and [fleet.ProbeNone] relies only on the announced health. ProbeNone is selected automatically
+// for a listener that speaks only HTTP/2, such as a gRPC server.
 func WithProbe(kind fleet.ProbeKind) Option {
 	return func(o *options) {
 		o.probe.Kind, o.probe.Path = kind, ""
@@ -133,20 +130,19 @@ func WithProbe(kind fleet.ProbeKind) Option {
 	}
 }
 
-// WithHealth sets a function that is called for each request to the health path, on that
-// request's goroutine and with its context. An error means unhealthy; its text is the body
-// of the response.
+// WithHealth sets a function that decides the result of each HTTP health check. It is called on the request's
+// goroutine, with the request's context. If it returns an error, the check fails and the error's text is the response
+// body.
 func WithHealth(check func(context.Context) error) Option {
 	return func(o *options) { o.health = check }
 }
 
-// WithUnhealthy registers the endpoint as unhealthy: it gets no requests until
-// [Registration.SetHealthy] says otherwise. It is for a program that has to warm up.
+// WithUnhealthy registers the endpoint as unhealthy, so that it gets no requests until you call
+// [Registration.SetHealthy]. Use it for an application that needs to warm up.
 func WithUnhealthy() Option {
 	return func(o *options) { o.unhealthy = true }
 }
 
-// able is the health to begin with.
 func (o *options) able() fleet.Health {
 	if o.unhealthy {
 		return fleet.Unhealthy
@@ -154,34 +150,33 @@ func (o *options) able() fleet.Health {
 	return fleet.Healthy
 }
 
-// WithRoute names hosts and paths that the service answers, as HOST or HOST/PREFIX, such as
-// "shop.example.org/api", beside its own name. EDS servers route them to the service unless
-// another one has them; the longest prefix wins.
+// WithRoute adds routes to the service, in addition to its own name. Each has the form HOST or HOST/PREFIX, such as
+// "shop.example.org/api". EDS servers send matching requests to this service, unless another service already owns the
+// route. The longest matching prefix wins.
 func WithRoute(routes ...string) Option {
 	return func(o *options) { o.routes = append(o.routes, routes...) }
 }
 
-// WithProtocol sets the protocol in which Envoy speaks to the endpoint: [fleet.ProtocolH2], or ""
-// for HTTP/1.1, which is the default unless the listener speaks HTTP/2 alone, as gRPC does. All endpoints of a service have to say the same.
+// WithProtocol sets the protocol that Envoy uses to reach the endpoint: [fleet.ProtocolH2], or "" for HTTP/1.1. The
+// default is HTTP/1.1, unless the listener speaks only HTTP/2, as gRPC servers do. All endpoints of a service must use
+// the same protocol.
 func WithProtocol(protocol string) Option {
 	return func(o *options) { o.protocol = protocol }
 }
 
-// WithDrainTimeout bounds how long a drain waits until every Envoy has removed the endpoint;
-// after that the upstream stops anyway. 0 does not wait. The default is
-// [DefaultDrainTimeout].
+// WithDrainTimeout limits how long a drain waits for every client to remove the endpoint. After that, the upstream
+// stops anyway. Zero means no wait. The default is [DefaultDrainTimeout].
 func WithDrainTimeout(d time.Duration) Option {
 	return func(o *options) { o.drainTimeout = d }
 }
 
-// WithShutdownTimeout bounds how long after the drain requests in flight may take to
-// finish, and upgraded connections, such as websockets, may stay open. The default is
-// [DefaultShutdownTimeout].
+// WithShutdownTimeout limits how long [Registration.Serve] waits after the drain for requests in flight to finish, and
+// for upgraded connections such as WebSockets to close. The default is [DefaultShutdownTimeout].
 func WithShutdownTimeout(d time.Duration) Option {
 	return func(o *options) { o.shutdownTimeout = d }
 }
 
-// WithLogger sets the logger. The default discards.
+// WithLogger sets the logger. By default, nothing is logged.
 func WithLogger(log *slog.Logger) Option {
 	return func(o *options) { o.log = log }
 }

@@ -15,50 +15,50 @@ import (
 )
 
 const (
-	// lookEvery is the interval at which a drain checks which EDS servers exist.
+	// drainPollInterval is how often a drain checks for changes to the set of EDS servers.
 	lookEvery = 50 * time.Millisecond
 
-	// orphaned is how long an Envoy may take to find another EDS server once the pool knows that its
-	// own is lost: the longest back-off of the bootstrap, what is left of its keepalive if a machine was lost,
-	// and a margin. Until then no EDS server reports about this Envoy.
+	// fastFailoverTime is how long an Envoy may take to connect to another EDS server after the pool has detected the
+	// loss of its own. It covers the longest backoff in rollcall's bootstrap, the rest of the keepalive timeout if a
+	// whole machine was lost, and a margin. Until then, no EDS server's receipt covers that Envoy.
 	orphaned = 4 * time.Second
 
-	// unaccounted bounds the wait until as many clients as a crashed EDS server had have
-	// connected to the others: an Envoy with a slow keepalive, or none, takes longer than
-	// orphaned.
+	// slowFailoverTime limits the wait for all of a crashed EDS server's clients to appear at the other servers. An
+	// Envoy with a slow keepalive, or none, takes longer than fastFailoverTime.
 	unaccounted = 20 * time.Second
 
-	// meet is how long a drain waits for the first member of the pool: an EDS server that is
-	// being joined may already send Envoys this endpoint.
+	// joinGracePeriod is how long a drain right after startup waits for the first join. An EDS server that is still
+	// being joined may already be sending this endpoint to Envoys.
 	meet = 500 * time.Millisecond
 
-	// applied is how long an Envoy may take to apply an acknowledged update in its worker
-	// threads. Measured times are fractions of it.
+	// workerApplyDelay is how long Envoy's worker threads may take to apply an update that its main thread has
+	// acknowledged. Measured times are a fraction of this.
 	applied = 25 * time.Millisecond
 
-	// complainEvery limits the log lines about EDS servers that refuse this upstream: all
-	// servers of a pool report the same, and any member may.
+	// denialLogInterval rate-limits the warnings about EDS servers that reject this upstream. Every server reports the
+	// same rejection, and without EDS keys any member can send one.
 	complainEvery = 10 * time.Second
 )
 
-// ErrNotDrained is wrapped by Drain's error when the drain timeout, or Undrain,
-// ended it.
+// ErrNotDrained is wrapped by the error that [Registration.Drain] returns if it could not confirm that every client has
+// removed the endpoint, for example because of the drain timeout or [Registration.Undrain].
 var ErrNotDrained = errors.New("not every Envoy has confirmed the removal")
 
-// ledger keeps the latest receipt of each EDS server.
+// receiptLedger keeps the latest receipt from each EDS server. A receipt reports whether the server's clients have
+// acknowledged an announcement of this upstream.
 type ledger struct {
 	mu       sync.Mutex
 	receipts map[uuid.UUID]fleet.Receipt
-	served   map[uuid.UUID][]tally // the Envoys of each EDS server while it serves the endpoint, in the order of time
-	changed  chan struct{}         // closed, and replaced, when receipts changes
+	served   map[uuid.UUID][]tally // Each server's client counts from while it served the endpoint, oldest first.
+	changed  chan struct{}         // Closed and replaced whenever receipts changes.
 }
 
 func newLedger() *ledger {
 	return &ledger{receipts: make(map[uuid.UUID]fleet.Receipt), served: make(map[uuid.UUID][]tally), changed: make(chan struct{})}
 }
 
-// note keeps r unless an earlier receipt is about a later announcement, or about the same one
-// in a later state.
+// record stores r, unless the ledger already has a receipt from that server for a later revision, or for a later state
+// of the same revision.
 func (l *ledger) note(r fleet.Receipt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,11 +73,12 @@ func (l *ledger) note(r fleet.Receipt) {
 	l.changed = make(chan struct{})
 }
 
-// maxReceipts is how many servers' receipts are kept before those of servers that are no
-// members are dropped: without an EDS key, a holder of the gossip key can invent servers.
+// maxReceipts is the ledger size at which receipts from unknown servers are dropped. Without an EDS key, any holder of
+// the gossip key could fill the ledger with invented servers.
 const maxReceipts = 64
 
-// trim drops the receipts of servers that are not among members, by id, once there are many.
+// trim drops the receipts of servers that are not in members, if the ledger has reached maxReceipts. members must be
+// sorted by ID.
 func (l *ledger) trim(members []*fleet.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +93,7 @@ func (l *ledger) trim(members []*fleet.Member) {
 	}
 }
 
-// clear drops all receipts: those for one id do not apply to the next.
+// clear drops all receipts. It is called when the member's ID changes, because they applied to the old ID.
 func (l *ledger) clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,9 +101,9 @@ func (l *ledger) clear() {
 	clear(l.served)
 }
 
-// gone returns the servers that have not yet confirmed that all Envoys have removed the
-// endpoint, with the reason, how many clients the others have, and a channel that is closed at
-// the next receipt.
+// unconfirmed returns a description of each server that has not yet confirmed that all of its clients removed the
+// endpoint. It also returns the number of clients at the servers that have confirmed, and a channel that is closed when
+// the next receipt arrives.
 func (l *ledger) gone(servers []uuid.UUID, revision uint64) (behind []string, clients int, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,15 +121,15 @@ func (l *ledger) gone(servers []uuid.UUID, revision uint64) (behind []string, cl
 	return behind, clients, l.changed
 }
 
-// standing is how far a drain has come.
+// drainProgress is the current state of a drain.
 type standing struct {
-	behind  []string        // what it waits for; none: it is complete
-	clients int             // that have removed the endpoint
-	unknown error           // some clients could not be accounted for
-	changed <-chan struct{} // closed at the next receipt
+	behind  []string        // What the drain is waiting for. Empty once it is complete.
+	clients int             // Number of clients that have removed the endpoint.
+	unknown error           // Set if some clients of a lost server could not be accounted for.
+	changed <-chan struct{} // Closed when the next receipt arrives.
 }
 
-// standing returns the state of the drain that began at a time and announced revision.
+// progress returns the state of the drain that started at began and was announced with the given revision.
 func (l *ledger) standing(members []*fleet.Member, revision uint64, began time.Time) (st standing) {
 	s, now := serversOf(members, began), time.Now()
 	st.behind, st.clients, st.changed = l.gone(s.here, revision)
@@ -144,15 +145,16 @@ func (l *ledger) standing(members []*fleet.Member, revision uint64, began time.T
 			st.behind = append(st.behind, why)
 		}
 	}
-	if n := l.missing(s, programs); n > 0 { // those that have not left it by now do not: see gRFC A71
+	// Do not wait for these. A gRPC client that has not failed over by now is not going to (see gRFC A71).
+	if n := l.missing(s, programs); n > 0 {
 		st.unknown = errors.Join(st.unknown, fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may still call this endpoint "+
 			"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.programsOf(s)))
 	}
 	return st
 }
 
-// awaitGone waits until every EDS server of the pool has confirmed that all Envoys have removed
-// the endpoint, and returns the number of these Envoys.
+// awaitDrained waits until every EDS server has confirmed that all of its clients removed the endpoint. It returns the
+// number of those clients.
 func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients int, err error) {
 	if time.Since(r.since) < 2*meet && len(r.opts.seeds) > 0 {
 		select {
@@ -205,7 +207,7 @@ func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients 
 	}
 }
 
-// settle waits until the Envoys' worker threads have applied the removal.
+// awaitWorkers gives Envoy's worker threads time to apply the removal.
 func (r *Registration) settle(ctx context.Context, clients int) error {
 	if clients == 0 {
 		return nil
@@ -220,8 +222,8 @@ func (r *Registration) settle(ctx context.Context, clients int) error {
 	}
 }
 
-// received records a receipt, and logs the first one that confirms that the endpoint is in
-// service. Only watch calls it.
+// onReceipt records a receipt. The first receipt that confirms that the endpoint is in service is logged and closes
+// Ready. Only eventLoop calls it.
 func (r *Registration) received(receipt fleet.Receipt) {
 	if receipt.State == fleet.ReceiptDenied {
 		r.refused(receipt)
@@ -240,7 +242,7 @@ func (r *Registration) received(receipt fleet.Receipt) {
 	})
 }
 
-// refused logs why an EDS server does not serve the endpoint. An operator has to fix that.
+// onDenied records and logs why an EDS server refuses to serve the endpoint. An operator has to fix the cause.
 func (r *Registration) refused(receipt fleet.Receipt) {
 	r.denied.Store(&receipt.Behind)
 	if now := time.Now(); now.Sub(r.complained) >= complainEvery {
@@ -249,7 +251,8 @@ func (r *Registration) refused(receipt fleet.Receipt) {
 	}
 }
 
-// unsure returns the EDS servers among members whose receipts say that clients may have requests in flight.
+// possiblyBusyClients returns, for each EDS server in members, the clients that may still have requests in flight
+// according to its receipt.
 func (l *ledger) unsure(members []*fleet.Member) (from []openconns.Clients) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,55 +18,59 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
-// ErrClosed is returned by methods of a Registration after Close.
+// ErrClosed is returned by a Registration's methods after [Registration.Close].
 var ErrClosed = errors.New("registration is closed")
 
-// leaveTimeout bounds leaving the pool: milliseconds, or up to three seconds if others do not help.
+// leaveTimeout limits leaving the pool. Leaving normally takes milliseconds, or up to three seconds if no other members
+// take it over.
 const leaveTimeout = 10 * time.Second
 
-// Registration is one listener's membership of the fleet. Its methods may be
-// called from any goroutine. Those that announce a change check it first; an
-// error means that nothing changed. EDS servers receive a change within milliseconds, the
-// rest of the pool within about half a second.
+// Registration represents one endpoint that is registered with the fleet. Its methods are safe for concurrent use.
+//
+// Methods that announce a change validate it first, and leave the announcement unchanged if it is invalid. EDS servers
+// receive a change within milliseconds, and the rest of the pool within about half a second.
 type Registration struct {
-	// Constant after Register.
-	ln   net.Listener // nil: another process serves the endpoint
+	// These fields do not change after Register.
+	ln   net.Listener // Nil if another process serves the endpoint.
 	opts options
 
-	// member is announced in pool. Both are written only with announcing locked.
+	// member is the metadata that is announced in pool. Both are written only while announceMu is held.
 	member atomic.Pointer[fleet.Member]
 	pool   atomic.Pointer[gossip.Pool]
 
-	// announcing is locked during each change and its announcement, so that changes are
-	// announced in the order in which they are made.
+	// announceMu is held while a change is made and announced, so that changes are announced in order. It guards the
+	// three fields below.
 	announcing sync.Mutex
-	able       fleet.Health // Healthy, Unhealthy or Hanging
+	able       fleet.Health // The health to announce when not draining: Healthy, Unhealthy or Hanging.
 	draining   bool
 	closed     bool
 
-	handles atomic.Bool // Serve answers health checks
+	handles atomic.Bool // Set once Serve is answering health checks.
 
 	ledger  *ledger
-	since   time.Time // of registering
+	since   time.Time
 	serving sync.Once
-	ready   chan struct{} // closed by serving
+	ready   chan struct{} // Closed through readyOnce.
 
-	complained time.Time              // used by watch only
-	denied     atomic.Pointer[string] // why an EDS server refused the endpoint last; nil: none did
+	complained time.Time              // Used only by eventLoop.
+	denied     atomic.Pointer[string] // The reason for the latest rejection by an EDS server, or nil.
 
-	waits atomic.Pointer[[]string] // what the last drain waited for; nil: none has begun
+	waits atomic.Pointer[[]string] // What the latest drain was waiting for. Nil before the first drain.
 
 	closing sync.Once
-	done    chan struct{} // closed when Close begins
+	done    chan struct{} // Closed when Close begins.
 	watcher sync.WaitGroup
-	failed  chan error // capacity one; written by watch
-	left    error      // the error of leaving the pool; read after closing
+	failed  chan error // Written by eventLoop. It has capacity one.
+	left    error      // The result of Close. Read it only after closeOnce.
 }
 
-// Register joins the pool and announces that ln serves svc. It does not wait for
-// the seeds and does not serve: call it when ln listens, and serve at once. Close does not
-// close ln. ctx bounds only the call, not the life of the registration. After an error,
-// nothing keeps running.
+// Register joins the gossip pool and announces that ln serves svc. It returns without waiting for the seeds to respond.
+//
+// Register does not accept connections. Start serving on ln right away, with [Registration.Serve] or your own server,
+// because requests can arrive within milliseconds. [Registration.Close] does not close ln.
+//
+// ctx applies only to this call, not to the lifetime of the registration. If Register returns an error, it leaves
+// nothing running.
 func Register(ctx context.Context, ln net.Listener, svc Service, opts ...Option) (*Registration, error) {
 	r, err := register(ctx, ln.Addr(), svc, newOptions(opts))
 	if err != nil {
@@ -97,7 +101,7 @@ func start(addr net.Addr, svc Service, opts options) (*Registration, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := map[string]string{} // of options in errors
+	names := map[string]string{} // Maps option names to the wording to use in errors.
 	if !opts.gossip.IsValid() {
 		if opts.gossip, err = gossipBind(addr, m.Endpoint.Addr); err != nil {
 			return nil, err
@@ -115,7 +119,7 @@ func start(addr net.Addr, svc Service, opts options) (*Registration, error) {
 	return r, nil
 }
 
-// join starts a pool that announces m, and sets m.Gossip.
+// startPool starts a gossip pool that announces m, and sets m.Gossip.
 func (o *options) join(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Pool, error) {
 	pool, err := gossip.Start(gossip.Options{
 		Member: *m, Fleet: o.fleet, Bind: o.gossip, Advertise: o.gossipAdvertise, Seeds: o.seeds,
@@ -129,45 +133,44 @@ func (o *options) join(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Po
 	return pool, nil
 }
 
-// ID returns the member's id in the pool, which is new for each registration. It changes, at most
-// once in 30 seconds, when another member still considers this one dead after it was announced
-// again.
+// ID returns this member's current ID in the gossip pool. Each registration has a new ID. The ID changes, at most once
+// every 30 seconds, if another member still considers this one dead after it has announced itself again.
 func (r *Registration) ID() uuid.UUID { return r.member.Load().ID }
 
-// Member returns what this upstream announces now. The caller must not write to its tags.
+// Member returns the metadata that this upstream currently announces. The caller must not modify its tags.
 func (r *Registration) Member() fleet.Member { return *r.member.Load() }
 
-// EDSServers returns the number of EDS servers in the pool, as far as this process knows.
+// EDSServers returns the number of active EDS servers that this process knows of.
 func (r *Registration) EDSServers() int {
 	return len(serversOf(r.pool.Load().Members(), time.Time{}).here)
 }
 
-// Joined is closed once this member has joined another one.
+// Joined returns a channel that is closed once this member has found another member of the pool.
 func (r *Registration) Joined() <-chan struct{} { return r.pool.Load().Joined() }
 
-// Ready is closed once an EDS server has confirmed that all of its Envoys that ask for the service
-// have the endpoint. It stays open while no Envoy asks.
+// Ready returns a channel that is closed once an EDS server confirms that all of its clients that subscribe to the
+// service have the endpoint. The channel stays open as long as no client subscribes to the service.
 func (r *Registration) Ready() <-chan struct{} { return r.ready }
 
-// Failed receives one error when the registration has failed for good: see
-// [gossip.ErrWedged]. The program should then exit; Serve returns.
+// Failed returns a channel that receives one error if the registration fails permanently (see [gossip.ErrWedged]). The
+// application should then exit. [Registration.Serve] watches this channel itself and returns the error.
 func (r *Registration) Failed() <-chan error { return r.failed }
 
-// SetWeight announces another load balancing weight, 1 to 65535.
+// SetWeight announces a new load balancing weight, from 1 to 65535.
 func (r *Registration) SetWeight(weight uint32) error {
 	_, err := r.change(func(m *fleet.Member) { m.Endpoint.Weight = weight })
 	return err
 }
 
-// SetTags announces other tags in place of all present ones.
+// SetTags replaces all of the endpoint's tags and announces the change.
 func (r *Registration) SetTags(tags map[string]string) error {
 	tags = maps.Clone(tags)
 	_, err := r.change(func(m *fleet.Member) { m.Endpoint.Tags = tags })
 	return err
 }
 
-// SetHealthy announces whether the endpoint can serve. An unhealthy endpoint gets
-// no requests. While draining, the value is kept for Undrain.
+// SetHealthy announces whether the endpoint is able to serve. An unhealthy endpoint gets no requests. During a drain,
+// the value is saved and takes effect after [Registration.Undrain].
 func (r *Registration) SetHealthy(healthy bool) error {
 	if healthy {
 		return r.SetHealth(fleet.Healthy)
@@ -175,9 +178,9 @@ func (r *Registration) SetHealthy(healthy bool) error {
 	return r.SetHealth(fleet.Unhealthy)
 }
 
-// SetHealth does the same for a server that another process serves, of which it can also say
-// that it is [fleet.Hanging]: its checks get no answer in time. Such an endpoint gets no
-// requests either, unless no other one of its service answers. Draining is no health to set.
+// SetHealth is like [Registration.SetHealthy], but also accepts [fleet.Hanging]. Use that when another process serves
+// the endpoint and your health checks of it time out. A hanging endpoint gets no requests, unless no other endpoint of
+// its service responds. SetHealth rejects [fleet.Draining]: call [Registration.Drain] instead.
 func (r *Registration) SetHealth(health fleet.Health) error {
 	switch health {
 	case fleet.Healthy, fleet.Unhealthy, fleet.Hanging:
@@ -188,18 +191,19 @@ func (r *Registration) SetHealth(health fleet.Health) error {
 	}
 }
 
-// Drain announces that the endpoint wants no new requests. It returns nil when every EDS
-// server of the pool has reported that no Envoy sends any; the caller continues to serve
-// until then. Without an EDS server in the pool it returns at once. When ctx or the drain
-// timeout ends it first, the endpoint stays draining, and the error is ctx's, or wraps
-// ErrNotDrained and names the servers that did not report. Undrain ends Drain with
-// ErrNotDrained as well.
+// Drain announces that the endpoint should get no new requests, and waits until every EDS server has confirmed that its
+// clients have stopped sending any. Keep serving until Drain returns. If the pool has no EDS server, it returns
+// immediately.
+//
+// If ctx is done first, Drain returns ctx's error. If the drain timeout expires first, it returns an error that wraps
+// [ErrNotDrained] and lists the servers that have not confirmed. In both cases the endpoint stays draining. A
+// concurrent call of [Registration.Undrain] also ends Drain with ErrNotDrained.
 func (r *Registration) Drain(ctx context.Context) error {
 	_, err := r.drain(ctx)
 	return err
 }
 
-// drain implements Drain. clients is the number of Envoys that have removed the endpoint.
+// drain implements Drain, and also returns the number of clients that have removed the endpoint.
 func (r *Registration) drain(ctx context.Context) (clients int, err error) {
 	revision, err := r.setDraining(true)
 	if err != nil {
@@ -208,7 +212,7 @@ func (r *Registration) drain(ctx context.Context) (clients int, err error) {
 	return r.awaitGone(ctx, revision)
 }
 
-// Undrain announces that the endpoint takes requests again.
+// Undrain cancels a drain, and announces that the endpoint accepts requests again.
 func (r *Registration) Undrain() error {
 	_, err := r.setDraining(false)
 	return err
@@ -218,15 +222,17 @@ func (r *Registration) setDraining(draining bool) (uint64, error) {
 	return r.change(func(*fleet.Member) { r.draining = draining })
 }
 
-// announceAgain announces the same under another revision.
+// reannounce announces the unchanged metadata with a new revision.
 func (r *Registration) announceAgain() (uint64, error) {
 	return r.change(func(m *fleet.Member) { m.Revision++ })
 }
 
-// Close announces draining, so that other members can tell a leaving member from a dead one,
-// and leaves the pool, as [gossip.Pool.Leave] does. After it no goroutine remains, except
-// that a probe of memberlist may take a moment to end. Further calls wait for the first and
-// return the same error.
+// Close leaves the pool as [gossip.Pool.Leave] does. It first announces that the endpoint is draining, so that other
+// members can tell the exit from a crash, but it does not wait for the drain. Call [Registration.Drain] first to avoid
+// losing requests.
+//
+// When Close returns, all goroutines have stopped, except that one of memberlist's probes may take a moment longer.
+// Further calls wait for the first and return the same error.
 func (r *Registration) Close() error {
 	r.closing.Do(func() {
 		_, announced := r.setDraining(true)
@@ -234,7 +240,7 @@ func (r *Registration) Close() error {
 		r.announcing.Lock()
 		r.closed = true
 		r.announcing.Unlock()
-		r.watcher.Wait() // after this the pool is not replaced
+		r.watcher.Wait() // After this, the pool can no longer be replaced.
 		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 		defer cancel()
 		r.left = errors.Join(announced, r.pool.Load().Leave(ctx))
@@ -242,9 +248,8 @@ func (r *Registration) Close() error {
 	return r.left
 }
 
-// change applies f to a copy of the member and, if the result is valid and
-// different, announces it. It returns the revision of the announcement. f
-// may write to the fields that announcing guards.
+// update applies f to a copy of the member, and announces the result if it is valid and has changed. It returns the
+// revision of the announcement. f may modify the fields that announceMu guards.
 func (r *Registration) change(f func(*fleet.Member)) (uint64, error) {
 	r.announcing.Lock()
 	defer r.announcing.Unlock()
@@ -256,15 +261,16 @@ func (r *Registration) change(f func(*fleet.Member)) (uint64, error) {
 	f(&m)
 	m.Endpoint.Health = r.health()
 	was.Endpoint.Health = m.Endpoint.Health
-	r.member.Store(&was) // before the announcement: a server that receives it may probe at once
+	// Store the new health first, because a server that receives the announcement may run a health check immediately.
+	r.member.Store(&was)
 	revision, err := r.pool.Load().Announce(m)
 	if errors.Is(err, gossip.ErrClosed) || errors.Is(err, gossip.ErrWedged) {
-		r.member.Store(&m) // probes see the change now, and the next pool announces it
+		r.member.Store(&m) // Health checks see the change now, and the next pool announces it.
 	}
 	if err != nil {
 		return 0, fmt.Errorf("announce the change: %w", err)
 	}
-	m.Revision = revision // a new pool continues from it, so that a drain does not start over
+	m.Revision = revision // A replacement pool continues from this revision, so that a drain does not start over.
 	r.member.Store(&m)
 	return revision, nil
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// ListenAndServe listens on srv.Addr, registers the listener and serves it as
-// [Registration.Serve] does.
+// ListenAndServe listens on srv.Addr, registers the listener as an endpoint of svc, and serves it until ctx is done. It
+// then drains and shuts down gracefully. See [Registration.Serve] for the details.
 func ListenAndServe(ctx context.Context, srv *http.Server, svc Service, opts ...Option) error {
 	addr := srv.Addr
 	if addr == "" {
@@ -28,17 +28,20 @@ func ListenAndServe(ctx context.Context, srv *http.Server, svc Service, opts ...
 	return r.Serve(ctx, srv)
 }
 
-// Serve serves the registered listener until ctx ends, with srv.Handler wrapped
-// in [Registration.Handler]. Then it drains: it continues to serve until no Envoy
-// sends requests any more and, if there are Envoys, until clients have closed their
-// connections, a second at most; closes the listener, waits within the shutdown timeout
-// until the requests in flight are finished and upgraded connections, such as
-// websockets, are closed, leaves the pool, and returns nil. Functions of
-// srv.RegisterOnShutdown are called when the listener is closed, and may ask
-// the other side of an upgraded connection to end it. Serve sets srv's ConnState and
-// ConnContext, and calls those that were set. It closes the listener and the
-// registration in any case, and returns an error when srv stops by itself, when the
-// registration has failed, or when something had to be cut off.
+// Serve runs srv on the registered listener until ctx is done, and then shuts down without losing requests:
+//   - It drains, and keeps serving until every client has removed the endpoint.
+//   - If there were any clients, it waits up to one second for them to close their connections.
+//   - It closes the listener. Functions registered with srv.RegisterOnShutdown run at this point, and can ask the peers
+//     of upgraded connections to disconnect.
+//   - It waits, for at most the shutdown timeout, for requests in flight to finish and for upgraded connections such as
+//     WebSockets to close.
+//   - It leaves the pool and returns nil.
+//
+// Serve wraps srv.Handler with [Registration.Handler]. It also sets srv.ConnState and srv.ConnContext, and calls any
+// hooks that were already set.
+//
+// Serve always closes the listener and the registration. It returns an error if srv stops by itself, if the
+// registration fails, or if connections had to be closed forcibly.
 func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 	if r.ln == nil {
 		return errors.Join(errors.New("registration has no listener to serve: another process serves its endpoint"), r.Close())
@@ -56,7 +59,7 @@ func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 	case err := <-served:
 		return errors.Join(err, r.Close())
 	case err := <-r.failed:
-		_ = r.Close() // it fails with the same error
+		_ = r.Close() // Close would return the same error.
 		return errors.Join(err, r.shutdown(context.WithoutCancel(ctx), srv, open), notClosed(<-served))
 	case <-ctx.Done():
 	}
@@ -64,17 +67,17 @@ func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 	return errors.Join(r.stop(context.WithoutCancel(ctx), srv, open), notClosed(<-served))
 }
 
-// stop takes the steps of a graceful stop in order. A step that fails does not skip the next.
+// stopGracefully drains, shuts down the server and leaves the pool. Every step runs even if an earlier one fails.
 func (r *Registration) stop(ctx context.Context, srv *http.Server, open *conns) error {
 	clients, drained := r.drain(ctx)
 	switch {
 	case errors.Is(drained, ErrNotDrained):
 		r.opts.log.Warn("drain incomplete: stopping anyway", "err", drained)
 		drained = nil
-	case errors.Is(drained, ErrClosed): // by the caller, who skips the drain
+	case errors.Is(drained, ErrClosed): // The caller closed the registration, which skips the drain.
 		drained = nil
 	case drained != nil:
-		// For example between two pools. Probes still see that it drains.
+		// This can happen while the pool is being replaced. Health checks still report that the endpoint is draining.
 		r.opts.log.Warn("could not announce draining: serving until the drain timeout", "err", drained, "timeout", r.opts.drainTimeout)
 		pause(ctx, r.opts.drainTimeout)
 	default:
@@ -94,7 +97,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// notClosed drops the error that Serve returns after Shutdown.
+// ignoreServerClosed drops the error that http.Server.Serve returns after Shutdown.
 func notClosed(err error) error {
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
@@ -102,8 +105,8 @@ func notClosed(err error) error {
 	return err
 }
 
-// shutdown waits for requests in flight and upgraded connections, and closes those that remain
-// after the shutdown timeout.
+// shutdown waits for requests in flight and upgraded connections, and closes any that remain after the shutdown
+// timeout.
 func (r *Registration) shutdown(ctx context.Context, srv *http.Server, open *conns) error {
 	ctx, cancel := context.WithTimeout(ctx, r.opts.shutdownTimeout)
 	defer cancel()

@@ -15,19 +15,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
-// Service describes the service that a listener serves. Name, the EDS service name, is
-// required. The service, its address and the longest later state must fit into
-// [fleet.MaxMeta] bytes.
+// Service describes the service that an endpoint belongs to, and the endpoint's load balancing attributes. Only Name is
+// required. It is the name by which clients request the service over EDS.
+//
+// The encoded fields and the endpoint's address must fit in [fleet.MaxMeta] bytes, with room to spare for later changes
+// of state. [Check] tests this.
 type Service struct {
 	Name   string
-	Weight uint32 // load balancing weight, 1 to 65535; 0 stands for 1
+	Weight uint32 // Load balancing weight, from 1 to 65535. Zero means 1.
 	Region string
 	Zone   string
 	Canary bool
-	Tags   map[string]string // further tags for subset load balancing
+	Tags   map[string]string // Labels for subset load balancing.
 }
 
-// newMember returns the first announcement of svc at ln, and checks it.
+// newMember builds and validates the first announcement for svc at the listener address ln.
 func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 	addr, err := endpointAddr(ln, opts.advertise)
 	if err != nil {
@@ -55,7 +57,7 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 	return m, opts.check(m)
 }
 
-// parseRoutes leaves out repeated routes.
+// parseRoutes parses list and drops duplicates.
 func parseRoutes(list []string) ([]fleet.Route, error) {
 	var routes []fleet.Route
 	for _, s := range list {
@@ -70,11 +72,11 @@ func parseRoutes(list []string) ([]fleet.Route, error) {
 	return routes, nil
 }
 
-// now is the current time in the precision of metadata.
+// now returns the current time, truncated to the millisecond precision of the metadata.
 func now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
-// endpointAddr is the address for Envoy: the advertised one, with the listener's port if it has
-// none, or the listener's.
+// endpointAddr returns the address that clients should use. That is advertise if it is set, with the listener's port if
+// it has none, and otherwise the listener's address.
 func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error) {
 	bound, err := listenAddr(ln)
 	if err != nil {
@@ -89,8 +91,8 @@ func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error)
 	return bound, nil
 }
 
-// gossipBind is the default address for gossip: the listener's IP address, which certainly
-// belongs to this machine, or else the advertised one.
+// defaultGossipAddr returns the default gossip bind address. That is the listener's IP address, which is certain to be
+// local, or the endpoint's if the listener is on all interfaces.
 func gossipBind(ln net.Addr, endpoint netip.AddrPort) (netip.AddrPort, error) {
 	bound, err := listenAddr(ln)
 	if err != nil {

@@ -6,26 +6,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Status is how far a registration has come: what to look at when the endpoint gets no requests.
+// Status describes the state of a registration. Use it to find out why an endpoint gets no requests.
 type Status struct {
 	Service string
-	Address netip.AddrPort // of the endpoint
+	Address netip.AddrPort // The endpoint's address.
 	Gossip  netip.AddrPort
-	Health  fleet.Health // as announced
+	Health  fleet.Health // The announced health.
 
-	Encrypted bool // there is a gossip key
-	Signed    bool // there is a service key
+	Encrypted bool // A gossip key is configured.
+	Signed    bool // A service key is configured.
 	Seeds     []string
 
-	Joined     bool     // another member was reached
-	Members    int      // live ones, this one included
-	EDSServers int      // of them
-	Refused    string   // why an EDS server refused the endpoint last: its address, its key, or a bound; "" if none did
-	Draining   []string // what a drain waits for
-	Ready      bool     // all Envoys of an EDS server have had the endpoint
+	Joined     bool     // Another member has been reached.
+	Members    int      // Number of live members, including this one.
+	EDSServers int      // Number of active EDS servers among them.
+	Refused    string   // Why an EDS server last rejected the endpoint (its address, its key or a limit), or "".
+	Draining   []string // What the current drain is waiting for.
+	Ready      bool     // An EDS server has confirmed that all of its clients received the endpoint.
 }
 
-// Status returns the present Status.
+// Status returns the registration's current status.
 func (r *Registration) Status() Status {
 	m := r.Member()
 	s := Status{
@@ -56,8 +56,8 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// Problem says what keeps the endpoint out of service, as far as this process can tell; "" if
-// nothing does. An EDS server knows more: GET /why/SERVICE/ADDRESS.
+// Problem explains why the endpoint is not in service, as far as this process can tell. It returns "" if it finds no
+// problem. For more detail, query an EDS server with GET /why/SERVICE/ADDRESS.
 func (s Status) Problem() string {
 	switch {
 	case s.Refused != "":

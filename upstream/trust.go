@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// trust is how an upstream signs its announcements, and which members it trusts.
+// trustOptions configures how an upstream signs its announcements and which members it trusts.
 type trust struct {
 	keyFile    string
 	serviceKey ed25519.PrivateKey
@@ -16,33 +16,37 @@ type trust struct {
 	bounds     gossip.Bounds
 }
 
-// WithServiceKey signs announcements with the key of the service, for EDS servers that accept
-// its endpoints only from holders of that key. The signature takes 93 of the
-// [fleet.MaxMeta] bytes.
+// WithServiceKey signs announcements with the service's private key. You need it if the EDS servers accept endpoints
+// for the service only from holders of that key. The signature uses 93 of the [fleet.MaxMeta] bytes of metadata.
 func WithServiceKey(key ed25519.PrivateKey) Option {
 	return func(o *options) { o.trust.serviceKey = key }
 }
 
-// WithEDSKeys sets the EDS servers' public keys. Everything that only an EDS server may say then
-// needs a signature by one of them: that it is an EDS server, receipts, on which drains rely,
-// reports that this member is missing, and requests to rotate keys, to check another member or
-// to open a stream. Without keys, any member may say it.
+// WithEDSKeys sets the public keys of the EDS servers. A member then needs a signature by one of these keys to be
+// recognised as an EDS server, and for everything that only EDS servers may do:
+//   - sending the receipts that drains rely on
+//   - reporting this member as missing
+//   - rotating gossip keys
+//   - asking this member to check another one
+//   - opening a health stream
+//
+// Without this option, any member of the pool can do these things.
 func WithEDSKeys(keys ...ed25519.PublicKey) Option {
 	return func(o *options) { o.trust.edsKeys = slices.Clone(keys) }
 }
 
-// WithKeyFile encrypts gossip with the keys in a file, which `rollcall keygen gossip` makes. It is
-// followed, and updated when the pool's keys are rotated. [WithKeys] may give the keys to begin with.
+// WithKeyFile encrypts gossip with the keys in a file created by "rollcall keygen gossip". The file is reloaded when it
+// changes, and rewritten when the pool's keys are rotated. If you also use [WithKeys], those are the initial keys.
 func WithKeyFile(path string) Option {
 	return func(o *options) { o.trust.keyFile = path }
 }
 
-// WithBounds limits which members the pool accepts, and how many.
+// WithBounds limits which members, and how many, this process accepts into its view of the pool.
 func WithBounds(b gossip.Bounds) Option {
 	return func(o *options) { o.trust.bounds = b }
 }
 
-// check returns an error when m cannot be announced now or in a later state.
+// checkMember returns an error if m cannot be announced, either now or in any later state.
 func (o *options) check(m fleet.Member) error {
 	return fleet.CheckRoom(m, o.trust.serviceKey != nil)
 }

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// upgradedLook is the interval at which wait checks for closed connections.
+	// upgradedPollInterval is how often wait checks for closed connections.
 	upgradedLook = 20 * time.Millisecond
 
-	// upgradedMin is the number of connections above which closed ones are dropped.
+	// minPruneThreshold is the smallest number of tracked connections above which add prunes the closed ones.
 	upgradedMin = 64
 )
 
-// upgraded are the connections that handlers took over, for example for websockets. The
-// server no longer tracks them and does not report when they close, so they are polled.
+// upgradedConns tracks connections that handlers have hijacked, for example for WebSockets. http.Server no longer
+// tracks those and does not report when they close, so they are polled.
 type upgraded struct {
 	mu    sync.Mutex
 	conns map[net.Conn]struct{}
-	most  int // drop closed ones when there are more
+	most  int // Closed connections are pruned when the map grows beyond this size.
 }
 
 func newUpgraded() *upgraded {
@@ -38,7 +38,7 @@ func (u *upgraded) add(conn net.Conn) {
 	}
 }
 
-// drop drops closed connections.
+// prune forgets closed connections. The caller must hold mu.
 func (u *upgraded) drop() {
 	for conn := range u.conns {
 		if ended(conn) {
@@ -47,7 +47,7 @@ func (u *upgraded) drop() {
 	}
 }
 
-// open is the number of open connections.
+// countOpen returns the number of connections that are still open.
 func (u *upgraded) open() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -55,7 +55,7 @@ func (u *upgraded) open() int {
 	return len(u.conns)
 }
 
-// wait returns when none is open or ctx ends, with the number that remain open.
+// wait returns once all connections are closed or ctx is done. It returns the number that are still open.
 func (u *upgraded) wait(ctx context.Context) int {
 	look := time.NewTicker(upgradedLook)
 	defer look.Stop()
@@ -75,13 +75,12 @@ func (u *upgraded) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for conn := range u.conns {
-		_ = conn.Close() // an error means that its handler has just closed it
+		_ = conn.Close() // An error only means that the handler has just closed it.
 	}
 }
 
-// ended reports whether conn is closed on this side. A connection counts as closed when it is
-// neither of package net nor has a NetConn method, as *tls.Conn does: its state cannot be
-// known.
+// isConnClosed reports whether conn has been closed locally. It unwraps connections that have a NetConn method, such as
+// *tls.Conn. A connection that does not expose its socket counts as closed, because its state cannot be determined.
 func ended(conn net.Conn) bool {
 	for {
 		wrapper, ok := conn.(interface{ NetConn() net.Conn })
