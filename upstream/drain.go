@@ -9,51 +9,51 @@ import (
 
 // drainTracker tracks one drain, using the receipts in which EDS servers confirm that their clients have removed the
 // endpoint.
-type drain struct {
-	*ledger
-	began    time.Time
-	revision uint64    // Revision of the announcement that the servers must confirm.
-	asked    time.Time // When that announcement was made.
+type drainTracker struct {
+	*receiptLedger
+	began       time.Time
+	revision    uint64    // Revision of the announcement that the servers must confirm.
+	announcedAt time.Time // When that announcement was made.
 
 	// reannounce repeats the announcement with a new revision, so that every server sends a new receipt. It is nil if
 	// the receipts do not depend on the requests that Envoys have in flight.
-	again func() (revision uint64, err error)
+	reannounce func() (revision uint64, err error)
 }
 
 // progress returns the current state of the drain. If an EDS server was lost, it waits for that server's Envoys to fail
 // over and then requests new receipts, because the earlier ones did not account for the requests that those Envoys may
 // have in flight.
-func (d *drain) standing(members []*fleet.Member) standing {
-	st := d.ledger.standing(members, d.revision, d.began)
-	due := d.due(members)
-	if d.again == nil || !due.After(d.asked) {
+func (d *drainTracker) progress(members []*fleet.Member) drainProgress {
+	st := d.receiptLedger.progress(members, d.revision, d.began)
+	due := d.failoverDeadline(members)
+	if d.reannounce == nil || !due.After(d.announcedAt) {
 		return st
 	}
 	if now := time.Now(); !now.Before(due) {
-		if revision, err := d.again(); err == nil { // After an error, the next call retries.
-			d.revision, d.asked = revision, now
-			return d.ledger.standing(members, d.revision, d.began)
+		if revision, err := d.reannounce(); err == nil { // After an error, the next call retries.
+			d.revision, d.announcedAt = revision, now
+			return d.receiptLedger.progress(members, d.revision, d.began)
 		}
 	}
-	st.behind = append(st.behind, "an EDS server was lost, and its Envoys may have requests in flight")
+	st.waitingFor = append(st.waitingFor, "an EDS server was lost, and its Envoys may have requests in flight")
 	return st
 }
 
 // failoverDeadline returns the time by which the Envoys of all lost EDS servers will have connected to another server.
 // It returns the zero time if no server remains for them to connect to. A server that confirmed the drain before it was
 // lost is ignored, because it knew of no requests in flight.
-func (d *drain) due(members []*fleet.Member) (at time.Time) {
+func (d *drainTracker) failoverDeadline(members []*fleet.Member) (at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !slices.ContainsFunc(members, func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS && serves(m) }) {
+	if !slices.ContainsFunc(members, func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS && isActive(m) }) {
 		return at
 	}
 	for _, m := range members {
-		if m.Role != fleet.RoleEDS || serves(m) {
+		if m.Role != fleet.RoleEDS || isActive(m) {
 			continue
 		}
 		r := d.receipts[m.ID]
-		if t := m.Since.Add(orphaned); t.After(at) && (r.State != fleet.ReceiptGone || r.Revision < d.revision) {
+		if t := m.Since.Add(fastFailoverTime); t.After(at) && (r.State != fleet.ReceiptGone || r.Revision < d.revision) {
 			at = t
 		}
 	}

@@ -24,15 +24,15 @@ func TestDrainOfAProgramWaitsForRequestsThatALostServerKnewOf(t *testing.T) {
 	}{
 		{name: "it ends late", ends: 20 * time.Second, want: 20 * time.Second},
 		{name: "the server was lost before", before: 3 * time.Second, ends: 20 * time.Second, want: 20 * time.Second},
-		{name: "it ends soon", ends: 2 * time.Second, want: orphaned},
-		{name: "the server was lost long ago", before: orphaned, want: orphaned},
-		{name: "the server had said that there is none", answered: true, want: orphaned},
-		{name: "a server with rollcall's library", library: true, ends: 20 * time.Second, want: orphaned},
-		{name: "no server is left", alone: true, ends: 20 * time.Second, want: orphaned},
+		{name: "it ends soon", ends: 2 * time.Second, want: fastFailoverTime},
+		{name: "the server was lost long ago", before: fastFailoverTime, want: fastFailoverTime},
+		{name: "the server had said that there is none", answered: true, want: fastFailoverTime},
+		{name: "a server with rollcall's library", library: true, ends: 20 * time.Second, want: fastFailoverTime},
+		{name: "no server is left", alone: true, ends: 20 * time.Second, want: fastFailoverTime},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				lost, other, l := uuid.New(), uuid.New(), newLedger()
+				lost, other, l := uuid.New(), uuid.New(), newReceiptLedger()
 				since := time.Now()
 				members := []*fleet.Member{
 					{ID: lost, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: since},
@@ -46,20 +46,20 @@ func TestDrainOfAProgramWaitsForRequestsThatALostServerKnewOf(t *testing.T) {
 					if in := time.Since(since); in >= time.Second && in < tt.ends {
 						state = fleet.ReceiptPending
 					}
-					l.note(fleet.Receipt{Server: other, State: state, Revision: revision, Behind: "requests in flight"})
+					l.record(fleet.Receipt{Server: other, State: state, Revision: revision, Behind: "requests in flight"})
 				}
 				if tt.answered {
-					l.note(fleet.Receipt{Server: lost, State: fleet.ReceiptGone, Revision: 2})
+					l.record(fleet.Receipt{Server: lost, State: fleet.ReceiptGone, Revision: 2})
 				}
 				time.Sleep(tt.before)
-				d := drain{ledger: l, began: time.Now(), revision: 2, asked: time.Now()}
+				d := drainTracker{receiptLedger: l, began: time.Now(), revision: 2, announcedAt: time.Now()}
 				if !tt.library {
-					d.again = func() (uint64, error) { return d.revision + 1, nil }
+					d.reannounce = func() (uint64, error) { return d.revision + 1, nil }
 				}
-				for answer(d.revision); len(d.standing(members).behind) > 0; answer(d.revision) {
-					time.Sleep(lookEvery)
+				for answer(d.revision); len(d.progress(members).waitingFor) > 0; answer(d.revision) {
+					time.Sleep(drainPollInterval)
 				}
-				if took := time.Since(since); took < tt.want || took > tt.want+2*lookEvery {
+				if took := time.Since(since); took < tt.want || took > tt.want+2*drainPollInterval {
 					t.Errorf("it ends %v after the loss, want %v", took, tt.want)
 				}
 			})

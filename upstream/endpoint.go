@@ -34,9 +34,9 @@ func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opt
 //     on loopback
 //   - the source address that this machine uses to reach addr
 func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (netip.AddrPort, error) {
-	here, err := sourceTo(ctx, addr)
-	if err == nil && (here.Addr() == addr.Addr().Unmap() || here.Addr().IsLoopback()) {
-		return here, nil
+	toEndpoint, err := sourceAddrFor(ctx, addr)
+	if err == nil && (toEndpoint.Addr() == addr.Addr().Unmap() || toEndpoint.Addr().IsLoopback()) {
+		return toEndpoint, nil
 	}
 	var local netip.AddrPort
 	for _, seed := range seeds {
@@ -44,7 +44,7 @@ func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (n
 		if !ok {
 			continue
 		}
-		source, err := sourceTo(ctx, to)
+		source, err := sourceAddrFor(ctx, to)
 		switch {
 		case err != nil:
 		case source.Addr().IsLoopback():
@@ -56,7 +56,7 @@ func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (n
 	if local.IsValid() {
 		return local, nil
 	}
-	return here, err
+	return toEndpoint, err
 }
 
 // CheckEndpoint validates the announcement that [RegisterEndpoint] would make with the same arguments, without
@@ -79,7 +79,7 @@ func endpointOptions(opts []Option) options {
 }
 
 // sourceAddrFor returns the source address, with port 0, that this machine uses to reach addr. It sends no packets.
-func sourceTo(ctx context.Context, addr netip.AddrPort) (netip.AddrPort, error) {
+func sourceAddrFor(ctx context.Context, addr netip.AddrPort) (netip.AddrPort, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "udp", addr.String())
 	if err != nil {

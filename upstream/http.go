@@ -15,7 +15,7 @@ func (r *Registration) Healthz() http.Handler {
 		status, body := http.StatusOK, "ok"
 		if health := r.Member().Endpoint.Health; health != fleet.Healthy {
 			status, body = http.StatusServiceUnavailable, string(health)
-		} else if check := r.opts.health; check != nil {
+		} else if check := r.opts.healthCheck; check != nil {
 			if err := check(req.Context()); err != nil {
 				status, body = http.StatusServiceUnavailable, err.Error()
 			}

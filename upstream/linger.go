@@ -13,12 +13,12 @@ import (
 // lingerTimeout limits how long a drained server waits for its clients to close their connections. Each of Envoy's
 // worker threads closes its connections to a removed endpoint shortly after the main thread has acknowledged the
 // removal. Until then it may still send requests, and one would be lost if the server closed the connection first.
-const linger = time.Second
+const lingerTimeout = time.Second
 
 // connTracker tracks an HTTP server's open connections. It excludes connections whose latest request was a health
 // check, because EDS servers keep those open.
-type conns struct {
-	upgraded *upgraded
+type connTracker struct {
+	upgraded *upgradedConns
 
 	mu   sync.Mutex
 	open map[net.Conn]bool
@@ -29,9 +29,9 @@ type conns struct {
 type connKey struct{}
 
 // trackConns installs hooks on srv that track its connections. Existing hooks are still called.
-func followConns(srv *http.Server) *conns {
-	c := &conns{upgraded: newUpgraded(), open: make(map[net.Conn]bool), closed: latest.NewSignal()}
-	connState, ctxOf := srv.ConnState, srv.ConnContext
+func trackConns(srv *http.Server) *connTracker {
+	c := &connTracker{upgraded: newUpgradedConns(), open: make(map[net.Conn]bool), closed: latest.NewSignal()}
+	connState, connContext := srv.ConnState, srv.ConnContext
 	srv.ConnState = func(conn net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:
@@ -49,15 +49,15 @@ func followConns(srv *http.Server) *conns {
 	}
 	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		ctx = context.WithValue(ctx, connKey{}, func(probe bool) { c.set(conn, !probe) })
-		if ctxOf != nil {
-			ctx = ctxOf(ctx, conn)
+		if connContext != nil {
+			ctx = connContext(ctx, conn)
 		}
 		return ctx
 	}
 	return c
 }
 
-func (c *conns) set(conn net.Conn, open bool) {
+func (c *connTracker) set(conn net.Conn, open bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if open {
@@ -75,7 +75,7 @@ func noteRequest(req *http.Request, probe bool) {
 	}
 }
 
-func (c *conns) count() int {
+func (c *connTracker) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.open)
@@ -83,7 +83,7 @@ func (c *conns) count() int {
 
 // shutdown is like srv.Shutdown, but returns as soon as the last connection closes. srv.Shutdown only polls, at
 // intervals of up to 500 ms.
-func (c *conns) shutdown(ctx context.Context, srv *http.Server) error {
+func (c *connTracker) shutdown(ctx context.Context, srv *http.Server) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)
@@ -103,8 +103,8 @@ func (c *conns) shutdown(ctx context.Context, srv *http.Server) error {
 }
 
 // wait returns once no connection is open, or after lingerTimeout.
-func (c *conns) wait(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, linger)
+func (c *connTracker) wait(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lingerTimeout)
 	defer cancel()
 	for c.count() > 0 {
 		select {

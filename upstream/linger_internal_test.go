@@ -31,7 +31,7 @@ func TestServerEndsAsSoonAsItsLastRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, release := make(chan struct{}), make(chan struct{})
 		srv := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(began); <-release })}
-		open := followConns(srv)
+		open := trackConns(srv)
 		client, server := net.Pipe()
 		ln := make(piped, 1)
 		ln <- server
@@ -68,13 +68,13 @@ func TestOnlyConnectionsOfClientsAreWaitedFor(t *testing.T) {
 	}{
 		{"/healthz", time.Hour, 0},
 		{"/", 200 * time.Millisecond, 200 * time.Millisecond},
-		{"/", time.Hour, linger},
+		{"/", time.Hour, lingerTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var r Registration
 			r.member.Store(&fleet.Member{Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/healthz"}})
 			srv := &http.Server{Handler: r.Handler(http.NotFoundHandler())}
-			open := followConns(srv)
+			open := trackConns(srv)
 			client, server := net.Pipe()
 			ln := make(piped, 1)
 			ln <- server

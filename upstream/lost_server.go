@@ -12,35 +12,35 @@ import (
 )
 
 // maxClientSamples is how many client counts are kept for each EDS server.
-const tallies = 8
+const maxClientSamples = 8
 
 // clientSample records how many clients an EDS server had at one time. When a server crashes, a drain uses these
 // samples to work out whether all of its clients have reconnected to other servers.
-type tally struct {
+type clientSample struct {
 	at time.Time
 	fleet.Receipt
 }
 
-func envoys(r fleet.Receipt) int { return r.Clients - r.Programs }
+func countEnvoys(r fleet.Receipt) int { return r.Clients - r.Programs }
 
-func programs(r fleet.Receipt) int { return r.Programs }
+func countGRPCClients(r fleet.Receipt) int { return r.Programs }
 
 // appendSample appends t to one server's samples, dropping the oldest if there are too many.
-func appendTally(of []tally, t tally) []tally {
-	if len(of) == tallies {
-		of = slices.Delete(of, 0, 1)
+func appendSample(samples []clientSample, t clientSample) []clientSample {
+	if len(samples) == maxClientSamples {
+		samples = slices.Delete(samples, 0, 1)
 	}
-	return append(of, t)
+	return append(samples, t)
 }
 
 // serverSet classifies the EDS servers in the pool for a drain.
-type servers struct {
-	here []uuid.UUID
-	lost []lostServer // Servers that crashed during the drain or shortly before it.
+type serverSet struct {
+	active []uuid.UUID
+	lost   []lostServer // Servers that crashed during the drain or shortly before it.
 	// By this time, Envoys with the keepalive settings of rollcall's bootstrap have left the lost servers.
-	until time.Time
+	fastFailoverBy time.Time
 	// By this time, other Envoys have left too. The drain stops waiting for any that are still missing.
-	slow time.Time
+	slowFailoverBy time.Time
 
 	byAddress map[netip.AddrPort][]uuid.UUID // All servers, including dead ones, by gossip address.
 }
@@ -52,24 +52,24 @@ type lostServer struct {
 	since  time.Time // When gossip detected the crash.
 }
 
-func serversOf(members []*fleet.Member, began time.Time) (s servers) {
+func classifyServers(members []*fleet.Member, began time.Time) (s serverSet) {
 	s.byAddress = make(map[netip.AddrPort][]uuid.UUID)
 	for _, m := range members {
 		if m.Role != fleet.RoleEDS {
 			continue
 		}
 		s.byAddress[m.Gossip] = append(s.byAddress[m.Gossip], m.ID)
-		if serves(m) {
-			s.here = append(s.here, m.ID)
+		if isActive(m) {
+			s.active = append(s.active, m.ID)
 			continue
 		}
-		if t := m.Since.Add(orphaned); t.After(s.until) {
-			s.until = t
+		if t := m.Since.Add(fastFailoverTime); t.After(s.fastFailoverBy) {
+			s.fastFailoverBy = t
 		}
-		if t := m.Since.Add(unaccounted); m.Liveness == fleet.Dead && t.After(began) {
+		if t := m.Since.Add(slowFailoverTime); m.Liveness == fleet.Dead && t.After(began) {
 			s.lost = append(s.lost, lostServer{id: m.ID, gossip: m.Gossip, since: m.Since})
-			if t.After(s.slow) {
-				s.slow = t
+			if t.After(s.slowFailoverBy) {
+				s.slowFailoverBy = t
 			}
 		}
 	}
@@ -77,30 +77,30 @@ func serversOf(members []*fleet.Member, began time.Time) (s servers) {
 }
 
 // isActive reports whether an EDS server is alive and not about to leave.
-func serves(m *fleet.Member) bool {
+func isActive(m *fleet.Member) bool {
 	return m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining
 }
 
 // missingClients returns how many fewer clients the active EDS servers have now than all servers had when one of the
 // lost servers crashed. count selects the kind of client. It adds up only counts from the same point in time, so that a
 // client that moved between servers is not counted twice.
-func (l *ledger) missing(s servers, count func(fleet.Receipt) int) int {
+func (l *receiptLedger) missingClients(s serverSet, count func(fleet.Receipt) int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := 0
 	for _, lost := range s.lost {
-		death, n := l.death(lost, s), 0
+		crashedAt, n := l.estimateCrashTime(lost, s), 0
 		for _, other := range s.lost {
-			if !l.death(other, s).Before(death) {
-				n += count(l.lastUntil(other.id, death))
+			if !l.estimateCrashTime(other, s).Before(crashedAt) {
+				n += count(l.sampleAt(other.id, crashedAt))
 			}
 		}
-		for _, id := range s.here {
-			n += count(l.lastUntil(id, death))
+		for _, id := range s.active {
+			n += count(l.sampleAt(id, crashedAt))
 		}
 		before = max(before, n)
 	}
-	for _, id := range s.here {
+	for _, id := range s.active {
 		if r := l.receipts[id]; r.State == fleet.ReceiptGone {
 			before -= count(r)
 		}
@@ -109,16 +109,16 @@ func (l *ledger) missing(s servers, count func(fleet.Receipt) int) int {
 }
 
 // maxDetectionDelay is how long gossip may take to detect a crash.
-const unnoticed = 10 * time.Second
+const maxDetectionDelay = 10 * time.Second
 
 // estimateCrashTime returns the latest time at which a lost server can have crashed. Gossip detects a crash seconds
 // later. By then the server's clients may already have moved to a new server at the same address, or to a server that
 // had no clients before, so the first sample from such a server gives an earlier limit.
-func (l *ledger) death(lost lostServer, s servers) time.Time {
-	first, at := l.served[lost.id], lost.since
-	for _, id := range s.here {
-		next := l.served[id]
-		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-unnoticed)) || next[0].at.Sub(first[0].at) < time.Second {
+func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Time {
+	first, at := l.samples[lost.id], lost.since
+	for _, id := range s.active {
+		next := l.samples[id]
+		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-maxDetectionDelay)) || next[0].at.Sub(first[0].at) < time.Second {
 			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a
 			// failover.
 			continue
@@ -128,7 +128,7 @@ func (l *ledger) death(lost lostServer, s servers) time.Time {
 		}
 	}
 	for _, id := range s.byAddress[lost.gossip] {
-		next := l.served[id]
+		next := l.samples[id]
 		if id == lost.id || len(next) == 0 || len(first) > 0 && !next[0].at.After(first[0].at) {
 			continue
 		}
@@ -141,8 +141,8 @@ func (l *ledger) death(lost lostServer, s servers) time.Time {
 
 // sampleAt returns the last ReceiptServing that a server sent at or before the given time, or the zero receipt if there
 // is none.
-func (l *ledger) lastUntil(id uuid.UUID, then time.Time) (r fleet.Receipt) {
-	for _, t := range l.served[id] {
+func (l *receiptLedger) sampleAt(id uuid.UUID, then time.Time) (r fleet.Receipt) {
+	for _, t := range l.samples[id] {
 		if !t.at.After(then) {
 			r = t.Receipt
 		}
@@ -151,12 +151,12 @@ func (l *ledger) lastUntil(id uuid.UUID, then time.Time) (r fleet.Receipt) {
 }
 
 // lostGRPCClients returns the names of the gRPC applications that were connected to the lost servers.
-func (l *ledger) programsOf(s servers) string {
+func (l *receiptLedger) lostGRPCClients(s serverSet) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var names []string
 	for _, lost := range s.lost {
-		if r := l.lastUntil(lost.id, l.death(lost, s)); r.Programs > 0 {
+		if r := l.sampleAt(lost.id, l.estimateCrashTime(lost, s)); r.Programs > 0 {
 			names = append(names, r.Behind)
 		}
 	}

@@ -25,18 +25,18 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 		want          time.Duration
 		known         bool
 	}{
-		{name: "they came to the other one", first: 2, second: 1, liveness: fleet.Dead, came: []int{1, 3}, want: orphaned, known: true},
+		{name: "they came to the other one", first: 2, second: 1, liveness: fleet.Dead, came: []int{1, 3}, want: fastFailoverTime, known: true},
 		{name: "they come late", first: 1, second: 1, liveness: fleet.Dead, came: []int{1, 1, 1, 1, 1, 1, 2}, want: 6 * time.Second, known: true},
-		{name: "one never comes", first: 2, second: 1, liveness: fleet.Dead, came: []int{2}, want: unaccounted},
-		{name: "it had none", second: 1, liveness: fleet.Dead, came: []int{1}, want: orphaned, known: true},
-		{name: "it said that it goes", first: 2, second: 1, liveness: fleet.Left, came: []int{1}, want: orphaned, known: true},
+		{name: "one never comes", first: 2, second: 1, liveness: fleet.Dead, came: []int{2}, want: slowFailoverTime},
+		{name: "it had none", second: 1, liveness: fleet.Dead, came: []int{1}, want: fastFailoverTime, known: true},
+		{name: "it said that it goes", first: 2, second: 1, liveness: fleet.Left, came: []int{1}, want: fastFailoverTime, known: true},
 		{name: "none is lost", first: 2, second: 1, liveness: fleet.Alive, came: []int{1}, want: 0, known: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, a, b := newLedger(), uuid.New(), uuid.New()
+				l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
 				note := func(server uuid.UUID, state fleet.ReceiptState, revision uint64, clients int) {
-					l.note(fleet.Receipt{Server: server, State: state, Revision: revision, Clients: clients})
+					l.record(fleet.Receipt{Server: server, State: state, Revision: revision, Clients: clients})
 				}
 				note(a, fleet.ReceiptServing, 1, tt.first)
 				note(b, fleet.ReceiptServing, 1, tt.second)
@@ -48,12 +48,12 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 					note(a, fleet.ReceiptGone, 2, tt.first)
 				}
 				began := time.Now()
-				var st standing
+				var st drainProgress
 				for i := 0; ; i++ {
 					if i < len(tt.came) {
 						note(b, fleet.ReceiptGone, 2, tt.came[i])
 					}
-					if st = l.standing(members, 2, began); len(st.behind) == 0 {
+					if st = l.progress(members, 2, began); len(st.waitingFor) == 0 {
 						break
 					}
 					time.Sleep(time.Second)
@@ -61,8 +61,8 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 				if took := time.Since(began); took != tt.want {
 					t.Errorf("it took %v, want %v", took, tt.want)
 				}
-				if (st.unknown == nil) != tt.known || !tt.known && (!errors.Is(st.unknown, ErrNotDrained) || !strings.Contains(st.unknown.Error(), "1 of its Envoys")) {
-					t.Errorf("unknown is %v", st.unknown)
+				if (st.unaccounted == nil) != tt.known || !tt.known && (!errors.Is(st.unaccounted, ErrNotDrained) || !strings.Contains(st.unaccounted.Error(), "1 of its Envoys")) {
+					t.Errorf("unknown is %v", st.unaccounted)
 				}
 			})
 		})
@@ -77,26 +77,26 @@ func TestDrainWaitsForEnvoysOnlySoonAfterAnEDSServerHasCrashed(t *testing.T) {
 			after *= time.Second
 			t.Run(fmt.Sprintf("%v, back %t", after, back), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					l, crash := newLedger(), time.Now()
+					l, crash := newReceiptLedger(), time.Now()
 					crashed := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: crash, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 					members := []*fleet.Member{crashed, {ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.MustParseAddrPort("10.0.0.2:7946")}}
 					if back {
 						members = append(members, &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: crashed.Gossip})
 					}
-					l.note(fleet.Receipt{Server: crashed.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
+					l.record(fleet.Receipt{Server: crashed.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 					time.Sleep(500 * time.Millisecond)
-					l.note(fleet.Receipt{Server: members[1].ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
+					l.record(fleet.Receipt{Server: members[1].ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 					time.Sleep(time.Until(crash.Add(after)))
 					began := time.Now()
 					for i, m := range members[1:] {
-						l.note(fleet.Receipt{Server: m.ID, State: fleet.ReceiptGone, Revision: 2, Clients: 1 - i})
+						l.record(fleet.Receipt{Server: m.ID, State: fleet.ReceiptGone, Revision: 2, Clients: 1 - i})
 					}
-					st := l.standing(members, 2, began)
-					for ; len(st.behind) > 0; st = l.standing(members, 2, began) {
-						time.Sleep(lookEvery)
+					st := l.progress(members, 2, began)
+					for ; len(st.waitingFor) > 0; st = l.progress(members, 2, began) {
+						time.Sleep(drainPollInterval)
 					}
-					if took := time.Since(began); took != max(0, orphaned-after) || st.unknown != nil {
-						t.Errorf("it took %v, and ends with %v", took, st.unknown)
+					if took := time.Since(began); took != max(0, fastFailoverTime-after) || st.unaccounted != nil {
+						t.Errorf("it took %v, and ends with %v", took, st.unaccounted)
 					}
 				})
 			})
@@ -116,25 +116,25 @@ func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, a, b := newLedger(), uuid.New(), uuid.New()
-				l.note(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 3, Programs: 2, Behind: "caller at 10.0.0.7, caller at 10.0.0.8"})
-				l.note(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1})
+				l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
+				l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 3, Programs: 2, Behind: "caller at 10.0.0.7, caller at 10.0.0.8"})
+				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1})
 				began := time.Now()
-				l.note(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 2, Clients: 1 + tt.came, Programs: tt.came}) // with its Envoy
+				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 2, Clients: 1 + tt.came, Programs: tt.came}) // with its Envoy
 				members := []*fleet.Member{
 					{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
 					{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive, Since: began},
 				}
-				st := l.standing(members, 2, began)
-				for len(st.behind) > 0 {
-					time.Sleep(lookEvery)
-					st = l.standing(members, 2, began)
+				st := l.progress(members, 2, began)
+				for len(st.waitingFor) > 0 {
+					time.Sleep(drainPollInterval)
+					st = l.progress(members, 2, began)
 				}
-				if took := time.Since(began); took != orphaned {
-					t.Errorf("it took %v, want %v", took, orphaned)
+				if took := time.Since(began); took != fastFailoverTime {
+					t.Errorf("it took %v, want %v", took, fastFailoverTime)
 				}
-				if (st.unknown == nil) != (tt.want == "") || st.unknown != nil && !strings.Contains(st.unknown.Error(), tt.want) {
-					t.Errorf("it ends with %v, want %q", st.unknown, tt.want)
+				if (st.unaccounted == nil) != (tt.want == "") || st.unaccounted != nil && !strings.Contains(st.unaccounted.Error(), tt.want) {
+					t.Errorf("it ends with %v, want %q", st.unaccounted, tt.want)
 				}
 			})
 		})
@@ -144,31 +144,31 @@ func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
 // All clients were at the first of two EDS servers. They are at the other one before gossip has noticed.
 func TestDrainCountsClientsOnceThatMoveToAServerWithoutAny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, a, b := newLedger(), uuid.New(), uuid.New()
+		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
 		two := fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2, Programs: 1, Behind: "caller at 10.0.0.7"}
-		l.note(two)
+		l.record(two)
 		time.Sleep(time.Minute)
 		two.Server = b
-		l.note(two)
+		l.record(two)
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		members := []*fleet.Member{
 			{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
 			{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive},
 		}
-		time.Sleep(orphaned)
+		time.Sleep(fastFailoverTime)
 		two.State, two.Revision = fleet.ReceiptGone, 2
-		l.note(two)
-		if st := l.standing(members, 2, began); len(st.behind) > 0 || st.unknown != nil {
-			t.Errorf("waits for %q, %v: want none, both have let go", st.behind, st.unknown)
+		l.record(two)
+		if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
+			t.Errorf("waits for %q, %v: want none, both have let go", st.waitingFor, st.unaccounted)
 		}
 	})
 }
 
 func TestServersThatWereLostLongAgoAreForgotten(t *testing.T) {
 	now := time.Now()
-	s := serversOf([]*fleet.Member{{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: now.Add(-unaccounted)}}, now)
-	if len(s.lost) != 0 || s.until.After(now) {
+	s := classifyServers([]*fleet.Member{{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: now.Add(-slowFailoverTime)}}, now)
+	if len(s.lost) != 0 || s.fastFailoverBy.After(now) {
 		t.Errorf("%+v", s)
 	}
 }
@@ -189,22 +189,22 @@ func TestDrainCountsAnEnvoyOnceThatFollowsARestartedServer(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := newLedger()
+				l := newReceiptLedger()
 				last := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Gossip: netip.MustParseAddrPort("127.0.0.1:7946"), Liveness: fleet.Alive}
 				members := []*fleet.Member{last}
-				l.note(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
+				l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 				for range tt.restarts {
 					time.Sleep(2 * time.Second)
 					last.Liveness, last.Since = fleet.Dead, time.Now().Add(tt.noticed)
 					last = &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Gossip: netip.MustParseAddrPort(tt.address), Liveness: fleet.Alive}
 					members = append(members, last)
-					l.note(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
+					l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 				}
-				time.Sleep(orphaned + 3*time.Second) // until its Envoys are waited for no longer
+				time.Sleep(fastFailoverTime + 3*time.Second) // until its Envoys are waited for no longer
 				began := time.Now()
-				l.note(fleet.Receipt{Server: last.ID, State: fleet.ReceiptGone, Revision: 2, Clients: 1})
-				if st := l.standing(members, 2, began); len(st.behind) > 0 || st.unknown != nil {
-					t.Errorf("waits for %q, %v: want none, the Envoy has let go", st.behind, st.unknown)
+				l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptGone, Revision: 2, Clients: 1})
+				if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
+					t.Errorf("waits for %q, %v: want none, the Envoy has let go", st.waitingFor, st.unaccounted)
 				}
 			})
 		})
@@ -215,29 +215,29 @@ func TestDrainCountsAnEnvoyOnceThatFollowsARestartedServer(t *testing.T) {
 // the Envoys that came from there.
 func TestDrainGoesByTheCountBeforeTheDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, a, b := newLedger(), uuid.New(), uuid.New()
-		l.note(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2})
-		l.note(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
+		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
+		l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2})
+		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 		members := []*fleet.Member{
 			{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: time.Now().Add(time.Second)},
 			{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive},
 		}
-		time.Sleep(2 * orphaned)
-		l.note(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 2, Clients: 3})
+		time.Sleep(2 * fastFailoverTime)
+		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 2, Clients: 3})
 		began := time.Now()
-		l.note(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 3})
-		if st := l.standing(members, 3, began); len(st.behind) > 0 || st.unknown != nil {
-			t.Errorf("waits for %q, %v: want none", st.behind, st.unknown)
+		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 3})
+		if st := l.progress(members, 3, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
+			t.Errorf("waits for %q, %v: want none", st.waitingFor, st.unaccounted)
 		}
-		l.note(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 2})
-		if st := l.standing(members, 3, began); st.unknown == nil {
+		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 2})
+		if st := l.progress(members, 3, began); st.unaccounted == nil {
 			t.Error("an Envoy that never came is not missed")
 		}
 	})
 }
 
 func TestReceiptsOfInventedServersAreBounded(t *testing.T) {
-	l, server := newLedger(), uuid.New()
+	l, server := newReceiptLedger(), uuid.New()
 	members := []*fleet.Member{{ID: server, Role: fleet.RoleEDS, Liveness: fleet.Alive}}
 	for i := range 10_000 {
 		r := fleet.Receipt{Server: uuid.New(), State: fleet.ReceiptServing, Revision: 1}
@@ -245,9 +245,9 @@ func TestReceiptsOfInventedServersAreBounded(t *testing.T) {
 			r.Server = server
 		}
 		l.trim(members)
-		l.note(r)
+		l.record(r)
 	}
-	if a, b := len(l.receipts), len(l.served); a > maxReceipts || b > maxReceipts || l.receipts[server].Revision != 1 {
+	if a, b := len(l.receipts), len(l.samples); a > maxReceipts || b > maxReceipts || l.receipts[server].Revision != 1 {
 		t.Errorf("%d and %d are kept, the member's is %+v", a, b, l.receipts[server])
 	}
 }

@@ -23,13 +23,13 @@ const (
 type Option func(*options)
 
 type options struct {
-	id        uuid.UUID      // If zero, a new ID is generated.
-	advertise netip.AddrPort // The endpoint's address. If invalid, the listener's address is used.
-	probe     fleet.Probe
-	health    func(context.Context) error // Nil means always healthy.
-	unhealthy bool                        // Start as unhealthy.
-	routes    []string
-	protocol  string
+	id          uuid.UUID      // If zero, a new ID is generated.
+	advertise   netip.AddrPort // The endpoint's address. If invalid, the listener's address is used.
+	probe       fleet.Probe
+	healthCheck func(context.Context) error // Nil means always healthy.
+	unhealthy   bool                        // Start as unhealthy.
+	routes      []string
+	protocol    string
 
 	seeds           []string
 	gossip          netip.AddrPort // If invalid, the listener's IP address is used with port 0.
@@ -37,7 +37,7 @@ type options struct {
 	keys            [][]byte
 	fleet           string
 	profile         gossip.Profile
-	trust           trust
+	trust           trustOptions
 
 	drainTimeout    time.Duration
 	shutdownTimeout time.Duration
@@ -134,7 +134,7 @@ func WithProbe(kind fleet.ProbeKind) Option {
 // goroutine, with the request's context. If it returns an error, the check fails and the error's text is the response
 // body.
 func WithHealth(check func(context.Context) error) Option {
-	return func(o *options) { o.health = check }
+	return func(o *options) { o.healthCheck = check }
 }
 
 // WithUnhealthy registers the endpoint as unhealthy, so that it gets no requests until you call
@@ -143,7 +143,7 @@ func WithUnhealthy() Option {
 	return func(o *options) { o.unhealthy = true }
 }
 
-func (o *options) able() fleet.Health {
+func (o *options) initialHealth() fleet.Health {
 	if o.unhealthy {
 		return fleet.Unhealthy
 	}

@@ -16,28 +16,28 @@ import (
 
 const (
 	// drainPollInterval is how often a drain checks for changes to the set of EDS servers.
-	lookEvery = 50 * time.Millisecond
+	drainPollInterval = 50 * time.Millisecond
 
 	// fastFailoverTime is how long an Envoy may take to connect to another EDS server after the pool has detected the
 	// loss of its own. It covers the longest backoff in rollcall's bootstrap, the rest of the keepalive timeout if a
 	// whole machine was lost, and a margin. Until then, no EDS server's receipt covers that Envoy.
-	orphaned = 4 * time.Second
+	fastFailoverTime = 4 * time.Second
 
 	// slowFailoverTime limits the wait for all of a crashed EDS server's clients to appear at the other servers. An
 	// Envoy with a slow keepalive, or none, takes longer than fastFailoverTime.
-	unaccounted = 20 * time.Second
+	slowFailoverTime = 20 * time.Second
 
 	// joinGracePeriod is how long a drain right after startup waits for the first join. An EDS server that is still
 	// being joined may already be sending this endpoint to Envoys.
-	meet = 500 * time.Millisecond
+	joinGracePeriod = 500 * time.Millisecond
 
 	// workerApplyDelay is how long Envoy's worker threads may take to apply an update that its main thread has
 	// acknowledged. Measured times are a fraction of this.
-	applied = 25 * time.Millisecond
+	workerApplyDelay = 25 * time.Millisecond
 
 	// denialLogInterval rate-limits the warnings about EDS servers that reject this upstream. Every server reports the
 	// same rejection, and without EDS keys any member can send one.
-	complainEvery = 10 * time.Second
+	denialLogInterval = 10 * time.Second
 )
 
 // ErrNotDrained is wrapped by the error that [Registration.Drain] returns if it could not confirm that every client has
@@ -46,20 +46,20 @@ var ErrNotDrained = errors.New("not every Envoy has confirmed the removal")
 
 // receiptLedger keeps the latest receipt from each EDS server. A receipt reports whether the server's clients have
 // acknowledged an announcement of this upstream.
-type ledger struct {
+type receiptLedger struct {
 	mu       sync.Mutex
 	receipts map[uuid.UUID]fleet.Receipt
-	served   map[uuid.UUID][]tally // Each server's client counts from while it served the endpoint, oldest first.
-	changed  chan struct{}         // Closed and replaced whenever receipts changes.
+	samples  map[uuid.UUID][]clientSample // Each server's client counts from while it served the endpoint, oldest first.
+	changed  chan struct{}                // Closed and replaced whenever receipts changes.
 }
 
-func newLedger() *ledger {
-	return &ledger{receipts: make(map[uuid.UUID]fleet.Receipt), served: make(map[uuid.UUID][]tally), changed: make(chan struct{})}
+func newReceiptLedger() *receiptLedger {
+	return &receiptLedger{receipts: make(map[uuid.UUID]fleet.Receipt), samples: make(map[uuid.UUID][]clientSample), changed: make(chan struct{})}
 }
 
 // record stores r, unless the ledger already has a receipt from that server for a later revision, or for a later state
 // of the same revision.
-func (l *ledger) note(r fleet.Receipt) {
+func (l *receiptLedger) record(r fleet.Receipt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if old := l.receipts[r.Server]; r.Revision < old.Revision || r.Revision == old.Revision && r.State < old.State {
@@ -67,7 +67,7 @@ func (l *ledger) note(r fleet.Receipt) {
 	}
 	l.receipts[r.Server] = r
 	if r.State == fleet.ReceiptServing {
-		l.served[r.Server] = appendTally(l.served[r.Server], tally{time.Now(), r})
+		l.samples[r.Server] = appendSample(l.samples[r.Server], clientSample{time.Now(), r})
 	}
 	close(l.changed)
 	l.changed = make(chan struct{})
@@ -79,7 +79,7 @@ const maxReceipts = 64
 
 // trim drops the receipts of servers that are not in members, if the ledger has reached maxReceipts. members must be
 // sorted by ID.
-func (l *ledger) trim(members []*fleet.Member) {
+func (l *receiptLedger) trim(members []*fleet.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.receipts) < maxReceipts {
@@ -88,23 +88,23 @@ func (l *ledger) trim(members []*fleet.Member) {
 	for id := range l.receipts {
 		if _, known := fleet.FindMember(members, id); !known {
 			delete(l.receipts, id)
-			delete(l.served, id)
+			delete(l.samples, id)
 		}
 	}
 }
 
 // clear drops all receipts. It is called when the member's ID changes, because they applied to the old ID.
-func (l *ledger) clear() {
+func (l *receiptLedger) clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.receipts)
-	clear(l.served)
+	clear(l.samples)
 }
 
 // unconfirmed returns a description of each server that has not yet confirmed that all of its clients removed the
 // endpoint. It also returns the number of clients at the servers that have confirmed, and a channel that is closed when
 // the next receipt arrives.
-func (l *ledger) gone(servers []uuid.UUID, revision uint64) (behind []string, clients int, changed <-chan struct{}) {
+func (l *receiptLedger) unconfirmed(servers []uuid.UUID, revision uint64) (waitingFor []string, clients int, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range servers {
@@ -113,92 +113,92 @@ func (l *ledger) gone(servers []uuid.UUID, revision uint64) (behind []string, cl
 		case r.Revision >= revision && r.State == fleet.ReceiptGone:
 			clients += r.Clients
 		case r.Revision >= revision && r.Behind != "":
-			behind = append(behind, fmt.Sprintf("eds server %s waits for %s", id, r.Behind))
+			waitingFor = append(waitingFor, fmt.Sprintf("eds server %s waits for %s", id, r.Behind))
 		default:
-			behind = append(behind, fmt.Sprintf("eds server %s has not answered", id))
+			waitingFor = append(waitingFor, fmt.Sprintf("eds server %s has not answered", id))
 		}
 	}
-	return behind, clients, l.changed
+	return waitingFor, clients, l.changed
 }
 
 // drainProgress is the current state of a drain.
-type standing struct {
-	behind  []string        // What the drain is waiting for. Empty once it is complete.
-	clients int             // Number of clients that have removed the endpoint.
-	unknown error           // Set if some clients of a lost server could not be accounted for.
-	changed <-chan struct{} // Closed when the next receipt arrives.
+type drainProgress struct {
+	waitingFor  []string        // What the drain is waiting for. Empty once it is complete.
+	clients     int             // Number of clients that have removed the endpoint.
+	unaccounted error           // Set if some clients of a lost server could not be accounted for.
+	changed     <-chan struct{} // Closed when the next receipt arrives.
 }
 
 // progress returns the state of the drain that started at began and was announced with the given revision.
-func (l *ledger) standing(members []*fleet.Member, revision uint64, began time.Time) (st standing) {
-	s, now := serversOf(members, began), time.Now()
-	st.behind, st.clients, st.changed = l.gone(s.here, revision)
-	if now.Before(s.until) {
-		st.behind = append(st.behind, "an EDS server was lost, and its Envoys have yet to find another")
+func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began time.Time) (st drainProgress) {
+	s, now := classifyServers(members, began), time.Now()
+	st.waitingFor, st.clients, st.changed = l.unconfirmed(s.active, revision)
+	if now.Before(s.fastFailoverBy) {
+		st.waitingFor = append(st.waitingFor, "an EDS server was lost, and its Envoys have yet to find another")
 	}
-	if len(st.behind) > 0 {
+	if len(st.waitingFor) > 0 {
 		return st
 	}
-	if n := l.missing(s, envoys); n > 0 {
+	if n := l.missingClients(s, countEnvoys); n > 0 {
 		why := fmt.Sprintf("an EDS server was lost, and %d of its Envoys have not reached another", n)
-		if st.unknown = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(s.slow) {
-			st.behind = append(st.behind, why)
+		if st.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(s.slowFailoverBy) {
+			st.waitingFor = append(st.waitingFor, why)
 		}
 	}
 	// Do not wait for these. A gRPC client that has not failed over by now is not going to (see gRFC A71).
-	if n := l.missing(s, programs); n > 0 {
-		st.unknown = errors.Join(st.unknown, fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may still call this endpoint "+
-			"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.programsOf(s)))
+	if n := l.missingClients(s, countGRPCClients); n > 0 {
+		st.unaccounted = errors.Join(st.unaccounted, fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may still call this endpoint "+
+			"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(s)))
 	}
 	return st
 }
 
 // awaitDrained waits until every EDS server has confirmed that all of its clients removed the endpoint. It returns the
 // number of those clients.
-func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients int, err error) {
-	if time.Since(r.since) < 2*meet && len(r.opts.seeds) > 0 {
+func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clients int, err error) {
+	if time.Since(r.registeredAt) < 2*joinGracePeriod && len(r.opts.seeds) > 0 {
 		select {
 		case <-r.Joined():
-		case <-time.After(meet):
+		case <-time.After(joinGracePeriod):
 		case <-ctx.Done():
 		case <-r.done:
 		}
 	}
 	began := time.Now()
-	d := drain{ledger: r.ledger, began: began, revision: revision, asked: began}
+	d := drainTracker{receiptLedger: r.ledger, began: began, revision: revision, announcedAt: began}
 	if r.Member().Probe.OnBehalf {
-		d.again = r.announceAgain
+		d.reannounce = r.reannounce
 	}
 	timeout := time.NewTimer(r.opts.drainTimeout)
 	defer timeout.Stop()
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	poll := time.NewTicker(drainPollInterval)
+	defer poll.Stop()
 	open := openconns.New(r.Member().Endpoint.Addr)
 	for settled := false; ; {
 		members := r.pool.Load().Members()
-		st := d.standing(members)
-		if len(st.behind) == 0 && !settled {
-			if err := r.settle(ctx, st.clients); err != nil {
-				return st.clients, errors.Join(st.unknown, err)
+		st := d.progress(members)
+		if len(st.waitingFor) == 0 && !settled {
+			if err := r.awaitWorkers(ctx, st.clients); err != nil {
+				return st.clients, errors.Join(st.unaccounted, err)
 			}
 			settled = true
-			look.Reset(openconns.Every)
+			poll.Reset(openconns.Every)
 		}
-		if len(st.behind) == 0 {
-			st.behind = open.Waits(r.ledger.unsure(members))
+		if len(st.waitingFor) == 0 {
+			st.waitingFor = open.Waits(r.ledger.possiblyBusyClients(members))
 		}
-		r.waits.Store(&st.behind)
-		if len(st.behind) == 0 {
-			return st.clients, st.unknown
+		r.drainWaitingFor.Store(&st.waitingFor)
+		if len(st.waitingFor) == 0 {
+			return st.clients, st.unaccounted
 		}
 		if r.Member().Endpoint.Health != fleet.Draining {
 			return 0, fmt.Errorf("the drain was undone: %w", ErrNotDrained)
 		}
 		select {
 		case <-st.changed:
-		case <-look.C:
+		case <-poll.C:
 		case <-timeout.C:
-			return 0, fmt.Errorf("drained for %s: %w: %s", r.opts.drainTimeout, ErrNotDrained, strings.Join(st.behind, "; "))
+			return 0, fmt.Errorf("drained for %s: %w: %s", r.opts.drainTimeout, ErrNotDrained, strings.Join(st.waitingFor, "; "))
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case <-r.done:
@@ -208,12 +208,12 @@ func (r *Registration) awaitGone(ctx context.Context, revision uint64) (clients 
 }
 
 // awaitWorkers gives Envoy's worker threads time to apply the removal.
-func (r *Registration) settle(ctx context.Context, clients int) error {
+func (r *Registration) awaitWorkers(ctx context.Context, clients int) error {
 	if clients == 0 {
 		return nil
 	}
 	select {
-	case <-time.After(applied):
+	case <-time.After(workerApplyDelay):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -224,36 +224,36 @@ func (r *Registration) settle(ctx context.Context, clients int) error {
 
 // onReceipt records a receipt. The first receipt that confirms that the endpoint is in service is logged and closes
 // Ready. Only eventLoop calls it.
-func (r *Registration) received(receipt fleet.Receipt) {
+func (r *Registration) onReceipt(receipt fleet.Receipt) {
 	if receipt.State == fleet.ReceiptDenied {
-		r.refused(receipt)
+		r.onDenied(receipt)
 		return
 	}
 	r.ledger.trim(r.pool.Load().Members())
-	r.ledger.note(receipt)
+	r.ledger.record(receipt)
 	if receipt.State != fleet.ReceiptServing {
 		return
 	}
-	r.denied.Store(nil)
-	r.serving.Do(func() {
-		r.opts.log.Info("endpoint in service", "envoys", receipt.Clients, "after", time.Since(r.since).Round(time.Millisecond),
+	r.denialReason.Store(nil)
+	r.readyOnce.Do(func() {
+		r.opts.log.Info("endpoint in service", "envoys", receipt.Clients, "after", time.Since(r.registeredAt).Round(time.Millisecond),
 			"service", r.Member().Service, "eds_server", receipt.Server)
 		close(r.ready)
 	})
 }
 
 // onDenied records and logs why an EDS server refuses to serve the endpoint. An operator has to fix the cause.
-func (r *Registration) refused(receipt fleet.Receipt) {
-	r.denied.Store(&receipt.Behind)
-	if now := time.Now(); now.Sub(r.complained) >= complainEvery {
-		r.complained = now
+func (r *Registration) onDenied(receipt fleet.Receipt) {
+	r.denialReason.Store(&receipt.Behind)
+	if now := time.Now(); now.Sub(r.denialLoggedAt) >= denialLogInterval {
+		r.denialLoggedAt = now
 		r.opts.log.Warn("an EDS server refuses to serve this endpoint", "service", r.Member().Service, "reason", receipt.Behind, "eds_server", receipt.Server)
 	}
 }
 
 // possiblyBusyClients returns, for each EDS server in members, the clients that may still have requests in flight
 // according to its receipt.
-func (l *ledger) unsure(members []*fleet.Member) (from []openconns.Clients) {
+func (l *receiptLedger) possiblyBusyClients(members []*fleet.Member) (from []openconns.Clients) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range members {

@@ -40,28 +40,28 @@ type Registration struct {
 
 	// announceMu is held while a change is made and announced, so that changes are announced in order. It guards the
 	// three fields below.
-	announcing sync.Mutex
-	able       fleet.Health // The health to announce when not draining: Healthy, Unhealthy or Hanging.
+	announceMu sync.Mutex
+	ownHealth  fleet.Health // The health to announce when not draining: Healthy, Unhealthy or Hanging.
 	draining   bool
 	closed     bool
 
-	handles atomic.Bool // Set once Serve is answering health checks.
+	servesHealth atomic.Bool // Set once Serve is answering health checks.
 
-	ledger  *ledger
-	since   time.Time
-	serving sync.Once
-	ready   chan struct{} // Closed through readyOnce.
+	ledger       *receiptLedger
+	registeredAt time.Time
+	readyOnce    sync.Once
+	ready        chan struct{} // Closed through readyOnce.
 
-	complained time.Time              // Used only by eventLoop.
-	denied     atomic.Pointer[string] // The reason for the latest rejection by an EDS server, or nil.
+	denialLoggedAt time.Time              // Used only by eventLoop.
+	denialReason   atomic.Pointer[string] // The reason for the latest rejection by an EDS server, or nil.
 
-	waits atomic.Pointer[[]string] // What the latest drain was waiting for. Nil before the first drain.
+	drainWaitingFor atomic.Pointer[[]string] // What the latest drain was waiting for. Nil before the first drain.
 
-	closing sync.Once
-	done    chan struct{} // Closed when Close begins.
-	watcher sync.WaitGroup
-	failed  chan error // Written by eventLoop. It has capacity one.
-	left    error      // The result of Close. Read it only after closeOnce.
+	closeOnce sync.Once
+	done      chan struct{} // Closed when Close begins.
+	wg        sync.WaitGroup
+	failed    chan error // Written by eventLoop. It has capacity one.
+	closeErr  error      // The result of Close. Read it only after closeOnce.
 }
 
 // Register joins the gossip pool and announces that ln serves svc. It returns without waiting for the seeds to respond.
@@ -77,7 +77,7 @@ func Register(ctx context.Context, ln net.Listener, svc Service, opts ...Option)
 		return nil, err
 	}
 	r.ln = ln
-	r.watcher.Go(r.lookAtHealth)
+	r.wg.Go(r.selfCheckLoop)
 	return r, nil
 }
 
@@ -85,7 +85,7 @@ func register(ctx context.Context, addr net.Addr, svc Service, opts options) (*R
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
-	r, err := start(addr, svc, opts)
+	r, err := startRegistration(addr, svc, opts)
 	if err != nil {
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
@@ -95,7 +95,7 @@ func register(ctx context.Context, addr net.Addr, svc Service, opts options) (*R
 	return r, nil
 }
 
-func start(addr net.Addr, svc Service, opts options) (*Registration, error) {
+func startRegistration(addr net.Addr, svc Service, opts options) (*Registration, error) {
 	began := time.Now()
 	m, err := newMember(addr, svc, opts)
 	if err != nil {
@@ -103,24 +103,24 @@ func start(addr net.Addr, svc Service, opts options) (*Registration, error) {
 	}
 	names := map[string]string{} // Maps option names to the wording to use in errors.
 	if !opts.gossip.IsValid() {
-		if opts.gossip, err = gossipBind(addr, m.Endpoint.Addr); err != nil {
+		if opts.gossip, err = defaultGossipAddr(addr, m.Endpoint.Addr); err != nil {
 			return nil, err
 		}
 		names["WithGossip"] = "the listener's address"
 	}
-	pool, err := opts.join(&m, nil)
+	pool, err := opts.startPool(&m, nil)
 	if err != nil {
 		return nil, opterr.Rename(err, names)
 	}
-	r := &Registration{opts: opts, able: opts.able(), ledger: newLedger(), since: began, ready: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1)}
+	r := &Registration{opts: opts, ownHealth: opts.initialHealth(), ledger: newReceiptLedger(), registeredAt: began, ready: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1)}
 	r.member.Store(&m)
 	r.pool.Store(pool)
-	r.watcher.Go(r.watch)
+	r.wg.Go(r.eventLoop)
 	return r, nil
 }
 
 // startPool starts a gossip pool that announces m, and sets m.Gossip.
-func (o *options) join(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Pool, error) {
+func (o *options) startPool(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Pool, error) {
 	pool, err := gossip.Start(gossip.Options{
 		Member: *m, Fleet: o.fleet, Bind: o.gossip, Advertise: o.gossipAdvertise, Seeds: o.seeds,
 		Remembered: remembered, Keys: o.keys, Profile: o.profile, Logger: o.log,
@@ -142,7 +142,7 @@ func (r *Registration) Member() fleet.Member { return *r.member.Load() }
 
 // EDSServers returns the number of active EDS servers that this process knows of.
 func (r *Registration) EDSServers() int {
-	return len(serversOf(r.pool.Load().Members(), time.Time{}).here)
+	return len(classifyServers(r.pool.Load().Members(), time.Time{}).active)
 }
 
 // Joined returns a channel that is closed once this member has found another member of the pool.
@@ -158,14 +158,14 @@ func (r *Registration) Failed() <-chan error { return r.failed }
 
 // SetWeight announces a new load balancing weight, from 1 to 65535.
 func (r *Registration) SetWeight(weight uint32) error {
-	_, err := r.change(func(m *fleet.Member) { m.Endpoint.Weight = weight })
+	_, err := r.update(func(m *fleet.Member) { m.Endpoint.Weight = weight })
 	return err
 }
 
 // SetTags replaces all of the endpoint's tags and announces the change.
 func (r *Registration) SetTags(tags map[string]string) error {
 	tags = maps.Clone(tags)
-	_, err := r.change(func(m *fleet.Member) { m.Endpoint.Tags = tags })
+	_, err := r.update(func(m *fleet.Member) { m.Endpoint.Tags = tags })
 	return err
 }
 
@@ -184,7 +184,7 @@ func (r *Registration) SetHealthy(healthy bool) error {
 func (r *Registration) SetHealth(health fleet.Health) error {
 	switch health {
 	case fleet.Healthy, fleet.Unhealthy, fleet.Hanging:
-		_, err := r.change(func(*fleet.Member) { r.able = health })
+		_, err := r.update(func(*fleet.Member) { r.ownHealth = health })
 		return err
 	default:
 		return fmt.Errorf("health %q: want healthy, unhealthy or hanging", health)
@@ -209,7 +209,7 @@ func (r *Registration) drain(ctx context.Context) (clients int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return r.awaitGone(ctx, revision)
+	return r.awaitDrained(ctx, revision)
 }
 
 // Undrain cancels a drain, and announces that the endpoint accepts requests again.
@@ -219,12 +219,12 @@ func (r *Registration) Undrain() error {
 }
 
 func (r *Registration) setDraining(draining bool) (uint64, error) {
-	return r.change(func(*fleet.Member) { r.draining = draining })
+	return r.update(func(*fleet.Member) { r.draining = draining })
 }
 
 // reannounce announces the unchanged metadata with a new revision.
-func (r *Registration) announceAgain() (uint64, error) {
-	return r.change(func(m *fleet.Member) { m.Revision++ })
+func (r *Registration) reannounce() (uint64, error) {
+	return r.update(func(m *fleet.Member) { m.Revision++ })
 }
 
 // Close leaves the pool as [gossip.Pool.Leave] does. It first announces that the endpoint is draining, so that other
@@ -234,35 +234,35 @@ func (r *Registration) announceAgain() (uint64, error) {
 // When Close returns, all goroutines have stopped, except that one of memberlist's probes may take a moment longer.
 // Further calls wait for the first and return the same error.
 func (r *Registration) Close() error {
-	r.closing.Do(func() {
-		_, announced := r.setDraining(true)
+	r.closeOnce.Do(func() {
+		_, announceErr := r.setDraining(true)
 		close(r.done)
-		r.announcing.Lock()
+		r.announceMu.Lock()
 		r.closed = true
-		r.announcing.Unlock()
-		r.watcher.Wait() // After this, the pool can no longer be replaced.
+		r.announceMu.Unlock()
+		r.wg.Wait() // After this, the pool can no longer be replaced.
 		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 		defer cancel()
-		r.left = errors.Join(announced, r.pool.Load().Leave(ctx))
+		r.closeErr = errors.Join(announceErr, r.pool.Load().Leave(ctx))
 	})
-	return r.left
+	return r.closeErr
 }
 
 // update applies f to a copy of the member, and announces the result if it is valid and has changed. It returns the
 // revision of the announcement. f may modify the fields that announceMu guards.
-func (r *Registration) change(f func(*fleet.Member)) (uint64, error) {
-	r.announcing.Lock()
-	defer r.announcing.Unlock()
+func (r *Registration) update(f func(*fleet.Member)) (uint64, error) {
+	r.announceMu.Lock()
+	defer r.announceMu.Unlock()
 	if r.closed {
 		return 0, ErrClosed
 	}
 	m := *r.member.Load()
-	was := m
+	interim := m
 	f(&m)
-	m.Endpoint.Health = r.health()
-	was.Endpoint.Health = m.Endpoint.Health
+	m.Endpoint.Health = r.effectiveHealth()
+	interim.Endpoint.Health = m.Endpoint.Health
 	// Store the new health first, because a server that receives the announcement may run a health check immediately.
-	r.member.Store(&was)
+	r.member.Store(&interim)
 	revision, err := r.pool.Load().Announce(m)
 	if errors.Is(err, gossip.ErrClosed) || errors.Is(err, gossip.ErrWedged) {
 		r.member.Store(&m) // Health checks see the change now, and the next pool announces it.
@@ -275,9 +275,9 @@ func (r *Registration) change(f func(*fleet.Member)) (uint64, error) {
 	return revision, nil
 }
 
-func (r *Registration) health() fleet.Health {
+func (r *Registration) effectiveHealth() fleet.Health {
 	if r.draining {
 		return fleet.Draining
 	}
-	return r.able
+	return r.ownHealth
 }

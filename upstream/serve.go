@@ -46,13 +46,13 @@ func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 	if r.ln == nil {
 		return errors.Join(errors.New("registration has no listener to serve: another process serves its endpoint"), r.Close())
 	}
-	r.handles.Store(true)
+	r.servesHealth.Store(true)
 	next := srv.Handler
 	if next == nil {
 		next = http.DefaultServeMux
 	}
 	srv.Handler = r.Handler(next)
-	open := followConns(srv)
+	conns := trackConns(srv)
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(r.ln) }()
 	select {
@@ -60,37 +60,37 @@ func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 		return errors.Join(err, r.Close())
 	case err := <-r.failed:
 		_ = r.Close() // Close would return the same error.
-		return errors.Join(err, r.shutdown(context.WithoutCancel(ctx), srv, open), notClosed(<-served))
+		return errors.Join(err, r.shutdown(context.WithoutCancel(ctx), srv, conns), ignoreServerClosed(<-served))
 	case <-ctx.Done():
 	}
 	r.opts.log.Info("draining", "service", r.Member().Service)
-	return errors.Join(r.stop(context.WithoutCancel(ctx), srv, open), notClosed(<-served))
+	return errors.Join(r.stopGracefully(context.WithoutCancel(ctx), srv, conns), ignoreServerClosed(<-served))
 }
 
 // stopGracefully drains, shuts down the server and leaves the pool. Every step runs even if an earlier one fails.
-func (r *Registration) stop(ctx context.Context, srv *http.Server, open *conns) error {
-	clients, drained := r.drain(ctx)
+func (r *Registration) stopGracefully(ctx context.Context, srv *http.Server, conns *connTracker) error {
+	clients, drainErr := r.drain(ctx)
 	switch {
-	case errors.Is(drained, ErrNotDrained):
-		r.opts.log.Warn("drain incomplete: stopping anyway", "err", drained)
-		drained = nil
-	case errors.Is(drained, ErrClosed): // The caller closed the registration, which skips the drain.
-		drained = nil
-	case drained != nil:
+	case errors.Is(drainErr, ErrNotDrained):
+		r.opts.log.Warn("drain incomplete: stopping anyway", "err", drainErr)
+		drainErr = nil
+	case errors.Is(drainErr, ErrClosed): // The caller closed the registration, which skips the drain.
+		drainErr = nil
+	case drainErr != nil:
 		// This can happen while the pool is being replaced. Health checks still report that the endpoint is draining.
-		r.opts.log.Warn("could not announce draining: serving until the drain timeout", "err", drained, "timeout", r.opts.drainTimeout)
-		pause(ctx, r.opts.drainTimeout)
+		r.opts.log.Warn("could not announce draining: serving until the drain timeout", "err", drainErr, "timeout", r.opts.drainTimeout)
+		sleep(ctx, r.opts.drainTimeout)
 	default:
 		r.opts.log.Info("drained", "service", r.Member().Service)
 	}
 	if clients > 0 {
-		open.wait(ctx)
+		conns.wait(ctx)
 	}
-	shut := r.shutdown(ctx, srv, open)
-	return errors.Join(drained, shut, r.Close())
+	shutdownErr := r.shutdown(ctx, srv, conns)
+	return errors.Join(drainErr, shutdownErr, r.Close())
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
@@ -98,7 +98,7 @@ func pause(ctx context.Context, d time.Duration) {
 }
 
 // ignoreServerClosed drops the error that http.Server.Serve returns after Shutdown.
-func notClosed(err error) error {
+func ignoreServerClosed(err error) error {
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -107,25 +107,25 @@ func notClosed(err error) error {
 
 // shutdown waits for requests in flight and upgraded connections, and closes any that remain after the shutdown
 // timeout.
-func (r *Registration) shutdown(ctx context.Context, srv *http.Server, open *conns) error {
+func (r *Registration) shutdown(ctx context.Context, srv *http.Server, conns *connTracker) error {
 	ctx, cancel := context.WithTimeout(ctx, r.opts.shutdownTimeout)
 	defer cancel()
-	err := open.shutdown(ctx, srv)
-	upgraded := open.upgraded.wait(ctx)
-	late := errors.Is(err, context.DeadlineExceeded)
-	if upgraded == 0 && !late {
+	err := conns.shutdown(ctx, srv)
+	upgraded := conns.upgraded.wait(ctx)
+	timedOut := errors.Is(err, context.DeadlineExceeded)
+	if upgraded == 0 && !timedOut {
 		return err
 	}
 	requests := 0
-	if late {
-		requests, err = open.count(), nil
+	if timedOut {
+		requests, err = conns.count(), nil
 	}
-	open.upgraded.close()
+	conns.upgraded.close()
 	return errors.Join(err, srv.Close(), fmt.Errorf("still open %s after the drain, and cut off: %s, %s: %w", r.opts.shutdownTimeout,
-		counted(requests, "connection with requests", "connections with requests"), counted(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
+		pluralize(requests, "connection with requests", "connections with requests"), pluralize(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
 }
 
-func counted(n int, one, many string) string {
+func pluralize(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

@@ -50,11 +50,11 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 		Endpoint: fleet.Endpoint{
 			Addr: addr, Weight: cmp.Or(svc.Weight, fleet.DefaultWeight),
 			Locality: fleet.Locality{Region: svc.Region, Zone: svc.Zone},
-			Canary:   svc.Canary, Tags: maps.Clone(svc.Tags), Health: opts.able(),
+			Canary:   svc.Canary, Tags: maps.Clone(svc.Tags), Health: opts.initialHealth(),
 		},
 		Probe: opts.probe, Routes: routes, Protocol: opts.protocol,
 	}
-	return m, opts.check(m)
+	return m, opts.checkMember(m)
 }
 
 // parseRoutes parses list and drops duplicates.
@@ -93,7 +93,7 @@ func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error)
 
 // defaultGossipAddr returns the default gossip bind address. That is the listener's IP address, which is certain to be
 // local, or the endpoint's if the listener is on all interfaces.
-func gossipBind(ln net.Addr, endpoint netip.AddrPort) (netip.AddrPort, error) {
+func defaultGossipAddr(ln net.Addr, endpoint netip.AddrPort) (netip.AddrPort, error) {
 	bound, err := listenAddr(ln)
 	if err != nil {
 		return netip.AddrPort{}, err

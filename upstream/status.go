@@ -37,17 +37,17 @@ func (r *Registration) Status() Status {
 			s.Members++
 		}
 	}
-	if why := r.denied.Load(); why != nil {
+	if why := r.denialReason.Load(); why != nil {
 		s.Refused = *why
 	}
-	if waits := r.waits.Load(); waits != nil && m.Endpoint.Health == fleet.Draining {
+	if waits := r.drainWaitingFor.Load(); waits != nil && m.Endpoint.Health == fleet.Draining {
 		s.Draining = *waits
 	}
-	s.Joined, s.Ready = closed(r.Joined()), closed(r.Ready())
+	s.Joined, s.Ready = isClosed(r.Joined()), isClosed(r.Ready())
 	return s
 }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -9,7 +9,7 @@ import (
 )
 
 // trustOptions configures how an upstream signs its announcements and which members it trusts.
-type trust struct {
+type trustOptions struct {
 	keyFile    string
 	serviceKey ed25519.PrivateKey
 	edsKeys    []ed25519.PublicKey
@@ -47,6 +47,6 @@ func WithBounds(b gossip.Bounds) Option {
 }
 
 // checkMember returns an error if m cannot be announced, either now or in any later state.
-func (o *options) check(m fleet.Member) error {
+func (o *options) checkMember(m fleet.Member) error {
 	return fleet.CheckRoom(m, o.trust.serviceKey != nil)
 }

@@ -10,68 +10,68 @@ import (
 
 const (
 	// upgradedPollInterval is how often wait checks for closed connections.
-	upgradedLook = 20 * time.Millisecond
+	upgradedPollInterval = 20 * time.Millisecond
 
 	// minPruneThreshold is the smallest number of tracked connections above which add prunes the closed ones.
-	upgradedMin = 64
+	minPruneThreshold = 64
 )
 
 // upgradedConns tracks connections that handlers have hijacked, for example for WebSockets. http.Server no longer
 // tracks those and does not report when they close, so they are polled.
-type upgraded struct {
-	mu    sync.Mutex
-	conns map[net.Conn]struct{}
-	most  int // Closed connections are pruned when the map grows beyond this size.
+type upgradedConns struct {
+	mu             sync.Mutex
+	conns          map[net.Conn]struct{}
+	pruneThreshold int // Closed connections are pruned when the map grows beyond this size.
 }
 
-func newUpgraded() *upgraded {
-	return &upgraded{conns: make(map[net.Conn]struct{}), most: upgradedMin}
+func newUpgradedConns() *upgradedConns {
+	return &upgradedConns{conns: make(map[net.Conn]struct{}), pruneThreshold: minPruneThreshold}
 }
 
-func (u *upgraded) add(conn net.Conn) {
+func (u *upgradedConns) add(conn net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.conns[conn] = struct{}{}
-	if len(u.conns) > u.most {
-		u.drop()
-		u.most = max(upgradedMin, 2*len(u.conns))
+	if len(u.conns) > u.pruneThreshold {
+		u.prune()
+		u.pruneThreshold = max(minPruneThreshold, 2*len(u.conns))
 	}
 }
 
 // prune forgets closed connections. The caller must hold mu.
-func (u *upgraded) drop() {
+func (u *upgradedConns) prune() {
 	for conn := range u.conns {
-		if ended(conn) {
+		if isConnClosed(conn) {
 			delete(u.conns, conn)
 		}
 	}
 }
 
 // countOpen returns the number of connections that are still open.
-func (u *upgraded) open() int {
+func (u *upgradedConns) countOpen() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.drop()
+	u.prune()
 	return len(u.conns)
 }
 
 // wait returns once all connections are closed or ctx is done. It returns the number that are still open.
-func (u *upgraded) wait(ctx context.Context) int {
-	look := time.NewTicker(upgradedLook)
-	defer look.Stop()
+func (u *upgradedConns) wait(ctx context.Context) int {
+	poll := time.NewTicker(upgradedPollInterval)
+	defer poll.Stop()
 	for {
-		n := u.open()
+		n := u.countOpen()
 		if n == 0 || ctx.Err() != nil {
 			return n
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (u *upgraded) close() {
+func (u *upgradedConns) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for conn := range u.conns {
@@ -81,7 +81,7 @@ func (u *upgraded) close() {
 
 // isConnClosed reports whether conn has been closed locally. It unwraps connections that have a NetConn method, such as
 // *tls.Conn. A connection that does not expose its socket counts as closed, because its state cannot be determined.
-func ended(conn net.Conn) bool {
+func isConnClosed(conn net.Conn) bool {
 	for {
 		wrapper, ok := conn.(interface{ NetConn() net.Conn })
 		if !ok {

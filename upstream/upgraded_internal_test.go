@@ -11,19 +11,19 @@ func TestEndedUpgradedConnectionsAreNotKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	u := newUpgraded()
-	for range 10 * upgradedMin {
+	u := newUpgradedConns()
+	for range 10 * minPruneThreshold {
 		conn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		u.add(conn)
 		conn.Close()
-		if n := len(u.conns); n > upgradedMin {
+		if n := len(u.conns); n > minPruneThreshold {
 			t.Fatalf("%d connections are kept", n)
 		}
 	}
-	if n := u.open(); n != 0 {
+	if n := u.countOpen(); n != 0 {
 		t.Errorf("%d connections are open", n)
 	}
 }

@@ -14,43 +14,43 @@ import (
 )
 
 const (
-	lookFirst  = 10 * time.Millisecond // Delay before the first self-check. It doubles after each failure.
-	lookLast   = time.Minute
-	lookWithin = 2 * time.Second
+	selfCheckMinBackoff = 10 * time.Millisecond // Delay before the first self-check. It doubles after each failure.
+	selfCheckMaxBackoff = time.Minute
+	selfCheckTimeout    = 2 * time.Second
 	// Earlier failures are not logged, because an application may register before it serves.
-	warnAfter = 3 * time.Second
+	selfCheckWarnAfter = 3 * time.Second
 )
 
 // selfCheckLoop checks the health of a listener that the application serves itself, in the same way as an EDS server
 // would, until a check passes. It logs a warning about failures, because otherwise EDS servers would remove the
 // endpoint and nothing in this process's log would explain why. It also detects servers that speak only HTTP/2.
-func (r *Registration) lookAtHealth() {
+func (r *Registration) selfCheckLoop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	r.watcher.Go(func() {
+	r.wg.Go(func() {
 		select {
 		case <-r.done:
 			cancel()
 		case <-ctx.Done():
 		}
 	})
-	for pause := lookFirst; ; pause = min(2*pause, lookLast) {
+	for pause := selfCheckMinBackoff; ; pause = min(2*pause, selfCheckMaxBackoff) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(pause):
 		}
 		m := r.Member()
-		if r.handles.Load() || m.Probe.Kind != fleet.ProbeHTTP {
+		if r.servesHealth.Load() || m.Probe.Kind != fleet.ProbeHTTP {
 			return
 		}
-		switch err := r.askHealth(ctx, m.Probe.Path); {
+		switch err := r.checkOwnHealth(ctx, m.Probe.Path); {
 		case err == nil, ctx.Err() != nil:
 			return
-		case errors.Is(err, errHTTP2):
-			r.speakHTTP2()
+		case errors.Is(err, errHTTP2Only):
+			r.announceHTTP2()
 			return
-		case time.Since(r.since) >= warnAfter:
+		case time.Since(r.registeredAt) >= selfCheckWarnAfter:
 			r.opts.log.Warn("this endpoint fails the health check of EDS servers, and gets no requests: let Registration.Handler answer it, or set WithHealthPath or WithProbe",
 				"service", m.Service, "address", m.Endpoint.Addr, "err", err)
 		}
@@ -58,8 +58,8 @@ func (r *Registration) lookAtHealth() {
 }
 
 // announceHTTP2 announces that the endpoint speaks only HTTP/2, as gRPC servers do, and disables HTTP health checks.
-func (r *Registration) speakHTTP2() {
-	_, err := r.change(func(m *fleet.Member) {
+func (r *Registration) announceHTTP2() {
+	_, err := r.update(func(m *fleet.Member) {
 		m.Probe.Kind, m.Probe.Path, m.Protocol = fleet.ProbeNone, "", fleet.ProtocolH2
 	})
 	if err != nil {
@@ -69,12 +69,12 @@ func (r *Registration) speakHTTP2() {
 	r.opts.log.Info("the listener speaks HTTP/2 alone, as gRPC does: EDS servers ask this process for its health", "service", r.Member().Service)
 }
 
-var errHTTP2 = errors.New("it speaks HTTP/2 alone")
+var errHTTP2Only = errors.New("it speaks HTTP/2 alone")
 
 // checkOwnHealth sends one health check to the listener. It returns nil for a 2xx response, or for any response from
 // this registration's own handler.
-func (r *Registration) askHealth(ctx context.Context, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
 	defer cancel()
 	// Dialing an unspecified IP address connects to this machine.
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.ln.Addr().String())
@@ -86,11 +86,11 @@ func (r *Registration) askHealth(ctx context.Context, path string) error {
 	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", path, r.Member().Endpoint.Addr); err != nil {
 		return err
 	}
-	answer := bufio.NewReader(conn)
-	if isSettings(answer) {
-		return errHTTP2
+	response := bufio.NewReader(conn)
+	if isSettingsFrame(response) {
+		return errHTTP2Only
 	}
-	resp, err := http.ReadResponse(answer, nil)
+	resp, err := http.ReadResponse(response, nil)
 	if err != nil {
 		return fmt.Errorf("GET %s: %w", path, errors.Join(err, ctx.Err()))
 	}
@@ -104,8 +104,8 @@ func (r *Registration) askHealth(ctx context.Context, path string) error {
 // isSettingsFrame reports whether the response starts with an HTTP/2 SETTINGS frame, which an HTTP/2 server sends first
 // whatever it received. The frame header has 3 bytes of length, the type 4, the flags, and stream ID 0 (RFC 9113,
 // sections 3.4 and 4.1).
-func isSettings(answer *bufio.Reader) bool {
+func isSettingsFrame(response *bufio.Reader) bool {
 	const header = 9
-	b, err := answer.Peek(header)
+	b, err := response.Peek(header)
 	return err == nil && b[3] == 4 && bytes.Equal(b[5:], make([]byte, 4))
 }

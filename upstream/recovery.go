@@ -15,55 +15,55 @@ import (
 
 const (
 	// reannounceGrace is how long a repeated announcement may take to reach a member that missed the earlier one.
-	settle = 3 * time.Second
+	reannounceGrace = 3 * time.Second
 
 	// incidentWindow is the time after which a further missing report counts as a new incident.
-	forget = 2 * time.Minute
+	incidentWindow = 2 * time.Minute
 
 	// minRejoinInterval limits how often false reports can force a new ID.
-	renewEvery = 30 * time.Second
+	minRejoinInterval = 30 * time.Second
 
 	// restartRetryInterval is the time between attempts to restart gossip.
-	retryEvery = time.Second
+	restartRetryInterval = time.Second
 
 	// maxRememberedPeers is how many members of the old pool the new pool tries to join through.
-	firstJoins = 16
+	maxRememberedPeers = 16
 )
 
 // recoveryAction is the response to a report that another member considers this one dead.
-type remedy int
+type recoveryAction int
 
 const (
-	wait     remedy = iota
-	announce        // Announce the member again with a higher incarnation number.
-	renew           // Rejoin the pool under a new ID.
+	actionWait       recoveryAction = iota
+	actionReannounce                // Announce the member again with a higher incarnation number.
+	actionRejoin                    // Rejoin the pool under a new ID.
 )
 
 // recoveryPolicy decides how to respond when another member reports that it considers this one dead. It first announces
 // the member again, which repairs a lost update. If the reports continue, it escalates to a new ID, because an
 // announcement cannot refute a death message that has the highest possible incarnation number.
-type comeback struct {
+type recoveryPolicy struct {
 	// When each action was last taken. Zero means never, and reannouncedAt is reset along with the ID.
-	announced, renewed time.Time
+	reannouncedAt, rejoinedAt time.Time
 }
 
-func (c *comeback) missing(now time.Time) remedy {
-	since := now.Sub(c.announced)
+func (c *recoveryPolicy) onMissing(now time.Time) recoveryAction {
+	since := now.Sub(c.reannouncedAt)
 	switch {
-	case c.announced.IsZero() || since >= forget:
-		c.announced = now
-		return announce
-	case since < settle || now.Sub(c.renewed) < renewEvery:
-		return wait
+	case c.reannouncedAt.IsZero() || since >= incidentWindow:
+		c.reannouncedAt = now
+		return actionReannounce
+	case since < reannounceGrace || now.Sub(c.rejoinedAt) < minRejoinInterval:
+		return actionWait
 	default:
-		c.announced, c.renewed = time.Time{}, now
-		return renew
+		c.reannouncedAt, c.rejoinedAt = time.Time{}, now
+		return actionRejoin
 	}
 }
 
 // eventLoop handles the pool's events from Register until Close.
-func (r *Registration) watch() {
-	var c comeback
+func (r *Registration) eventLoop() {
+	var policy recoveryPolicy
 	joined := r.Joined() // Only the first pool's join is logged.
 	for {
 		pool := r.pool.Load() // Only this goroutine replaces the pool.
@@ -78,21 +78,21 @@ func (r *Registration) watch() {
 			m := r.Member()
 			r.opts.log.Info("registered", "service", m.Service, "address", m.Endpoint.Addr, "id", m.ID, "gossip", m.Gossip)
 		case receipt := <-pool.Receipts():
-			r.received(receipt)
+			r.onReceipt(receipt)
 		case <-pool.Missing():
-			r.comeBack(pool, c.missing(time.Now()))
+			r.applyRecovery(pool, policy.onMissing(time.Now()))
 		}
 	}
 }
 
-func (r *Registration) comeBack(pool *gossip.Pool, what remedy) {
-	switch what {
-	case announce:
+func (r *Registration) applyRecovery(pool *gossip.Pool, action recoveryAction) {
+	switch action {
+	case actionReannounce:
 		r.opts.log.Warn("another member considers this one dead: announcing it again", "id", r.ID())
 		if err := pool.Reannounce(); err != nil {
 			r.opts.log.Warn("could not announce this member again", "err", err)
 		}
-	case renew:
+	case actionRejoin:
 		// This takes as long as a ping. Without working UDP, EDS servers could not verify a new ID.
 		if !pool.Heard(context.Background()) {
 			r.opts.log.Warn("another member still considers this one dead, and UDP packets between them are lost: keeping the id; let them pass between the gossip ports",
@@ -100,15 +100,15 @@ func (r *Registration) comeBack(pool *gossip.Pool, what remedy) {
 			return
 		}
 		r.opts.log.Warn("another member still considers this one dead: rejoining under a new id", "id", r.ID())
-		r.renew()
+		r.rejoinWithNewID()
 	}
 }
 
 // rejoinWithNewID retries replacePool until it succeeds or the registration is closed.
-func (r *Registration) renew() {
+func (r *Registration) rejoinWithNewID() {
 	log := logthrottle.Logger(r.opts.log)
 	for {
-		err := r.replace()
+		err := r.replacePool()
 		switch {
 		case err == nil:
 			r.opts.log.Warn("rejoined under a new id", "id", r.ID(), "gossip", r.Member().Gossip)
@@ -120,30 +120,30 @@ func (r *Registration) renew() {
 		select {
 		case <-r.done:
 			return
-		case <-time.After(retryEvery):
+		case <-time.After(restartRetryInterval):
 		}
 	}
 }
 
 // replacePool starts a new pool with a new ID and otherwise identical metadata. It closes the old pool without
 // announcing a drain, because EDS servers would apply that to the endpoint.
-func (r *Registration) replace() error {
-	r.announcing.Lock()
-	defer r.announcing.Unlock()
+func (r *Registration) replacePool() error {
+	r.announceMu.Lock()
+	defer r.announceMu.Unlock()
 	if r.closed {
 		return ErrClosed
 	}
 	before, old := r.member.Load(), r.pool.Load()
 	m := *before
 	m.ID, m.Started = uuid.New(), now()
-	remembered := neighbours(old)
+	remembered := peersToRejoin(old)
 	if r.opts.gossip.Port() != 0 {
 		_ = old.Close() // The new pool needs the same port.
 	}
 	// Store the ID before joining, because a server that learns it expects it in the next health check response.
 	r.member.Store(&m)
 	joined := m
-	pool, err := r.opts.join(&joined, remembered)
+	pool, err := r.opts.startPool(&joined, remembered)
 	if err != nil {
 		r.member.Store(before)
 		return err
@@ -156,7 +156,7 @@ func (r *Registration) replace() error {
 
 // peersToRejoin returns live members to join through. EDS servers come first, so that they learn the new ID by gossip
 // before they see it in a health check response.
-func neighbours(p *gossip.Pool) []netip.AddrPort {
+func peersToRejoin(p *gossip.Pool) []netip.AddrPort {
 	self := p.Self().ID
 	var servers, others []netip.AddrPort
 	for _, m := range p.Members() {
@@ -169,5 +169,5 @@ func neighbours(p *gossip.Pool) []netip.AddrPort {
 		}
 	}
 	all := append(servers, others...)
-	return all[:min(len(all), firstJoins)]
+	return all[:min(len(all), maxRememberedPeers)]
 }
