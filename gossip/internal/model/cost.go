@@ -2,32 +2,31 @@ package model
 
 import "github.com/hashicorp/memberlist"
 
-// What memberlist 0.7.0 writes, in bytes, of a member with a uuid for a name, an
-// IPv4 address and small numbers: structures in msgpack with the names of their
-// fields. Metadata comes on top where it is sent.
+// Sizes in bytes of memberlist 0.7.0's messages, which are msgpack structures with field names. They assume a UUID as
+// the member's name, an IPv4 address and small numbers, and exclude metadata.
 const (
 	pingSize    = 133
 	ackSize     = 19
-	suspectSize = 103 // of a death as well
+	suspectSize = 103 // A dead message has the same size.
 	aliveSize   = 97
-	stateSize   = 103 // one member in a push/pull
-	headerSize  = 29  // of a push/pull, in each direction
-	wordHeader  = 2   // of each message of a packet that holds several
+	stateSize   = 103 // One member's entry in a push/pull.
+	headerSize  = 29  // The header of a push/pull, in each direction.
+	wordHeader  = 2   // Overhead per message in a compound packet.
 )
 
-// Cost is what one member sends in a pool that is at rest, without the headers of
-// IP, UDP and TCP.
+// Cost is the traffic that one member sends in an idle pool, excluding IP, UDP and TCP headers.
 type Cost struct {
-	Packets       float64 // of probes and their answers, a second
-	ProbeBytes    float64 // the same, a second
-	PushPullEvery float64 // seconds between two that it begins; it takes part in twice as many
-	PushPullBytes float64 // a second, on average
-	State         int     // bytes of all members: once in each direction of a push/pull, and of a join
-	Word          int     // bytes of one word about one member that joined or changed
-	Death         int     // the same of a suspicion or a death
+	Packets       float64 // Probe and ACK packets per second.
+	ProbeBytes    float64 // Probe and ACK bytes per second.
+	PushPullEvery float64 // Seconds between the push/pulls that the member starts. It takes part in twice as many.
+	PushPullBytes float64 // Average push/pull bytes per second.
+	// Size in bytes of the full member list, which is sent in each direction of a push/pull or join.
+	State int
+	Word  int // Size in bytes of the message for a member that joined or changed.
+	Death int // Size in bytes of a suspect or dead message.
 }
 
-// CostOf returns the cost for members whose metadata has meta bytes.
+// CostOf returns the cost for members that each have meta bytes of metadata.
 func CostOf(o Options, meta int) Cost {
 	rate := 1 / o.Config.ProbeInterval.Seconds()
 	every := o.exchangeEvery().Seconds()
@@ -41,10 +40,10 @@ func CostOf(o Options, meta int) Cost {
 	}
 }
 
-// label is what the pool's name takes in each packet and stream.
+// labelSize returns the bytes that the pool's label adds to each packet and stream.
 func label(c *memberlist.Config) int { return 2 + len(c.Label) }
 
-// perPacket is how many words of a size fit into one packet of gossip.
+// messagesPerPacket returns how many messages of the given size fit in one gossip packet.
 func perPacket(c *memberlist.Config, size int) int {
 	return max(1, (c.UDPBufferSize-wordHeader-label(c))/(wordHeader+size))
 }

@@ -6,30 +6,29 @@ import (
 	"time"
 )
 
-// The words about a member that crashed: it is dead, or who suspects it.
+// A rumor about a crashed member is either dead or the index of a member that suspects it.
 const dead word = -1
 
 func suspectedBy(member int) word { return word(member) }
 
-// crash is what the members think of the one that crashed.
+// crashSim simulates how SWIM's suspicion mechanism detects one crashed member.
 type crash struct {
 	*pool
 	minds      []mind
-	confirm    int           // suspicions by others that make it certain
-	least, max time.Duration // that a suspicion takes
+	confirm    int           // Number of confirmations by other members that reduce the timeout to its minimum.
+	least, max time.Duration // Range of the suspicion timeout.
 }
 
-// mind is what one member thinks.
+// memberView is one member's view of the crashed member.
 type mind struct {
 	dead   bool
-	by     []word        // whose suspicion it has heard of, in that order
-	since  time.Duration // of the first
-	until  time.Duration // when it takes the other for dead
-	rounds time.Duration // when its round of probes began that is under way
+	by     []word        // The suspicions that it has received, in order.
+	since  time.Duration // Time of the first suspicion.
+	until  time.Duration // When it will declare the crashed member dead.
+	rounds time.Duration // Start of its current round of probes.
 }
 
-// Crash follows what the members think of one that crashed, until all
-// hold it for dead.
+// Crash simulates the crash of one member, until all others consider it dead.
 func Crash(o Options) Times {
 	c := &crash{pool: newPool(o, o.Members-1), minds: make([]mind, o.Members-1), confirm: o.Config.SuspicionMult - 2}
 	if o.Members-2 < c.confirm {
@@ -46,11 +45,11 @@ func Crash(o Options) Times {
 	return c.times()
 }
 
-// round is how long a member takes to probe all others once.
+// roundDuration returns how long a member takes to probe every other member once.
 func (c *crash) round() time.Duration { return time.Duration(c.Members-1) * c.Config.ProbeInterval }
 
-// firstProbe is due in the round that is under way, or in the one after. The event
-// is the end of the probe, which gets no answer.
+// scheduleFirstProbe schedules member i's first probe of the crashed member, in its current round or the next. The
+// event marks the time at which the probe fails.
 func (c *crash) firstProbe(i int) {
 	gone, turn := c.upTo(c.round()), c.upTo(c.round())
 	c.minds[i].rounds = -gone
@@ -61,7 +60,7 @@ func (c *crash) firstProbe(i int) {
 	c.at(c.minds[i].rounds+turn+c.Config.ProbeInterval, i, other, suspectedBy(i))
 }
 
-// due is a probe that has failed or, as the word dead, a suspicion that has run out.
+// onTimer handles a failed probe or, if the rumor is dead, an expired suspicion.
 func (c *crash) due(i int, w word) {
 	m := &c.minds[i]
 	switch {
@@ -75,7 +74,7 @@ func (c *crash) due(i int, w word) {
 	}
 }
 
-// hear implements memberlist's suspectNode and deadNode.
+// onRumor models memberlist's suspectNode and deadNode.
 func (c *crash) hear(i int, w word) bool {
 	m := &c.minds[i]
 	switch {
@@ -96,7 +95,7 @@ func (c *crash) hear(i int, w word) bool {
 	return true
 }
 
-// patience is how long a suspicion lasts that so many others share.
+// suspicionTimeout returns how long a suspicion lasts after the given number of confirmations.
 func (c *crash) patience(confirmed int) time.Duration {
 	if c.confirm == 0 {
 		return c.least
@@ -105,7 +104,8 @@ func (c *crash) patience(confirmed int) time.Duration {
 	return max(c.least, c.max-time.Duration(share*float64(c.max-c.least)))
 }
 
-// exchange makes each suspect whom the other suspects or holds for dead.
+// onPushPull makes each of the two members suspect the crashed member if the other one suspects it or considers it
+// dead.
 func (c *crash) exchange(i, j int) {
 	bad := func(m mind) bool { return m.dead || len(m.by) > 0 }
 	mine, theirs := bad(c.minds[i]), bad(c.minds[j])

@@ -1,8 +1,8 @@
-// Package model computes how long a message of gossip takes through a pool, and what a
-// pool costs, for more members than can be run. It simulates one word at a time:
-// memberlist 0.7.0's gossip, probes, suspicion and push/pull as its source has them,
-// in a network that loses nothing and takes no time. The tests of package gossip
-// hold it against real members. The same seed gives the same figures.
+// Package model estimates gossip's propagation time and traffic for pools that are too large to run. It is a
+// discrete-event simulation of memberlist 0.7.0's SWIM protocol (gossip, probes, suspicion and push/pull) that follows
+// one rumor at a time, on a network with no loss or latency. The same seed always gives the same results.
+//
+// The command gossip/internal/bench prints its results, and the tests of package gossip compare it with real members.
 package model
 
 import (
@@ -13,33 +13,31 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Options describe a pool.
+// Options describes the simulated pool.
 type Options struct {
-	Config  *memberlist.Config // of every member
-	Members int                // 3 or more
+	Config  *memberlist.Config // The configuration of every member.
+	Members int                // Must be at least 3.
 	Seed    uint64
 
-	// Words is how many other words a second the pool says meanwhile, each of
-	// WordSize bytes. When more is to be sent than fits, newer words go first, and
-	// each is sent less often.
+	// RumorRate is the number of other rumors per second that the pool gossips in the meantime, each RumorSize bytes
+	// long. If they do not all fit in the packets, newer rumors take priority and each is retransmitted fewer times.
 	Words    float64
 	WordSize int
 }
 
-// Times are when the members know, counted from when it happened. What takes longer
-// than ten minutes is given as ten minutes.
+// Times reports how long members took to learn of an event. Times are capped at ten minutes.
 type Times struct {
-	Half, Most, All time.Duration // 50 %, 99 % and all of them
-	Observer        time.Duration // one of them, drawn at random: an EDS server
+	Half, Most, All time.Duration // Until 50%, 99% and 100% of the members know.
+	Observer        time.Duration // Until one random member knows, which stands for an EDS server.
 }
 
-// horizon ends a simulation in which the word does not reach all members.
+// maxSimulatedTime ends a simulation in which the rumor does not reach every member.
 const horizon = 10 * time.Minute
 
-// Change follows the word that a member's metadata changed.
+// Change simulates the spread of a change to one member's metadata.
 func Change(o Options) Times { return spread(o, 0) }
 
-// Join follows the word of a member that has just joined through a seed: both say it.
+// Join simulates the spread of a new member, which both that member and its seed gossip.
 func Join(o Options) Times { return spread(o, 0, 1) }
 
 func spread(o Options, origins ...int) Times {
@@ -66,7 +64,8 @@ func spread(o Options, origins ...int) Times {
 	return p.times()
 }
 
-// Median is the median of each figure over runs whose seeds count on from o's.
+// Median runs f the given number of times, with consecutive seeds starting at o.Seed, and returns the median of each
+// time.
 func Median(o Options, runs int, f func(Options) Times) Times {
 	all := make([]Times, runs)
 	for i := range all {
@@ -87,8 +86,8 @@ func Median(o Options, runs int, f func(Options) Times) Times {
 	}
 }
 
-// Sends is how often a member sends each word: memberlist's retransmit limit, or
-// less while more words are said than fit into its packets.
+// Retransmits returns how many times a member sends each rumor. That is memberlist's retransmit limit, or fewer if the
+// rumors do not all fit in its packets.
 func (o Options) Sends() int {
 	limit := o.Config.RetransmitMult * int(math.Ceil(math.Log10(float64(o.Members+1))))
 	if o.Words == 0 {
@@ -98,21 +97,21 @@ func (o Options) Sends() int {
 	return max(1, min(limit, int(fits)))
 }
 
-// Room is how many words of WordSize bytes a second the pool can say with each sent
-// as often as memberlist wants.
+// MaxRumorRate returns how many rumors of RumorSize bytes per second the pool can gossip without reducing
+// retransmissions.
 func (o Options) Room() float64 {
 	o.Words = 0
 	return o.packets() * float64(perPacket(o.Config, o.WordSize)) / float64(o.Sends())
 }
 
-// packets is how many packets of gossip a member sends in a second at most.
+// maxPacketRate returns the maximum number of gossip packets that a member sends per second.
 func (o Options) packets() float64 {
 	return float64(min(o.Config.GossipNodes, o.Members-1)) / o.Config.GossipInterval.Seconds()
 }
 
-// exchangeEvery is how often a member begins a push/pull.
+// pushPullInterval returns how often a member starts a push/pull.
 func (o Options) exchangeEvery() time.Duration {
-	const threshold = 32 // members, up to which the interval is the one set
+	const threshold = 32 // memberlist scales the interval above this number of members.
 	if o.Members <= threshold {
 		return o.Config.PushPullInterval
 	}

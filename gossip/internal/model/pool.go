@@ -7,35 +7,34 @@ import (
 	"time"
 )
 
-// word is what is gossiped: of a change there is one, for a crash see there.
+// rumor identifies a gossiped message. A change has only one rumor. For crashes, see crash.go.
 type word int32
 
-// pool is the simulation. Each member gossips one word at most, about one and the
-// same member: a newer word about it takes the place of the older one, as it does
-// in memberlist.
+// pool is the state of a simulation. All rumors are about the same member, so each member gossips at most one at a
+// time: as in memberlist, a newer rumor replaces the older one.
 type pool struct {
 	Options
 	rand   *rand.Rand
-	alive  int // members 0 to alive-1 take part, what is sent to others is lost
+	alive  int // Members 0 to alive-1 are running. Messages to the others are lost.
 	sends  int
 	now    time.Duration
 	queue  events
 	mouths []mouth
-	knew   []time.Duration // when each member came to know, in that order
-	seen   time.Duration   // when the observer did
-	eye    int             // the observer
+	knew   []time.Duration // When each member learned of the event, in chronological order.
+	seen   time.Duration   // When the observer learned of it.
+	eye    int             // Index of the observer.
 
-	hear     func(member int, w word) bool // whether it is news to be passed on
-	exchange func(i, j int)                // a push/pull
-	due      func(member int, w word)      // any other event
+	hear     func(member int, w word) bool // Reports whether the rumor is new and should be passed on.
+	exchange func(i, j int)
+	due      func(member int, w word)
 }
 
-// mouth is what a member is saying.
+// broadcast is the rumor that one member is currently gossiping.
 type mouth struct {
 	word  word
-	left  int           // times
-	phase time.Duration // of its gossip timer
-	ticks bool          // an event is in the queue
+	left  int           // Remaining transmissions.
+	phase time.Duration // Offset of the member's gossip timer.
+	ticks bool          // A gossip event is already queued.
 }
 
 type kind int8
@@ -65,7 +64,7 @@ func (e *events) Pop() any {
 	return last
 }
 
-// newPool returns a pool of which the last members have left.
+// newPool returns a simulation in which only the first alive members are running.
 func newPool(o Options, alive int) *pool {
 	p := &pool{Options: o, rand: rand.New(rand.NewPCG(o.Seed, uint64(o.Members))), alive: alive, sends: o.Sends(), mouths: make([]mouth, alive)}
 	p.eye = p.rand.IntN(alive)
@@ -82,7 +81,7 @@ func (p *pool) at(t time.Duration, member int, k kind, w word) {
 	heap.Push(&p.queue, event{at: t, member: int32(member), kind: k, word: w})
 }
 
-// run ends when all know.
+// run processes events until every member knows, or maxSimulatedTime has passed.
 func (p *pool) run() {
 	for len(p.knew) < p.alive && p.now < horizon {
 		e := heap.Pop(&p.queue).(event)
@@ -103,7 +102,7 @@ func (p *pool) run() {
 	}
 }
 
-// tell has a member hear a word, and pass it on at its next beat.
+// deliver gives member i a rumor. If it is new, the member gossips it from its next tick on.
 func (p *pool) tell(i int, w word) {
 	if !p.hear(i, w) {
 		return
@@ -117,7 +116,7 @@ func (p *pool) tell(i int, w word) {
 	}
 }
 
-// say sends what a member has to say to a few others.
+// gossipTick sends member i's current rumor to a few random members.
 func (p *pool) say(i int) {
 	m := &p.mouths[i]
 	for _, j := range p.others(i) {
@@ -134,7 +133,7 @@ func (p *pool) say(i int) {
 	}
 }
 
-// others draws whom a member sends its gossip to.
+// pickTargets chooses the random members that member i gossips to.
 func (p *pool) others(i int) []int {
 	picked := make([]int, 0, 8)
 	for want := min(p.Config.GossipNodes, p.Members-1); len(picked) < want; {
@@ -145,7 +144,7 @@ func (p *pool) others(i int) []int {
 	return picked
 }
 
-// know notes that a member has come to know.
+// markInformed records that member i has learned of the event.
 func (p *pool) know(i int) {
 	p.knew = append(p.knew, p.now)
 	if i == p.eye {
