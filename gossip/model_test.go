@@ -105,7 +105,7 @@ func (c *crowd) follow(id uuid.UUID, want func(fleet.Member) bool) model.Times {
 					times.Observer = time.Since(start)
 				}
 			}
-			for percent, at := range map[int]*time.Duration{50: &times.Half, 99: &times.Most, 100: &times.All} {
+			for percent, at := range map[int]*time.Duration{50: &times.Half, 99: &times.P99, 100: &times.All} {
 				if *at == 0 && knows >= (n*percent+99)/100 {
 					*at = time.Since(start)
 				}
@@ -134,7 +134,7 @@ func (c *crowd) times(what string, real []model.Times, modelled model.Times) {
 		of   func(model.Times) time.Duration
 	}{
 		{"50 %", func(t model.Times) time.Duration { return t.Half }},
-		{"99 %", func(t model.Times) time.Duration { return t.Most }},
+		{"99 %", func(t model.Times) time.Duration { return t.P99 }},
 		{"all", func(t model.Times) time.Duration { return t.All }},
 	} {
 		var took []float64

@@ -61,7 +61,7 @@ func (b bench) options(profile gossip.Profile, n int) model.Options {
 	conf := profile.Config()
 	conf.Label = gossip.DefaultFleet
 	o := model.Options{Config: conf, Members: n, Seed: 1}
-	o.WordSize = model.CostOf(o, b.meta).Word
+	o.RumorSize = model.CostOf(o, b.meta).AliveSize
 	return o
 }
 
@@ -73,10 +73,10 @@ func (b bench) print(profile gossip.Profile) {
 		o := b.options(profile, n)
 		runs := max(5, min(101, 100_000/n))
 		change, join, crash := model.Median(o, runs, model.Change), model.Median(o, runs, model.Join), model.Median(o, runs, model.Crash)
-		o.Words = words * b.churn
+		o.RumorRate = words * b.churn
 		busy := model.Median(o, runs, model.Change)
-		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n, s(change.Half), s(change.Most), s(change.All),
-			s(join.Most), s(join.All), s(crash.Observer), s(crash.All), s(busy.Most), s(busy.All))
+		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n, s(change.Half), s(change.P99), s(change.All),
+			s(join.P99), s(join.All), s(crash.Observer), s(crash.All), s(busy.P99), s(busy.All))
 	}
 	fmt.Fprintf(b.out, "\nProfile `%s`, what one member sends, with %d bytes of metadata:\n\n", profile, b.meta)
 	fmt.Fprintf(b.out, "| members | probes: packets/s | bytes/s | push/pull: each | bytes/s | state, KB | each word is sent | words/s with room | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
@@ -84,7 +84,7 @@ func (b bench) print(profile gossip.Profile) {
 		o := b.options(profile, n)
 		c := model.CostOf(o, b.meta)
 		fmt.Fprintf(b.out, "| %d | %.1f | %.0f | %.0f s | %.0f | %.0f | %d times | %.1f | %.1f |\n", n, c.Packets, c.ProbeBytes,
-			c.PushPullEvery, c.PushPullBytes, float64(c.State)/1000, o.Sends(), o.Room(), o.Room()/words)
+			c.PushPullEvery, c.PushPullBytes, float64(c.StateSize)/1000, o.Retransmits(), o.MaxRumorRate(), o.MaxRumorRate()/words)
 	}
 }
 

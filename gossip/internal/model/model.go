@@ -21,44 +21,44 @@ type Options struct {
 
 	// RumorRate is the number of other rumors per second that the pool gossips in the meantime, each RumorSize bytes
 	// long. If they do not all fit in the packets, newer rumors take priority and each is retransmitted fewer times.
-	Words    float64
-	WordSize int
+	RumorRate float64
+	RumorSize int
 }
 
 // Times reports how long members took to learn of an event. Times are capped at ten minutes.
 type Times struct {
-	Half, Most, All time.Duration // Until 50%, 99% and 100% of the members know.
-	Observer        time.Duration // Until one random member knows, which stands for an EDS server.
+	Half, P99, All time.Duration // Until 50%, 99% and 100% of the members know.
+	Observer       time.Duration // Until one random member knows, which stands for an EDS server.
 }
 
 // maxSimulatedTime ends a simulation in which the rumor does not reach every member.
-const horizon = 10 * time.Minute
+const maxSimulatedTime = 10 * time.Minute
 
 // Change simulates the spread of a change to one member's metadata.
-func Change(o Options) Times { return spread(o, 0) }
+func Change(o Options) Times { return simulateSpread(o, 0) }
 
 // Join simulates the spread of a new member, which both that member and its seed gossip.
-func Join(o Options) Times { return spread(o, 0, 1) }
+func Join(o Options) Times { return simulateSpread(o, 0, 1) }
 
-func spread(o Options, origins ...int) Times {
+func simulateSpread(o Options, origins ...int) Times {
 	p := newPool(o, o.Members)
 	knows := make([]bool, o.Members)
-	p.hear = func(i int, _ word) bool {
+	p.onRumor = func(i int, _ rumor) bool {
 		news := !knows[i]
 		if news {
 			knows[i] = true
-			p.know(i)
+			p.markInformed(i)
 		}
 		return news
 	}
-	p.exchange = func(i, j int) {
+	p.onPushPull = func(i, j int) {
 		if knows[i] != knows[j] {
-			p.tell(i, 0)
-			p.tell(j, 0)
+			p.deliver(i, 0)
+			p.deliver(j, 0)
 		}
 	}
 	for _, i := range origins {
-		p.tell(i, 0)
+		p.deliver(i, 0)
 	}
 	p.run()
 	return p.times()
@@ -81,36 +81,36 @@ func Median(o Options, runs int, f func(Options) Times) Times {
 		return figures[runs/2]
 	}
 	return Times{
-		Half: median(func(t Times) time.Duration { return t.Half }), Most: median(func(t Times) time.Duration { return t.Most }),
+		Half: median(func(t Times) time.Duration { return t.Half }), P99: median(func(t Times) time.Duration { return t.P99 }),
 		All: median(func(t Times) time.Duration { return t.All }), Observer: median(func(t Times) time.Duration { return t.Observer }),
 	}
 }
 
 // Retransmits returns how many times a member sends each rumor. That is memberlist's retransmit limit, or fewer if the
 // rumors do not all fit in its packets.
-func (o Options) Sends() int {
+func (o Options) Retransmits() int {
 	limit := o.Config.RetransmitMult * int(math.Ceil(math.Log10(float64(o.Members+1))))
-	if o.Words == 0 {
+	if o.RumorRate == 0 {
 		return limit
 	}
-	fits := o.packets() * float64(perPacket(o.Config, o.WordSize)) / o.Words
+	fits := o.maxPacketRate() * float64(messagesPerPacket(o.Config, o.RumorSize)) / o.RumorRate
 	return max(1, min(limit, int(fits)))
 }
 
 // MaxRumorRate returns how many rumors of RumorSize bytes per second the pool can gossip without reducing
 // retransmissions.
-func (o Options) Room() float64 {
-	o.Words = 0
-	return o.packets() * float64(perPacket(o.Config, o.WordSize)) / float64(o.Sends())
+func (o Options) MaxRumorRate() float64 {
+	o.RumorRate = 0
+	return o.maxPacketRate() * float64(messagesPerPacket(o.Config, o.RumorSize)) / float64(o.Retransmits())
 }
 
 // maxPacketRate returns the maximum number of gossip packets that a member sends per second.
-func (o Options) packets() float64 {
+func (o Options) maxPacketRate() float64 {
 	return float64(min(o.Config.GossipNodes, o.Members-1)) / o.Config.GossipInterval.Seconds()
 }
 
 // pushPullInterval returns how often a member starts a push/pull.
-func (o Options) exchangeEvery() time.Duration {
+func (o Options) pushPullInterval() time.Duration {
 	const threshold = 32 // memberlist scales the interval above this number of members.
 	if o.Members <= threshold {
 		return o.Config.PushPullInterval

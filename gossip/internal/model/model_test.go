@@ -29,7 +29,7 @@ func TestMoreKnowLater(t *testing.T) {
 	for _, n := range []int{3, 10, 300} {
 		for name, f := range map[string]func(Options) Times{"change": Change, "join": Join, "crash": Crash} {
 			got := f(options(n))
-			if got.Half > got.Most || got.Most > got.All || got.Observer > got.All || got.All <= 0 || got.All >= horizon {
+			if got.Half > got.P99 || got.P99 > got.All || got.Observer > got.All || got.All <= 0 || got.All >= maxSimulatedTime {
 				t.Errorf("%s in a pool of %d: %v", name, n, got)
 			}
 		}
@@ -50,7 +50,7 @@ func TestACrashIsNotBelievedSoonerThanASuspicionTakes(t *testing.T) {
 func TestAWordThatIsSentTooSeldomWaitsForPushPull(t *testing.T) {
 	o := options(1000)
 	quiet := Median(o, 5, Change)
-	o.WordSize, o.Words = 180, 10*Options{Config: o.Config, Members: 1000, WordSize: 180}.Room()
+	o.RumorSize, o.RumorRate = 180, 10*Options{Config: o.Config, Members: 1000, RumorSize: 180}.MaxRumorRate()
 	if busy := Median(o, 5, Change); busy.All < 4*quiet.All {
 		t.Errorf("all know after %s, and after %s when ten times as much is said as there is room for", quiet.All, busy.All)
 	}
@@ -62,8 +62,8 @@ func TestRetransmissionsAndPushPullFollowMemberlist(t *testing.T) {
 		every          time.Duration
 	}{{9, 4, 30 * time.Second}, {32, 8, 30 * time.Second}, {33, 8, 60 * time.Second}, {1000, 16, 180 * time.Second}} {
 		o := options(c.members)
-		if o.Sends() != c.sends || o.exchangeEvery() != c.every {
-			t.Errorf("%d members: each word is sent %d times, a push/pull each %s, want %d and %s", c.members, o.Sends(), o.exchangeEvery(), c.sends, c.every)
+		if o.Retransmits() != c.sends || o.pushPullInterval() != c.every {
+			t.Errorf("%d members: each word is sent %d times, a push/pull each %s, want %d and %s", c.members, o.Retransmits(), o.pushPullInterval(), c.sends, c.every)
 		}
 	}
 }
