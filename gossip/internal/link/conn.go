@@ -16,35 +16,35 @@ import (
 )
 
 const (
-	// maxBody is how many bytes a frame carries at most.
+	// maxFrameBody is the maximum payload of a frame, in bytes.
 	maxBody = 1 << 10
 
-	// writeWait bounds a write: the kernel's buffer takes many frames, and who reads
-	// none of them is not waited for.
+	// linkWriteTimeout can be short, because the kernel buffers many frames. A write blocks only if the peer has
+	// stopped reading.
 	writeWait = 100 * time.Millisecond
 
-	lengthSize = 2  // before each frame
-	overhead   = 16 // of encryption
-	readBuffer = 64 // bytes; most frames fit
+	lengthSize = 2  // The length prefix of each frame.
+	overhead   = 16 // The AES-GCM authentication tag.
+	readBuffer = 64 // In bytes. Most frames fit.
 )
 
-// Conn is a stream after its handshake. Write and Close may be called from any
-// goroutine, Read from one at a time.
+// Conn is an authenticated, encrypted stream of frames. Write and Close are safe for concurrent use, but only one
+// goroutine may call Read at a time.
 type Conn struct {
-	Peer uuid.UUID // who is at the other end
+	Peer uuid.UUID // Peer is the ID of the member at the other end.
 
 	conn net.Conn
 	r    *bufio.Reader
-	in   half // Read's alone
+	in   half // Used only by Read.
 
-	mu  sync.Mutex // guards out
+	mu  sync.Mutex // Guards out.
 	out half
 }
 
-// half is one direction of a stream.
+// cipherState is the encryption state for one direction of a stream.
 type half struct {
 	aead  cipher.AEAD
-	count uint64 // of frames so far: the nonce of the next
+	count uint64 // Number of frames so far, which is the nonce of the next frame.
 }
 
 func newConn(conn net.Conn, peer uuid.UUID, key, said []byte, out, in string) (*Conn, error) {
@@ -67,14 +67,14 @@ func newAEAD(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// next is the nonce of the next frame.
+// nextNonce returns the nonce for the next frame and advances the counter.
 func (h *half) next() []byte {
 	nonce := binary.BigEndian.AppendUint64(make([]byte, 4, 12), h.count)
 	h.count++
 	return nonce
 }
 
-// Write sends a frame. After an error the stream is of no further use: Close it.
+// Write sends one frame. After an error, the stream is unusable and must be closed.
 func (c *Conn) Write(body []byte) error {
 	if len(body) > maxBody {
 		return fmt.Errorf("frame is %d bytes long, at most %d are allowed", len(body), maxBody)
@@ -89,7 +89,7 @@ func (c *Conn) Write(body []byte) error {
 	return err
 }
 
-// Read returns the next frame, which is the caller's.
+// Read returns the next frame. The caller owns the returned slice.
 func (c *Conn) Read() ([]byte, error) {
 	var length [lengthSize]byte
 	if _, err := io.ReadFull(c.r, length[:]); err != nil {

@@ -1,16 +1,19 @@
-// Package link is the protocol of a stream that an EDS server holds to another member, over a TCP
-// connection to the port at which that member gossips.
+// Package link implements the handshake and framing of links and tunnels. Package gossip is its only caller. A link is
+// a long-lived TCP connection from an EDS server to another member's gossip port. A tunnel uses the same protocol, but
+// an agent opens it to an EDS server.
 //
-// Each end notices at once when the other one is gone: the upstream then tells the server's address
-// that it is alive, and the server looks at the endpoint. A process that registers another program
-// (rollcall run) reports the program's state over the stream, and no EDS server connects to that
-// program. A member says over UDP that it takes streams, so that its metadata has nothing about
-// them, and members of earlier versions are left alone.
+// A link lets each end notice immediately that the other is gone. An upstream then starts telling the server's address
+// that it is still alive, and a server checks the endpoint. A process that registers another application (rollcall run)
+// reports that application's health over the link, so that EDS servers need not connect to it. A member confirms over
+// UDP that it accepts links, which keeps this out of its metadata and leaves older versions undisturbed.
 //
-// The server speaks first. Its hello begins with [Preamble], which no stream of memberlist's begins
-// with, and names both ends, the fleet and a random number. The member answers with a number of its
-// own and a proof that it has a key of the pool; the server's proof follows, signed if it has the
-// EDS servers' key. Each proof covers all that was said before, so none can be used again. What
-// follows is in frames that are encrypted with keys of this stream alone. A pool without keys uses
-// the empty key: the same protocol, which then proves nothing.
+// The handshake is a mutual challenge-response with HMAC-SHA256:
+//   - The server sends a hello with [Preamble], which no memberlist stream starts with, followed by both IDs, a hash of
+//     the fleet's name and a nonce.
+//   - The member replies with its own nonce and a proof that it has one of the pool's keys.
+//   - The server sends its own proof, and a signature if it has the EDS servers' key.
+//
+// Each proof covers the transcript so far, so it cannot be replayed. After the handshake, frames are encrypted with
+// AES-GCM, using keys derived for this stream only. A pool without keys runs the same protocol with the empty key,
+// which authenticates nothing.
 package link

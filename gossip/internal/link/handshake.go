@@ -14,8 +14,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// Preamble is what a stream begins with. A later form of the protocol gets another
-// number at the end.
+// Preamble is the first bytes of a link. A future version of the protocol must use a different final byte.
 const Preamble = "ROLLCALL\x01"
 
 const (
@@ -28,7 +27,7 @@ const (
 	proofSize = tagSize + ed25519.SignatureSize
 )
 
-// What a tag or a key is for. Each is used once in a stream.
+// These labels separate the domains of the MACs, the signature and the derived keys. Each is used once per stream.
 const (
 	byMember   = "rollcall link 1: the member has the key"
 	byServer   = "rollcall link 1: the server has the key"
@@ -37,7 +36,7 @@ const (
 	fromMember = "rollcall link 1: frames of the member"
 )
 
-// The reasons for which a handshake fails, besides errors of the connection.
+// Errors for a rejected handshake.
 var (
 	ErrKey       = errors.New("the other end has no key of this pool")
 	ErrFleet     = errors.New("the other end is of another fleet")
@@ -46,22 +45,24 @@ var (
 	ErrSignature = errors.New("the other end has no signature by the EDS servers' key")
 )
 
-// Identity is one end of streams.
+// Identity holds the credentials of the local end of a link or tunnel.
 type Identity struct {
 	Fleet string
 	ID    uuid.UUID
-	Keys  func() [][]byte     // of the pool, the one to encrypt with first; none: the streams are plain
-	Sign  ed25519.PrivateKey  // the EDS servers'; nil where there is none
-	Trust []ed25519.PublicKey // the EDS servers'; none: no signature is needed
+	// Keys returns the pool's gossip keys, primary first. Without keys, streams are not protected.
+	Keys  func() [][]byte
+	Sign  ed25519.PrivateKey  // SigningKey is the EDS servers' private key, or nil.
+	Trust []ed25519.PublicKey // TrustedKeys are the EDS servers' public keys. If empty, no signature is required.
 }
 
-// Dial is the server's part of the handshake with member over conn. The caller bounds
-// it by a deadline and closes conn when it fails.
+// Dial performs the EDS server's side of the handshake with member. The caller must set a deadline on conn, and close
+// it if Dial fails.
 func (i Identity) Dial(conn net.Conn, member uuid.UUID) (*Conn, error) {
 	return i.dial(conn, member, Preamble)
 }
 
-// dial begins with a preamble, which the proofs cover, too: those for a stream of one kind are none for another.
+// dial performs the server's side of the handshake. The proofs cover the preamble, so a proof for a link is not valid
+// for a tunnel, and vice versa.
 func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn, error) {
 	fleet := sha256.Sum256([]byte(i.Fleet))
 	said := slices.Concat([]byte(preamble), i.ID[:], member[:], fleet[:], newNonce())
@@ -87,9 +88,9 @@ func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn,
 	return newConn(conn, member, key, said, fromServer, fromMember)
 }
 
-// Accept is the member's part of the handshake over conn, after the preamble was read
-// from it. known reports whether an id is one of an EDS server of the pool. The caller
-// bounds it by a deadline and closes conn when it fails.
+// Accept performs the member's side of the handshake, after the caller has read the preamble from conn. known reports
+// whether an ID belongs to an EDS server in the pool. The caller must set a deadline on conn, and close it if Accept
+// fails.
 func (i Identity) Accept(conn net.Conn, known func(server uuid.UUID) bool) (*Conn, error) {
 	return i.accept(conn, known, Preamble)
 }
@@ -132,7 +133,7 @@ func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, pream
 	return newConn(conn, server, key, said, fromMember, fromServer)
 }
 
-// keys are the pool's. One without keys has the empty one.
+// keys returns the pool's keys, or a single empty key if it has none.
 func (i Identity) keys() [][]byte {
 	if keys := i.Keys(); len(keys) > 0 {
 		return keys
@@ -140,7 +141,7 @@ func (i Identity) keys() [][]byte {
 	return [][]byte{nil}
 }
 
-// find returns the key that the member used, which may be any while they are rotated.
+// findKey returns the key that the member's proof was made with. During a rotation, that can be any of the pool's keys.
 func (i Identity) find(said, proof []byte) ([]byte, bool) {
 	for _, key := range i.keys() {
 		if hmac.Equal(proof, tag(key, byMember, said)) {
@@ -159,6 +160,6 @@ func tag(key []byte, purpose string, said []byte) []byte {
 
 func newNonce() []byte {
 	nonce := make([]byte, nonceSize)
-	_, _ = rand.Read(nonce) // it never fails
+	_, _ = rand.Read(nonce) // crypto/rand.Read never fails.
 	return nonce
 }

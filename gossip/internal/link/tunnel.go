@@ -9,35 +9,35 @@ import (
 	"github.com/google/uuid"
 )
 
-// TunnelPreamble is what a connection begins with that a member opens to an EDS server. The member's id follows, and then the
-// handshake as over any other stream, in which the server speaks first. Its hello begins with TunnelPreamble, too.
+// TunnelPreamble is the first bytes of a tunnel, which a member opens to an EDS server. It is followed by the member's
+// ID. The usual handshake comes next, with the server's hello first, and that hello also starts with TunnelPreamble.
 const TunnelPreamble = "ROLLCALL\x02"
 
 const (
-	// tunnelWait bounds a write to a tunnel: unlike that of a link, its reader may be slow.
+	// tunnelWriteTimeout is longer than linkWriteTimeout, because a tunnel's reader may be slow.
 	tunnelWait = 10 * time.Second
 
-	togetherMost = 32 // frames that are written at once
+	togetherMost = 32
 )
 
-// Tunnel is a stream that behaves as the connection below it does: what is written arrives as it was, in frames of any length.
-// Writes have a bound of their own, in place of a deadline.
+// Tunnel adapts a Conn to net.Conn, so that it carries a byte stream instead of frames. Writes have a fixed timeout and
+// ignore deadlines.
 type Tunnel struct {
 	*Conn
 
-	reading sync.Mutex // guards rest
-	rest    []byte     // of the last frame
+	reading sync.Mutex // Guards unread.
+	rest    []byte     // The rest of the last frame.
 }
 
 var _ net.Conn = (*Tunnel)(nil)
 
-// DialTunnel is Dial for a tunnel that a member opens.
+// DialTunnel is like Dial, but for a tunnel. The EDS server calls it on a connection that the member opened.
 func (i Identity) DialTunnel(conn net.Conn, member uuid.UUID) (*Tunnel, error) {
 	c, err := i.dial(conn, member, TunnelPreamble)
 	return &Tunnel{Conn: c}, err
 }
 
-// AcceptTunnel is Accept for a tunnel that this member opens.
+// AcceptTunnel is like Accept, but for a tunnel. The member calls it on the connection that it opened.
 func (i Identity) AcceptTunnel(conn net.Conn, known func(server uuid.UUID) bool) (*Tunnel, error) {
 	c, err := i.accept(conn, known, TunnelPreamble)
 	return &Tunnel{Conn: c}, err
@@ -83,7 +83,7 @@ func (t *Tunnel) Write(b []byte) (written int, err error) {
 	return written, nil
 }
 
-// seal adds a frame to b. The caller holds mu.
+// seal encrypts body and appends it to b as one frame. The caller must hold mu.
 func (c *Conn) seal(b, body []byte) []byte {
 	start := len(b)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(body)+overhead))
@@ -96,11 +96,11 @@ func (t *Tunnel) LocalAddr() net.Addr { return t.conn.LocalAddr() }
 // RemoteAddr implements net.Conn.
 func (t *Tunnel) RemoteAddr() net.Addr { return t.conn.RemoteAddr() }
 
-// SetDeadline implements net.Conn, for reads.
+// SetDeadline implements net.Conn. It affects only reads.
 func (t *Tunnel) SetDeadline(at time.Time) error { return t.SetReadDeadline(at) }
 
 // SetReadDeadline implements net.Conn.
 func (t *Tunnel) SetReadDeadline(at time.Time) error { return t.conn.SetReadDeadline(at) }
 
-// SetWriteDeadline implements net.Conn. A frame that was sent in part would end the stream.
+// SetWriteDeadline implements net.Conn but does nothing, because a partially written frame would corrupt the stream.
 func (t *Tunnel) SetWriteDeadline(time.Time) error { return nil }
