@@ -201,14 +201,14 @@ func (o *Options) createMemberlist(p *Pool, logger *log.Logger) (*memberlist.Mem
 
 // linkIdentity returns the identity that this process uses in link and tunnel handshakes.
 func (o *Options) linkIdentity(ring *memberlist.Keyring) link.Identity {
-	i := link.Identity{Fleet: o.Fleet, ID: o.Member.ID, Trust: o.EDSKeys, Keys: func() [][]byte {
+	i := link.Identity{Fleet: o.Fleet, ID: o.Member.ID, TrustedKeys: o.EDSKeys, Keys: func() [][]byte {
 		if ring == nil {
 			return nil
 		}
 		return ring.GetKeys()
 	}}
 	if o.Member.Role == fleet.RoleEDS {
-		i.Sign = o.SigningKey
+		i.SigningKey = o.SigningKey
 	}
 	return i
 }

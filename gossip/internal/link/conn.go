@@ -17,15 +17,15 @@ import (
 
 const (
 	// maxFrameBody is the maximum payload of a frame, in bytes.
-	maxBody = 1 << 10
+	maxFrameBody = 1 << 10
 
 	// linkWriteTimeout can be short, because the kernel buffers many frames. A write blocks only if the peer has
 	// stopped reading.
-	writeWait = 100 * time.Millisecond
+	linkWriteTimeout = 100 * time.Millisecond
 
-	lengthSize = 2  // The length prefix of each frame.
-	overhead   = 16 // The AES-GCM authentication tag.
-	readBuffer = 64 // In bytes. Most frames fit.
+	lengthSize     = 2  // The length prefix of each frame.
+	gcmOverhead    = 16 // The AES-GCM authentication tag.
+	readBufferSize = 64 // In bytes. Most frames fit.
 )
 
 // Conn is an authenticated, encrypted stream of frames. Write and Close are safe for concurrent use, but only one
@@ -35,25 +35,25 @@ type Conn struct {
 
 	conn net.Conn
 	r    *bufio.Reader
-	in   half // Used only by Read.
+	in   cipherState // Used only by Read.
 
 	mu  sync.Mutex // Guards out.
-	out half
+	out cipherState
 }
 
 // cipherState is the encryption state for one direction of a stream.
-type half struct {
+type cipherState struct {
 	aead  cipher.AEAD
 	count uint64 // Number of frames so far, which is the nonce of the next frame.
 }
 
-func newConn(conn net.Conn, peer uuid.UUID, key, said []byte, out, in string) (*Conn, error) {
-	c := &Conn{Peer: peer, conn: conn, r: bufio.NewReaderSize(conn, readBuffer)}
+func newConn(conn net.Conn, peer uuid.UUID, key, transcript []byte, out, in string) (*Conn, error) {
+	c := &Conn{Peer: peer, conn: conn, r: bufio.NewReaderSize(conn, readBufferSize)}
 	var err error
-	if c.out.aead, err = newAEAD(tag(key, out, said)); err != nil {
+	if c.out.aead, err = newAEAD(computeMAC(key, out, transcript)); err != nil {
 		return nil, err
 	}
-	if c.in.aead, err = newAEAD(tag(key, in, said)); err != nil {
+	if c.in.aead, err = newAEAD(computeMAC(key, in, transcript)); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -68,7 +68,7 @@ func newAEAD(key []byte) (cipher.AEAD, error) {
 }
 
 // nextNonce returns the nonce for the next frame and advances the counter.
-func (h *half) next() []byte {
+func (h *cipherState) nextNonce() []byte {
 	nonce := binary.BigEndian.AppendUint64(make([]byte, 4, 12), h.count)
 	h.count++
 	return nonce
@@ -76,13 +76,13 @@ func (h *half) next() []byte {
 
 // Write sends one frame. After an error, the stream is unusable and must be closed.
 func (c *Conn) Write(body []byte) error {
-	if len(body) > maxBody {
-		return fmt.Errorf("frame is %d bytes long, at most %d are allowed", len(body), maxBody)
+	if len(body) > maxFrameBody {
+		return fmt.Errorf("frame is %d bytes long, at most %d are allowed", len(body), maxFrameBody)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	b := c.seal(make([]byte, 0, lengthSize+len(body)+overhead), body)
-	if err := c.conn.SetWriteDeadline(time.Now().Add(writeWait)); err != nil {
+	b := c.seal(make([]byte, 0, lengthSize+len(body)+gcmOverhead), body)
+	if err := c.conn.SetWriteDeadline(time.Now().Add(linkWriteTimeout)); err != nil {
 		return err
 	}
 	_, err := c.conn.Write(b)
@@ -96,14 +96,14 @@ func (c *Conn) Read() ([]byte, error) {
 		return nil, err
 	}
 	n := int(binary.BigEndian.Uint16(length[:]))
-	if n < overhead || n > maxBody+overhead {
-		return nil, fmt.Errorf("frame is %d bytes long, at most %d are allowed", n, maxBody+overhead)
+	if n < gcmOverhead || n > maxFrameBody+gcmOverhead {
+		return nil, fmt.Errorf("frame is %d bytes long, at most %d are allowed", n, maxFrameBody+gcmOverhead)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(c.r, b); err != nil {
 		return nil, err
 	}
-	body, err := c.in.aead.Open(b[:0], c.in.next(), b, length[:])
+	body, err := c.in.aead.Open(b[:0], c.in.nextNonce(), b, length[:])
 	if err != nil {
 		return nil, errors.New("frame is not of this stream")
 	}

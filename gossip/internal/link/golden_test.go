@@ -47,7 +47,7 @@ func TestStreamsKeepTheirFormOnTheWire(t *testing.T) {
 		}
 		accepted <- err
 	}()
-	c, err := Identity{Fleet: "rollcall", ID: uuid.UUID{1}, Keys: key, Sign: sign}.Dial(server, uuid.UUID{2})
+	c, err := Identity{Fleet: "rollcall", ID: uuid.UUID{1}, Keys: key, SigningKey: sign}.Dial(server, uuid.UUID{2})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,29 +20,29 @@ const Preamble = "ROLLCALL\x01"
 const (
 	idSize    = len(uuid.UUID{})
 	nonceSize = 32
-	tagSize   = sha256.Size
+	macSize   = sha256.Size
 
 	helloSize = len(Preamble) + 2*idSize + sha256.Size + nonceSize
-	replySize = nonceSize + tagSize
-	proofSize = tagSize + ed25519.SignatureSize
+	replySize = nonceSize + macSize
+	proofSize = macSize + ed25519.SignatureSize
 )
 
 // These labels separate the domains of the MACs, the signature and the derived keys. Each is used once per stream.
 const (
-	byMember   = "rollcall link 1: the member has the key"
-	byServer   = "rollcall link 1: the server has the key"
-	signedBy   = "rollcall link 1: the server is an EDS server"
-	fromServer = "rollcall link 1: frames of the server"
-	fromMember = "rollcall link 1: frames of the member"
+	labelMemberProof     = "rollcall link 1: the member has the key"
+	labelServerProof     = "rollcall link 1: the server has the key"
+	labelServerSignature = "rollcall link 1: the server is an EDS server"
+	labelServerFrames    = "rollcall link 1: frames of the server"
+	labelMemberFrames    = "rollcall link 1: frames of the member"
 )
 
 // Errors for a rejected handshake.
 var (
-	ErrKey       = errors.New("the other end has no key of this pool")
-	ErrFleet     = errors.New("the other end is of another fleet")
-	ErrID        = errors.New("the stream is for another member")
-	ErrStranger  = errors.New("the other end is no EDS server of the pool")
-	ErrSignature = errors.New("the other end has no signature by the EDS servers' key")
+	ErrKey           = errors.New("the other end has no key of this pool")
+	ErrFleet         = errors.New("the other end is of another fleet")
+	ErrID            = errors.New("the stream is for another member")
+	ErrUnknownServer = errors.New("the other end is no EDS server of the pool")
+	ErrSignature     = errors.New("the other end has no signature by the EDS servers' key")
 )
 
 // Identity holds the credentials of the local end of a link or tunnel.
@@ -50,9 +50,9 @@ type Identity struct {
 	Fleet string
 	ID    uuid.UUID
 	// Keys returns the pool's gossip keys, primary first. Without keys, streams are not protected.
-	Keys  func() [][]byte
-	Sign  ed25519.PrivateKey  // SigningKey is the EDS servers' private key, or nil.
-	Trust []ed25519.PublicKey // TrustedKeys are the EDS servers' public keys. If empty, no signature is required.
+	Keys        func() [][]byte
+	SigningKey  ed25519.PrivateKey  // SigningKey is the EDS servers' private key, or nil.
+	TrustedKeys []ed25519.PublicKey // TrustedKeys are the EDS servers' public keys. If empty, no signature is required.
 }
 
 // Dial performs the EDS server's side of the handshake with member. The caller must set a deadline on conn, and close
@@ -65,27 +65,27 @@ func (i Identity) Dial(conn net.Conn, member uuid.UUID) (*Conn, error) {
 // for a tunnel, and vice versa.
 func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn, error) {
 	fleet := sha256.Sum256([]byte(i.Fleet))
-	said := slices.Concat([]byte(preamble), i.ID[:], member[:], fleet[:], newNonce())
-	if _, err := conn.Write(said); err != nil {
+	transcript := slices.Concat([]byte(preamble), i.ID[:], member[:], fleet[:], newNonce())
+	if _, err := conn.Write(transcript); err != nil {
 		return nil, err
 	}
 	reply := make([]byte, replySize)
 	if _, err := io.ReadFull(conn, reply); err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
-	said = append(said, reply[:nonceSize]...)
-	key, ok := i.find(said, reply[nonceSize:])
+	transcript = append(transcript, reply[:nonceSize]...)
+	key, ok := i.findKey(transcript, reply[nonceSize:])
 	if !ok {
 		return nil, ErrKey
 	}
 	signature := make([]byte, ed25519.SignatureSize)
-	if i.Sign != nil {
-		signature = ed25519.Sign(i.Sign, append([]byte(signedBy), said...))
+	if i.SigningKey != nil {
+		signature = ed25519.Sign(i.SigningKey, append([]byte(labelServerSignature), transcript...))
 	}
-	if _, err := conn.Write(append(tag(key, byServer, said), signature...)); err != nil {
+	if _, err := conn.Write(append(computeMAC(key, labelServerProof, transcript), signature...)); err != nil {
 		return nil, err
 	}
-	return newConn(conn, member, key, said, fromServer, fromMember)
+	return newConn(conn, member, key, transcript, labelServerFrames, labelMemberFrames)
 }
 
 // Accept performs the member's side of the handshake, after the caller has read the preamble from conn. known reports
@@ -96,12 +96,12 @@ func (i Identity) Accept(conn net.Conn, known func(server uuid.UUID) bool) (*Con
 }
 
 func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, preamble string) (*Conn, error) {
-	said := append(make([]byte, 0, helloSize+nonceSize), preamble...)
-	said = said[:helloSize]
-	if _, err := io.ReadFull(conn, said[len(Preamble):]); err != nil {
+	transcript := append(make([]byte, 0, helloSize+nonceSize), preamble...)
+	transcript = transcript[:helloSize]
+	if _, err := io.ReadFull(conn, transcript[len(Preamble):]); err != nil {
 		return nil, fmt.Errorf("read the hello: %w", err)
 	}
-	rest := said[len(Preamble):]
+	rest := transcript[len(Preamble):]
 	server, member, fleet := uuid.UUID(rest[:idSize]), uuid.UUID(rest[idSize:2*idSize]), [sha256.Size]byte(rest[2*idSize:])
 	switch {
 	case fleet != sha256.Sum256([]byte(i.Fleet)):
@@ -109,28 +109,28 @@ func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, pream
 	case member != i.ID:
 		return nil, ErrID
 	case !known(server):
-		return nil, ErrStranger
+		return nil, ErrUnknownServer
 	}
 	nonce := newNonce()
-	said = append(said, nonce...)
+	transcript = append(transcript, nonce...)
 	key := i.keys()[0]
-	if _, err := conn.Write(append(nonce, tag(key, byMember, said)...)); err != nil {
+	if _, err := conn.Write(append(nonce, computeMAC(key, labelMemberProof, transcript)...)); err != nil {
 		return nil, err
 	}
 	proof := make([]byte, proofSize)
 	if _, err := io.ReadFull(conn, proof); err != nil {
 		return nil, fmt.Errorf("read the proof: %w", err)
 	}
-	if !hmac.Equal(proof[:tagSize], tag(key, byServer, said)) {
+	if !hmac.Equal(proof[:macSize], computeMAC(key, labelServerProof, transcript)) {
 		return nil, ErrKey
 	}
-	if len(i.Trust) > 0 {
-		signed := append([]byte(signedBy), said...)
-		if !slices.ContainsFunc(i.Trust, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, signed, proof[tagSize:]) }) {
+	if len(i.TrustedKeys) > 0 {
+		signed := append([]byte(labelServerSignature), transcript...)
+		if !slices.ContainsFunc(i.TrustedKeys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, signed, proof[macSize:]) }) {
 			return nil, ErrSignature
 		}
 	}
-	return newConn(conn, server, key, said, fromMember, fromServer)
+	return newConn(conn, server, key, transcript, labelMemberFrames, labelServerFrames)
 }
 
 // keys returns the pool's keys, or a single empty key if it has none.
@@ -142,19 +142,19 @@ func (i Identity) keys() [][]byte {
 }
 
 // findKey returns the key that the member's proof was made with. During a rotation, that can be any of the pool's keys.
-func (i Identity) find(said, proof []byte) ([]byte, bool) {
+func (i Identity) findKey(transcript, proof []byte) ([]byte, bool) {
 	for _, key := range i.keys() {
-		if hmac.Equal(proof, tag(key, byMember, said)) {
+		if hmac.Equal(proof, computeMAC(key, labelMemberProof, transcript)) {
 			return key, true
 		}
 	}
 	return nil, false
 }
 
-func tag(key []byte, purpose string, said []byte) []byte {
+func computeMAC(key []byte, purpose string, transcript []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(purpose))
-	h.Write(said)
+	h.Write(transcript)
 	return h.Sum(nil)
 }
 

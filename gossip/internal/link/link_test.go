@@ -88,12 +88,12 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 		"the member has no key":                {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys()}, wantServer: ErrKey},
 		"the server has no key":                {server: Identity{Keys: keys()}, member: Identity{Keys: keys(a)}, wantServer: ErrKey},
 		"another fleet":                        {server: Identity{Fleet: "x", Keys: keys(a)}, member: Identity{Fleet: "y", Keys: keys(a)}, wantMember: ErrFleet},
-		"not in the pool":                      {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a)}, known: func(uuid.UUID) bool { return false }, wantMember: ErrStranger},
-		"signed":                               {server: Identity{Keys: keys(a), Sign: right}, member: Identity{Keys: keys(a), Trust: []ed25519.PublicKey{pub}}},
-		"signed, plain":                        {server: Identity{Keys: keys(), Sign: right}, member: Identity{Keys: keys(), Trust: []ed25519.PublicKey{pub}}},
-		"signed, and no signature is required": {server: Identity{Keys: keys(), Sign: right}, member: Identity{Keys: keys()}},
-		"not signed":                           {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a), Trust: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
-		"signed by another":                    {server: Identity{Keys: keys(a), Sign: wrong}, member: Identity{Keys: keys(a), Trust: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
+		"not in the pool":                      {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a)}, known: func(uuid.UUID) bool { return false }, wantMember: ErrUnknownServer},
+		"signed":                               {server: Identity{Keys: keys(a), SigningKey: right}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}},
+		"signed, plain":                        {server: Identity{Keys: keys(), SigningKey: right}, member: Identity{Keys: keys(), TrustedKeys: []ed25519.PublicKey{pub}}},
+		"signed, and no signature is required": {server: Identity{Keys: keys(), SigningKey: right}, member: Identity{Keys: keys()}},
+		"not signed":                           {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
+		"signed by another":                    {server: Identity{Keys: keys(a), SigningKey: wrong}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tt.server.ID, tt.member.ID = uuid.New(), uuid.New()
@@ -124,7 +124,7 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 
 func converse(t *testing.T, from, to *Conn) {
 	t.Helper()
-	for _, body := range [][]byte{{}, []byte("x"), bytes.Repeat([]byte("y"), maxBody)} {
+	for _, body := range [][]byte{{}, []byte("x"), bytes.Repeat([]byte("y"), maxFrameBody)} {
 		if err := from.Write(body); err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func converse(t *testing.T, from, to *Conn) {
 			t.Fatalf("%d bytes arrive as %d: %v", len(body), len(got), err)
 		}
 	}
-	if err := from.Write(make([]byte, maxBody+1)); err == nil || !strings.Contains(err.Error(), "1025") {
+	if err := from.Write(make([]byte, maxFrameBody+1)); err == nil || !strings.Contains(err.Error(), "1025") {
 		t.Errorf("a frame that is too long: %v", err)
 	}
 }

@@ -15,9 +15,9 @@ const TunnelPreamble = "ROLLCALL\x02"
 
 const (
 	// tunnelWriteTimeout is longer than linkWriteTimeout, because a tunnel's reader may be slow.
-	tunnelWait = 10 * time.Second
+	tunnelWriteTimeout = 10 * time.Second
 
-	togetherMost = 32
+	maxFramesPerWrite = 32
 )
 
 // Tunnel adapts a Conn to net.Conn, so that it carries a byte stream instead of frames. Writes have a fixed timeout and
@@ -25,8 +25,8 @@ const (
 type Tunnel struct {
 	*Conn
 
-	reading sync.Mutex // Guards unread.
-	rest    []byte     // The rest of the last frame.
+	readMu sync.Mutex // Guards unread.
+	unread []byte     // The rest of the last frame.
 }
 
 var _ net.Conn = (*Tunnel)(nil)
@@ -45,17 +45,17 @@ func (i Identity) AcceptTunnel(conn net.Conn, known func(server uuid.UUID) bool)
 
 // Read implements net.Conn.
 func (t *Tunnel) Read(b []byte) (int, error) {
-	t.reading.Lock()
-	defer t.reading.Unlock()
-	for len(t.rest) == 0 {
+	t.readMu.Lock()
+	defer t.readMu.Unlock()
+	for len(t.unread) == 0 {
 		frame, err := t.Conn.Read()
 		if err != nil {
 			return 0, err
 		}
-		t.rest = frame
+		t.unread = frame
 	}
-	n := copy(b, t.rest)
-	t.rest = t.rest[n:]
+	n := copy(b, t.unread)
+	t.unread = t.unread[n:]
 	return n, nil
 }
 
@@ -65,14 +65,14 @@ func (t *Tunnel) Write(b []byte) (written int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for written < len(b) {
-		part := b[written:min(len(b), written+togetherMost*maxBody)]
-		frames := make([]byte, 0, len(part)+(len(part)/maxBody+1)*(lengthSize+overhead))
+		part := b[written:min(len(b), written+maxFramesPerWrite*maxFrameBody)]
+		frames := make([]byte, 0, len(part)+(len(part)/maxFrameBody+1)*(lengthSize+gcmOverhead))
 		for rest := part; len(rest) > 0; {
-			n := min(len(rest), maxBody)
+			n := min(len(rest), maxFrameBody)
 			frames = c.seal(frames, rest[:n])
 			rest = rest[n:]
 		}
-		if err := c.conn.SetWriteDeadline(time.Now().Add(tunnelWait)); err != nil {
+		if err := c.conn.SetWriteDeadline(time.Now().Add(tunnelWriteTimeout)); err != nil {
 			return written, err
 		}
 		if _, err := c.conn.Write(frames); err != nil {
@@ -86,8 +86,8 @@ func (t *Tunnel) Write(b []byte) (written int, err error) {
 // seal encrypts body and appends it to b as one frame. The caller must hold mu.
 func (c *Conn) seal(b, body []byte) []byte {
 	start := len(b)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(body)+overhead))
-	return c.out.aead.Seal(b, c.out.next(), body, b[start:])
+	b = binary.BigEndian.AppendUint16(b, uint16(len(body)+gcmOverhead))
+	return c.out.aead.Seal(b, c.out.nextNonce(), body, b[start:])
 }
 
 // LocalAddr implements net.Conn.
