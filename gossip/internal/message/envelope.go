@@ -11,25 +11,24 @@ import (
 	"github.com/google/uuid"
 )
 
-// signedMark is the first byte of an envelope: 8 bytes of the sender's count,
-// 64 of an Ed25519 signature, and the message. The signature covers the fleet's
-// name and the receiver's id as well.
+// signedMarker is the first byte of a signed envelope. It is followed by the sender's 8-byte sequence number, a 64-byte
+// Ed25519 signature, and the message. The signature also covers the fleet's name and the receiver's ID.
 const signedMark = 0xE5
 
 const (
 	envelopeSize  = 1 + 8 + ed25519.SignatureSize
-	replayWindow  = 256  // messages of one sender that may overtake each other
-	replaySenders = 1024 // whose messages are kept apart
+	replayWindow  = 256  // How far one sender's messages may be reordered.
+	replaySenders = 1024 // Limit on the senders that have a replay window.
 )
 
-// The errors of Open, beside those of Decode.
+// Errors that Open returns in addition to those of Decode.
 var (
 	ErrUnsigned = errors.New("message is not signed with the EDS servers' key, see --eds-pub")
 	ErrReplayed = errors.New("message was received before")
 )
 
-// ByEDS reports whether only an EDS server may send such a message: every kind but
-// those by which a member speaks of itself alone.
+// IsServerOnly reports whether only an EDS server may send this kind of message. That is the default. The exceptions
+// are the kinds that ordinary members need to send.
 func (k Kind) ByEDS() bool {
 	switch k {
 	case Word, Here, Challenge, Answer, KeyAnswer, Takes, Report, Leave, LeaveAnswer:
@@ -39,20 +38,19 @@ func (k Kind) ByEDS() bool {
 	}
 }
 
-// Envelopes signs what this member sends, and checks what it receives. Its zero
-// value does neither.
+// Envelopes signs outgoing messages, and verifies incoming ones and rejects replays. The zero value does neither.
 type Envelopes struct {
 	Fleet string
 	Self  uuid.UUID
-	Sign  ed25519.PrivateKey  // nil: this is no EDS server, or the pool has no such key
-	Trust []ed25519.PublicKey // none: every member is believed
+	Sign  ed25519.PrivateKey  // Nil unless this is an EDS server with a signing key.
+	Trust []ed25519.PublicKey // The EDS servers' public keys. If empty, every member is trusted.
 
 	mu    sync.Mutex
-	count uint64               // of messages sealed
-	seen  map[uuid.UUID]replay // by sender
+	count uint64               // Sequence number of the last signed message.
+	seen  map[uuid.UUID]replay // Replay windows by sender.
 }
 
-// Seal returns the message as it is sent to receiver.
+// Seal encodes m for sending to receiver, and signs it if it is a server-only message and there is a signing key.
 func (e *Envelopes) Seal(receiver uuid.UUID, m Message) []byte {
 	inner := m.Encode()
 	if e.Sign == nil || !m.Kind.ByEDS() {
@@ -67,16 +65,15 @@ func (e *Envelopes) Seal(receiver uuid.UUID, m Message) []byte {
 	return append(b, inner...)
 }
 
-// covered is what a signature is made of. The receiver's id is new at each start, so
-// what was sent to its forerunner is not believed.
+// signedBytes returns the bytes that a signature covers. They include the receiver's ID, which is new on every start,
+// so a message for an earlier process cannot be replayed to this one.
 func (e *Envelopes) covered(receiver uuid.UUID, count uint64, inner []byte) []byte {
 	b := fmt.Appendf(nil, "rollcall message 1\x00%d\x00%s", len(e.Fleet), e.Fleet)
 	b = binary.BigEndian.AppendUint64(append(b, receiver[:]...), count)
 	return append(b, inner...)
 }
 
-// Open returns the message in what was received. It is an error if the sender may not send
-// it.
+// Open decodes a received message. It returns an error if the message lacks a required signature or is a replay.
 func (e *Envelopes) Open(b []byte) (Message, error) {
 	if len(b) == 0 || b[0] != signedMark {
 		m, err := Decode(b)
@@ -103,23 +100,24 @@ func (e *Envelopes) Open(b []byte) (Message, error) {
 	return m, nil
 }
 
-// fresh notes a message of sender's, and reports whether it is a new one.
+// markSeen records a sender's sequence number, and reports whether it is new.
 func (e *Envelopes) fresh(sender uuid.UUID, count uint64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.seen == nil || len(e.seen) >= replaySenders && e.seen[sender] == nil {
-		e.seen = make(map[uuid.UUID]replay) // only a holder of the EDS servers' key gets here
+		// Resetting is safe, because only a holder of the EDS servers' key can get this far.
+		e.seen = make(map[uuid.UUID]replay)
 	}
 	r, ok := e.seen[sender].add(count)
 	e.seen[sender] = r
 	return ok
 }
 
-// replay is the latest counts of one sender, sorted.
+// recentSeqs is a replay window: the highest sequence numbers received from one sender, sorted.
 type replay []uint64
 
-// add reports whether count is none that was there before. What is older than all
-// of a full window is taken for a repeat.
+// add inserts seq and reports whether it is new. A number that is older than everything in a full window counts as a
+// replay.
 func (r replay) add(count uint64) (replay, bool) {
 	i, found := slices.BinarySearch(r, count)
 	if found || (i == 0 && len(r) == replayWindow) {

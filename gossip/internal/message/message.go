@@ -1,9 +1,10 @@
-// Package message is what members send to each other beside gossip: the kinds of messages, their
-// bytes, and the envelope by which an EDS server signs them. docs/internals/wire.md has the layout.
+// Package message defines the direct messages that members send each other in addition to gossip: their kinds, their
+// encoding, and the envelope in which an EDS server signs them. Package gossip is its only caller.
+// docs/internals/wire.md specifies the layout.
 //
-// Messages are signed at one place (envelope.go). A kind is an EDS server's unless it is listed
-// there as a member's own, so that a new kind is signed by default. The signature names the
-// receiver, whose id is new at each start: a repeated message is found by a count, without a clock.
+// All signing happens in envelope.go. A kind is reserved for EDS servers unless [Kind.IsServerOnly] lists it as an
+// exception, so new kinds are signed by default. The signature covers a sequence number and the receiver's ID, which is
+// new on every start. A sliding window can therefore detect replays without relying on clocks.
 package message
 
 import (
@@ -13,60 +14,57 @@ import (
 	"github.com/google/uuid"
 )
 
-// Bounds, in bytes.
+// Sizes, in bytes.
 const (
-	MaxSize      = 1 << 10                // of a message between members
-	MaxShareSize = 4 << 20                // of a long one between EDS servers: a manual list can be long
-	HeadSize     = 1 + 2*len(uuid.UUID{}) // of what stands before the body
+	MaxSize = 1 << 10 // Limit for an ordinary message.
+	// Limit for bulk messages between EDS servers. An operator's list of endpoints can be long.
+	MaxShareSize = 4 << 20
+	HeadSize     = 1 + 2*len(uuid.UUID{}) // The kind and the two IDs that precede the body.
 )
 
-// Kind is the first byte of a message that one member sends to another one,
-// over memberlist's user messages. Behind it are 16 bytes of the id of the member
-// that it is about, 16 of the sender's, and a body that the kind decides. Another
-// form of the same message takes another kind. Members ignore kinds that they do
-// not know.
+// Kind is the first byte of a direct message, which is sent as a memberlist user message. It is followed by the 16-byte
+// ID of the member that the message concerns, the sender's 16-byte ID, and a body that depends on the kind. Changing a
+// message's format requires a new kind. Members ignore kinds that they do not know.
 type Kind byte
 
 const (
-	// Missing tells a member that it is dead in the sender's table. No body.
+	// Missing tells a member that the sender considers it dead. It has no body.
 	Missing Kind = 1
-	// Word is the state of a member, ahead of gossip. The body is its metadata.
+	// DirectUpdate carries the sender's metadata, ahead of gossip.
 	Word Kind = 2
-	// Receipt tells a member how far its announcement has come. See fleet.Receipt.
+	// Receipt tells a member how far its announcement has propagated. See fleet.Receipt.
 	Receipt Kind = 3
-	// Share is between two EDS servers. Package share has the body.
+	// Share carries replicated state between two EDS servers. The body is opaque to this package.
 	Share Kind = 4
-	// Here tells any member at the receiver's address that the sender is alive. The
-	// body is where the sender gossips.
+	// StillAlive tells whichever member is at the receiving address that the sender is alive. The body is the sender's
+	// gossip address.
 	Here Kind = 5
 
-	// Challenge asks a member to repeat the body to the sender, at once.
+	// Challenge asks a member to echo the body, a nonce, to the sender immediately.
 	Challenge Kind = 0x40
-	// Answer is the reply to a Challenge.
+	// ChallengeReply is the reply to a Challenge.
 	Answer Kind = 0x41
-	// KeyQuery asks a member about its keys, or to change them. The body is a
-	// key query.
+	// KeyQuery asks a member to list or change its gossip keys. The body is a gossip.KeyQuery.
 	KeyQuery Kind = 0x42
-	// KeyAnswer is the reply to a KeyQuery. The body is a key answer.
+	// KeyAnswer is the reply to a KeyQuery. The body is a gossip.KeyAnswer.
 	KeyAnswer Kind = 0x43
-	// Offer asks a member whether it takes a link. The body is to be repeated.
+	// LinkOffer asks a member whether it accepts links. The body is a nonce to echo.
 	Offer Kind = 0x44
-	// Takes is the reply of a member that takes a link.
+	// LinkAccept is the reply to a LinkOffer from a member that accepts links.
 	Takes Kind = 0x45
-	// Question asks a member to challenge another one. The body is a random number
-	// and the id of the other member.
+	// RelayRequest asks a member to challenge another one. The body is a nonce and the other member's ID.
 	Question Kind = 0x46
-	// Report says that the other member has answered. The body is the number.
+	// RelayAck reports that the other member answered the challenge. The body is the request's nonce.
 	Report Kind = 0x47
-	// ServerQuery asks another EDS server. The body is a random number and the question.
+	// ServerQuery is a query to another EDS server. The body is a nonce and the question.
 	ServerQuery Kind = 0x48
-	// ServerAnswer is the reply to a ServerQuery. The body is its number and the answer.
+	// ServerAnswer is the reply to a ServerQuery. The body is the query's nonce and the answer.
 	ServerAnswer Kind = 0x49
-	// Leave asks a member to tell the pool that the sender has left. The body is a random
-	// number and the sender's last metadata.
+	// Leave asks a member to tell the pool that the sender has left. The body is a nonce and the sender's final
+	// metadata.
 	Leave Kind = 0x4A
-	// LeaveAnswer is the reply to a Leave. The body is its number, and 1 for a member that
-	// does so, 0 for one that leaves too.
+	// LeaveAnswer is the reply to a Leave. The body is the request's nonce, followed by 1 if the member agrees or 0 if
+	// it is leaving too.
 	LeaveAnswer Kind = 0x4B
 )
 
@@ -75,20 +73,21 @@ func (k Kind) Known() bool {
 	return k >= Missing && k <= Here || k >= Challenge && k <= LeaveAnswer
 }
 
-// long reports whether messages of the kind may have up to MaxShareSize.
+// isBulk reports whether messages of this kind may be as large as MaxShareSize.
 func (k Kind) long() bool { return k == Share || k == ServerQuery || k == ServerAnswer }
 
-// ErrUnknownKind is returned for a message of a later version.
+// ErrUnknownKind is returned for a kind of message that a later version introduced.
 var ErrUnknownKind = errors.New("message is of an unknown kind")
 
-// Message goes from one member to another.
+// Message is a direct message from one member to another. Member is the member that it concerns, which is usually the
+// receiver.
 type Message struct {
 	Kind           Kind
 	Member, Sender uuid.UUID
 	Body           []byte
 }
 
-// Encode writes m.
+// Encode returns the unsigned wire form of m.
 func (m Message) Encode() []byte {
 	b := append(make([]byte, 0, HeadSize+len(m.Body)), byte(m.Kind))
 	b = append(b, m.Member[:]...)
@@ -96,7 +95,7 @@ func (m Message) Encode() []byte {
 	return append(b, m.Body...)
 }
 
-// Decode reads a message from the network. Its body is a part of b.
+// Decode parses an unsigned message. The returned Body aliases b.
 func Decode(b []byte) (Message, error) {
 	switch {
 	case len(b) == 0:
