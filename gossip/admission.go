@@ -200,9 +200,9 @@ func (o *Options) encode(m fleet.Member) ([]byte, error) {
 
 // envelopes returns the signer and verifier for this member's direct messages.
 func (o *Options) envelopes() *message.Envelopes {
-	e := &message.Envelopes{Fleet: o.Fleet, Self: o.Member.ID, Trust: o.EDSKeys}
+	e := &message.Envelopes{Fleet: o.Fleet, Self: o.Member.ID, TrustedKeys: o.EDSKeys}
 	if o.Member.Role == fleet.RoleEDS {
-		e.Sign = o.SigningKey
+		e.SigningKey = o.SigningKey
 	}
 	return e
 }

@@ -73,7 +73,7 @@ func TestOnlyOtherEDSServersAreAnswered(t *testing.T) {
 			t.Errorf("%s: %v", who, err)
 		}
 	}
-	if !message.ServerQuery.ByEDS() || !message.ServerAnswer.ByEDS() {
+	if !message.ServerQuery.IsServerOnly() || !message.ServerAnswer.IsServerOnly() {
 		t.Error("where EDS servers have a key, questions and answers are not signed with it")
 	}
 }

@@ -47,9 +47,9 @@ func TestAnAnswerFromElsewhereVouchesForNobody(t *testing.T) {
 	nonce, id := [nonceSize]byte{1}, uuid.New()
 	answered := p.challenges.add(nonce, id)
 	for _, m := range []message.Message{
-		{Kind: message.Answer, Member: p.id, Sender: uuid.New(), Body: nonce[:]},        // another member that saw it
-		{Kind: message.Answer, Member: p.id, Sender: id, Body: make([]byte, nonceSize)}, // a guess
-		{Kind: message.Answer, Member: p.id, Sender: id},
+		{Kind: message.ChallengeReply, Member: p.id, Sender: uuid.New(), Body: nonce[:]},        // another member that saw it
+		{Kind: message.ChallengeReply, Member: p.id, Sender: id, Body: make([]byte, nonceSize)}, // a guess
+		{Kind: message.ChallengeReply, Member: p.id, Sender: id},
 	} {
 		p.receive(m.Encode())
 	}
@@ -58,7 +58,7 @@ func TestAnAnswerFromElsewhereVouchesForNobody(t *testing.T) {
 		t.Error("a wrong answer is taken")
 	default:
 	}
-	p.receive(message.Message{Kind: message.Answer, Member: p.id, Sender: id, Body: nonce[:]}.Encode())
+	p.receive(message.Message{Kind: message.ChallengeReply, Member: p.id, Sender: id, Body: nonce[:]}.Encode())
 	<-answered
 }
 

@@ -320,7 +320,7 @@ func TestAKeyringFollowsItsFile(t *testing.T) {
 func FuzzMessages(f *testing.F) {
 	key, pub := newKey(1)
 	self, server := uuid.New(), uuid.New()
-	e := &message.Envelopes{Fleet: "rollcall", Sign: key}
+	e := &message.Envelopes{Fleet: "rollcall", SigningKey: key}
 	for _, m := range []message.Message{
 		{Kind: message.Missing, Member: self, Sender: server},
 		{Kind: message.Receipt, Member: self, Sender: server, Body: fleet.EncodeReceipt(fleet.Receipt{Revision: 1, State: fleet.ReceiptGone, Behind: "envoy-1"})},
@@ -332,7 +332,7 @@ func FuzzMessages(f *testing.F) {
 		f.Add(e.Seal(self, m))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, e := range []*message.Envelopes{{Self: self}, {Fleet: "rollcall", Self: self, Trust: keysOf(pub)}} {
+		for _, e := range []*message.Envelopes{{Self: self}, {Fleet: "rollcall", Self: self, TrustedKeys: keysOf(pub)}} {
 			m, err := e.Open(b)
 			if err != nil {
 				continue

@@ -87,7 +87,7 @@ func (p *Pool) linkHandshake(conn net.Conn, m *fleet.Member) (*Link, error) {
 
 // offerLink asks m over UDP whether it accepts links, and remembers a positive answer.
 func (p *Pool) offerLink(ctx context.Context, m *fleet.Member) bool {
-	accepts := p.challenge(ctx, m, message.Offer)
+	accepts := p.challenge(ctx, m, message.LinkOffer)
 	if accepts {
 		p.markLinkCapable(m.ID)
 	}
@@ -122,7 +122,7 @@ func (l *Link) Read() (Report, error) {
 		case b[0] == frameReport:
 			return decodeReport(b)
 		case b[0] == frameUpdate:
-			update := message.Message{Kind: message.Word, Member: l.conn.Peer, Sender: l.conn.Peer, Body: b[1:]}
+			update := message.Message{Kind: message.DirectUpdate, Member: l.conn.Peer, Sender: l.conn.Peer, Body: b[1:]}
 			if err := l.pool.dispatch(update); err != nil {
 				return Report{}, err
 			}

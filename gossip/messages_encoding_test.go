@@ -43,7 +43,7 @@ func TestAWordComesBackAsItWasSentAndOnlyFromWhomItIsAbout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	word := message.Message{Kind: message.Word, Member: m.ID, Sender: m.ID, Body: meta}
+	word := message.Message{Kind: message.DirectUpdate, Member: m.ID, Sender: m.ID, Body: meta}
 	if got, err := decodeDirectUpdate(word); err != nil || !reflect.DeepEqual(got, m) {
 		t.Errorf("it comes back as %+v, %v, want %+v", got, err, m)
 	}
@@ -59,7 +59,7 @@ func FuzzReceiptsAndWords(f *testing.F) {
 		f.Fatal(err)
 	}
 	id := uuid.New()
-	f.Add(message.Message{Kind: message.Word, Member: id, Sender: id, Body: meta}.Encode())
+	f.Add(message.Message{Kind: message.DirectUpdate, Member: id, Sender: id, Body: meta}.Encode())
 	f.Add(message.Message{Kind: message.Receipt, Member: id, Sender: id, Body: fleet.EncodeReceipt(fleet.Receipt{State: fleet.ReceiptGone, Clients: 2})}.Encode())
 	f.Add(message.Message{Kind: message.Receipt, Body: fleet.EncodeReceipt(fleet.Receipt{State: fleet.ReceiptPending, Behind: "envoy"})}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -46,7 +46,7 @@ func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.M
 	found := make(chan struct{}, len(relays))
 	for _, relay := range relays {
 		asking.Go(func() {
-			if p.sendAndAwaitEcho(ctx, relay, message.Question, m.ID[:]) {
+			if p.sendAndAwaitEcho(ctx, relay, message.RelayRequest, m.ID[:]) {
 				found <- struct{}{}
 				cancel()
 			}
@@ -72,7 +72,7 @@ func (p *Pool) onRelayRequest(m message.Message) {
 	p.wg.Go(func() {
 		defer p.relays.end(nonce)
 		if p.Vouch(p.ctx, subject) {
-			p.sendPacket(asker, message.Message{Kind: message.Report, Member: asker.ID, Sender: p.id, Body: nonce[:]})
+			p.sendPacket(asker, message.Message{Kind: message.RelayAck, Member: asker.ID, Sender: p.id, Body: nonce[:]})
 		}
 	})
 }

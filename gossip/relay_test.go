@@ -93,7 +93,7 @@ func TestQuestionsOfOneServerAreBoundedByRate(t *testing.T) {
 
 // Where EDS servers have a key, no other member may ask.
 func TestOnlyEDSServersMayAsk(t *testing.T) {
-	if !message.Question.ByEDS() || message.Report.ByEDS() {
+	if !message.RelayRequest.IsServerOnly() || message.RelayAck.IsServerOnly() {
 		t.Error("questions are an EDS server's, reports any member's")
 	}
 }

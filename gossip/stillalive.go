@@ -121,7 +121,7 @@ func (p *Pool) sendStillAlive(addr netip.AddrPort) error {
 		return err
 	}
 	to := &memberlist.Node{Addr: addr.Addr().AsSlice(), Port: addr.Port()}
-	return p.memberlist.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.Here, Member: p.id, Sender: p.id, Body: self}))
+	return p.memberlist.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.StillAlive, Member: p.id, Sender: p.id, Body: self}))
 }
 
 // markServerCrashed marks a lost server as dead, seconds before gossip would. The caller has evidence of the crash: the

@@ -153,7 +153,7 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 		upstream := w.open(Options{Seeds: seedOf(server)})
 		w.within(time.Second, "both are there", func() bool { return server.members.countOthers() == 1 })
 		queued := func(p *Pool, id uuid.UUID, b []byte) int {
-			_ = p.onStillAlive(message.Message{Kind: message.Here, Member: id, Sender: id, Body: b})
+			_ = p.onStillAlive(message.Message{Kind: message.StillAlive, Member: id, Sender: id, Body: b})
 			return len(p.joinQueue)
 		}
 		for what, n := range map[string]int{
@@ -168,7 +168,7 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 			}
 		}
 		for i := range 10 * joinQueueSize { // a flood; no member is at any of them
-			_ = server.onStillAlive(message.Message{Kind: message.Here, Member: uuid.New(), Sender: uuid.New(), Body: body(fmt.Sprintf("10.0.%d.%d:1", 1+i/200, 1+i%200))})
+			_ = server.onStillAlive(message.Message{Kind: message.StillAlive, Member: uuid.New(), Sender: uuid.New(), Body: body(fmt.Sprintf("10.0.%d.%d:1", 1+i/200, 1+i%200))})
 		}
 		if n := len(server.joinQueue); n > joinQueueSize {
 			t.Errorf("%d addresses wait", n)

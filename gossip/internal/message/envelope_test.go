@@ -21,24 +21,24 @@ func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
 	forged, _ := newKey(2)
 	server, self := uuid.New(), uuid.New()
 	receipt := Message{Kind: Receipt, Member: self, Sender: server, Body: []byte("a receipt")}
-	word := Message{Kind: Word, Member: server, Sender: server}
+	word := Message{Kind: DirectUpdate, Member: server, Sender: server}
 	seal := func(e *Envelopes, receiver uuid.UUID, m Message) []byte { return e.Seal(receiver, m) }
-	changed := seal(&Envelopes{Fleet: "rollcall", Sign: key}, self, receipt)
+	changed := seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, self, receipt)
 	changed[len(changed)-5]++
 	for _, c := range []struct {
 		name string
 		b    []byte
 		want error
 	}{
-		{"signed", seal(&Envelopes{Fleet: "rollcall", Sign: key}, self, receipt), nil},
+		{"signed", seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, self, receipt), nil},
 		{"not signed", seal(&Envelopes{Fleet: "rollcall"}, self, receipt), ErrUnsigned},
-		{"signed with another key", seal(&Envelopes{Fleet: "rollcall", Sign: forged}, self, receipt), ErrUnsigned},
-		{"signed for another member", seal(&Envelopes{Fleet: "rollcall", Sign: key}, uuid.New(), receipt), ErrUnsigned},
-		{"signed for another fleet", seal(&Envelopes{Fleet: "blue", Sign: key}, self, receipt), ErrUnsigned},
+		{"signed with another key", seal(&Envelopes{Fleet: "rollcall", SigningKey: forged}, self, receipt), ErrUnsigned},
+		{"signed for another member", seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, uuid.New(), receipt), ErrUnsigned},
+		{"signed for another fleet", seal(&Envelopes{Fleet: "blue", SigningKey: key}, self, receipt), ErrUnsigned},
 		{"changed on the way", changed, ErrUnsigned},
 		{"a member's own word", seal(&Envelopes{Fleet: "rollcall"}, self, word), nil},
 	} {
-		e := Envelopes{Fleet: "rollcall", Self: self, Trust: []ed25519.PublicKey{pub}}
+		e := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: []ed25519.PublicKey{pub}}
 		m, err := e.Open(c.b)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: error is %v, want %v", c.name, err, c.want)
@@ -48,7 +48,7 @@ func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
 		}
 	}
 	trusting := Envelopes{Fleet: "rollcall", Self: self}
-	if _, err := trusting.Open(seal(&Envelopes{Fleet: "rollcall", Sign: key}, self, receipt)); err != nil {
+	if _, err := trusting.Open(seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, self, receipt)); err != nil {
 		t.Errorf("who knows no key reads a signed message anyway: %v", err)
 	}
 }
@@ -57,10 +57,10 @@ func TestAMessageIsBelievedOnce(t *testing.T) {
 	t.Parallel()
 	key, pub := newKey(1)
 	self, server := uuid.New(), uuid.New()
-	from := Envelopes{Fleet: "rollcall", Sign: key}
-	to := Envelopes{Fleet: "rollcall", Self: self, Trust: []ed25519.PublicKey{pub}}
+	from := Envelopes{Fleet: "rollcall", SigningKey: key}
+	to := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: []ed25519.PublicKey{pub}}
 	var sent [][]byte
-	for range replayWindow + 10 {
+	for range replayWindowSize + 10 {
 		sent = append(sent, from.Seal(self, Message{Kind: Missing, Member: self, Sender: server}))
 	}
 	for _, i := range []int{1, 0, 2} { // they may overtake each other
@@ -81,7 +81,7 @@ func TestAMessageIsBelievedOnce(t *testing.T) {
 	if _, err := to.Open(sent[3]); !errors.Is(err, ErrReplayed) {
 		t.Errorf("what is older than the window is believed: %v", err)
 	}
-	if n := len(to.seen[server]); n != replayWindow {
-		t.Errorf("%d counts are kept, want %d", n, replayWindow)
+	if n := len(to.seen[server]); n != replayWindowSize {
+		t.Errorf("%d counts are kept, want %d", n, replayWindowSize)
 	}
 }

@@ -15,7 +15,7 @@ func TestMessagesKeepTheirFormOnTheWire(t *testing.T) {
 	t.Parallel()
 	key, _ := newKey(1)
 	member, sender, receiver := uuid.UUID{1, 15: 2}, uuid.UUID{3, 15: 4}, uuid.UUID{5, 15: 6}
-	plain, signing := Envelopes{Fleet: "rollcall"}, Envelopes{Fleet: "rollcall", Sign: key}
+	plain, signing := Envelopes{Fleet: "rollcall"}, Envelopes{Fleet: "rollcall", SigningKey: key}
 	var lines strings.Builder
 	for k := range 256 {
 		if kind := Kind(k); kind.Known() {

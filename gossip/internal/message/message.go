@@ -31,31 +31,31 @@ const (
 	// Missing tells a member that the sender considers it dead. It has no body.
 	Missing Kind = 1
 	// DirectUpdate carries the sender's metadata, ahead of gossip.
-	Word Kind = 2
+	DirectUpdate Kind = 2
 	// Receipt tells a member how far its announcement has propagated. See fleet.Receipt.
 	Receipt Kind = 3
 	// Share carries replicated state between two EDS servers. The body is opaque to this package.
 	Share Kind = 4
 	// StillAlive tells whichever member is at the receiving address that the sender is alive. The body is the sender's
 	// gossip address.
-	Here Kind = 5
+	StillAlive Kind = 5
 
 	// Challenge asks a member to echo the body, a nonce, to the sender immediately.
 	Challenge Kind = 0x40
 	// ChallengeReply is the reply to a Challenge.
-	Answer Kind = 0x41
+	ChallengeReply Kind = 0x41
 	// KeyQuery asks a member to list or change its gossip keys. The body is a gossip.KeyQuery.
 	KeyQuery Kind = 0x42
 	// KeyAnswer is the reply to a KeyQuery. The body is a gossip.KeyAnswer.
 	KeyAnswer Kind = 0x43
 	// LinkOffer asks a member whether it accepts links. The body is a nonce to echo.
-	Offer Kind = 0x44
+	LinkOffer Kind = 0x44
 	// LinkAccept is the reply to a LinkOffer from a member that accepts links.
-	Takes Kind = 0x45
+	LinkAccept Kind = 0x45
 	// RelayRequest asks a member to challenge another one. The body is a nonce and the other member's ID.
-	Question Kind = 0x46
+	RelayRequest Kind = 0x46
 	// RelayAck reports that the other member answered the challenge. The body is the request's nonce.
-	Report Kind = 0x47
+	RelayAck Kind = 0x47
 	// ServerQuery is a query to another EDS server. The body is a nonce and the question.
 	ServerQuery Kind = 0x48
 	// ServerAnswer is the reply to a ServerQuery. The body is the query's nonce and the answer.
@@ -70,11 +70,11 @@ const (
 
 // Known reports whether this version understands the kind.
 func (k Kind) Known() bool {
-	return k >= Missing && k <= Here || k >= Challenge && k <= LeaveAnswer
+	return k >= Missing && k <= StillAlive || k >= Challenge && k <= LeaveAnswer
 }
 
 // isBulk reports whether messages of this kind may be as large as MaxShareSize.
-func (k Kind) long() bool { return k == Share || k == ServerQuery || k == ServerAnswer }
+func (k Kind) isBulk() bool { return k == Share || k == ServerQuery || k == ServerAnswer }
 
 // ErrUnknownKind is returned for a kind of message that a later version introduced.
 var ErrUnknownKind = errors.New("message is of an unknown kind")
@@ -100,7 +100,7 @@ func Decode(b []byte) (Message, error) {
 	switch {
 	case len(b) == 0:
 		return Message{}, errors.New("message is empty")
-	case len(b) > MaxSize && (!Kind(b[0]).long() || len(b) > MaxShareSize):
+	case len(b) > MaxSize && (!Kind(b[0]).isBulk() || len(b) > MaxShareSize):
 		return Message{}, fmt.Errorf("message of kind %d is %d bytes long, which is too much", b[0], len(b))
 	}
 	m := Message{Kind: Kind(b[0])}
