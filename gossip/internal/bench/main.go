@@ -1,5 +1,5 @@
-// Command bench prints what package gossip/internal/model says of pools of 10 to 100,000
-// members, which docs/scale.md sums up: go run ./gossip/internal/bench, about a minute.
+// Command bench prints the predictions of package gossip/internal/model for pools of 10 to 100,000 members, which
+// docs/scale.md summarises. Run it with "go run ./gossip/internal/bench". It takes about a minute.
 package main
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/model"
 )
 
-// words is what one member that is replaced has the pool say: that it drains, that
-// it is gone, that the new one is there.
+// rumorsPerReplacement is the number of rumors that replacing one member causes: the old one drains, the old one
+// leaves, and the new one joins.
 const words = 3
 
 type bench struct {
 	out   io.Writer
 	sizes []int
-	meta  int // bytes of metadata
+	meta  int // Metadata size per member, in bytes.
 	churn float64
 }
 
