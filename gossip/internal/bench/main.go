@@ -17,7 +17,7 @@ import (
 
 // rumorsPerReplacement is the number of rumors that replacing one member causes: the old one drains, the old one
 // leaves, and the new one joins.
-const words = 3
+const rumorsPerReplacement = 3
 
 type bench struct {
 	out   io.Writer
@@ -73,10 +73,10 @@ func (b bench) print(profile gossip.Profile) {
 		o := b.options(profile, n)
 		runs := max(5, min(101, 100_000/n))
 		change, join, crash := model.Median(o, runs, model.Change), model.Median(o, runs, model.Join), model.Median(o, runs, model.Crash)
-		o.RumorRate = words * b.churn
+		o.RumorRate = rumorsPerReplacement * b.churn
 		busy := model.Median(o, runs, model.Change)
-		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n, s(change.Half), s(change.P99), s(change.All),
-			s(join.P99), s(join.All), s(crash.Observer), s(crash.All), s(busy.P99), s(busy.All))
+		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n, formatSeconds(change.Half), formatSeconds(change.P99), formatSeconds(change.All),
+			formatSeconds(join.P99), formatSeconds(join.All), formatSeconds(crash.Observer), formatSeconds(crash.All), formatSeconds(busy.P99), formatSeconds(busy.All))
 	}
 	fmt.Fprintf(b.out, "\nProfile `%s`, what one member sends, with %d bytes of metadata:\n\n", profile, b.meta)
 	fmt.Fprintf(b.out, "| members | probes: packets/s | bytes/s | push/pull: each | bytes/s | state, KB | each word is sent | words/s with room | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
@@ -84,8 +84,8 @@ func (b bench) print(profile gossip.Profile) {
 		o := b.options(profile, n)
 		c := model.CostOf(o, b.meta)
 		fmt.Fprintf(b.out, "| %d | %.1f | %.0f | %.0f s | %.0f | %.0f | %d times | %.1f | %.1f |\n", n, c.Packets, c.ProbeBytes,
-			c.PushPullEvery, c.PushPullBytes, float64(c.StateSize)/1000, o.Retransmits(), o.MaxRumorRate(), o.MaxRumorRate()/words)
+			c.PushPullEvery, c.PushPullBytes, float64(c.StateSize)/1000, o.Retransmits(), o.MaxRumorRate(), o.MaxRumorRate()/rumorsPerReplacement)
 	}
 }
 
-func s(d time.Duration) string { return fmt.Sprintf("%.2f", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2f", d.Seconds()) }
