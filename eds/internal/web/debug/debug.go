@@ -1,5 +1,5 @@
-// Package debug serves what only a user of this machine may see of an EDS
-// server: Go's profiles over HTTP, and gRPC's channelz, on one port of loopback.
+// Package debug serves an EDS server's debug port: Go's pprof profiles over HTTP and gRPC's channelz, both on one
+// listener. Package eds binds it to loopback, so that only local users can reach it.
 package debug
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 )
 
-// profileMost is the longest profile that can be asked for, with room to send it.
+// maxProfileDuration limits the length of a profile, including the time to send it.
 const profileMost = 2 * time.Minute
 
-// NewServer returns the server of the debug port.
+// NewServer returns the HTTP server for the debug port.
 func NewServer(opts middleware.Options) *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
