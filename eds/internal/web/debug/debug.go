@@ -16,7 +16,7 @@ import (
 )
 
 // maxProfileDuration limits the length of a profile, including the time to send it.
-const profileMost = 2 * time.Minute
+const maxProfileDuration = 2 * time.Minute
 
 // NewServer returns the HTTP server for the debug port.
 func NewServer(opts middleware.Options) *http.Server {
@@ -26,11 +26,11 @@ func NewServer(opts middleware.Options) *http.Server {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	calls := grpc.NewServer()
-	channelz.RegisterChannelzServiceToServer(calls)
-	both := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	grpcServer := grpc.NewServer()
+	channelz.RegisterChannelzServiceToServer(grpcServer)
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-			calls.ServeHTTP(w, r)
+			grpcServer.ServeHTTP(w, r)
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -39,7 +39,7 @@ func NewServer(opts middleware.Options) *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler: middleware.New(both, opts), Protocols: protocols,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: profileMost, MaxHeaderBytes: 64 << 10,
+		Handler: middleware.New(handler, opts), Protocols: protocols,
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: maxProfileDuration, MaxHeaderBytes: 64 << 10,
 	}
 }
