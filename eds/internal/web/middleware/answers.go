@@ -15,35 +15,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// Answers about a large fleet take time and memory to make: 0.1 s and 4 MB for 10,000 endpoints. So
-// many are made at a time, a quarter of them for one address; the others wait.
+// Limits on concurrent read requests. A response about a large fleet is expensive to build: about 0.1 s and 4 MB for
+// 10,000 endpoints. One client address may use a quarter of the slots, and further requests queue.
 const (
 	answersAtOnce  = 16
 	answersWaiting = 1000
 	answersMost    = 5 * time.Second
 )
 
-// A long answer stays in memory until its client has received it, which may take half a minute. All
-// of them together have so much, and those to one address a quarter.
+// Limits on large responses. Such a response stays in memory until its client has received it, which can take 30
+// seconds. All large responses share one budget, of which one client address may use a quarter.
 const (
-	longAnswer  = 64 << 10  // bytes
-	longAnswers = 256 << 20 // bytes
-	longClients = 10_000    // who ask at the same moment: none waits
+	longAnswer  = 64 << 10  // Responses above this many bytes count against the budget.
+	longAnswers = 256 << 20 // In bytes.
+	longClients = 10_000    // Requests that may reserve at the same moment. None of them blocks.
 )
 
 func newTurns() *fairsem.Budget {
 	return fairsem.New(fairsem.Options{Total: answersAtOnce, Waiting: answersWaiting, Each: answersWaiting / 4, Most: answersMost})
 }
 
-// answer lets the handlers answer. Those that read the fleet wait for their turn, which ends when the
-// answer begins to be sent: a client that reads slowly keeps no other one waiting.
+// serveNext calls the wrapped handler, with compression and within the limits above. A read request first waits for a
+// slot. It releases the slot as soon as the response starts to be sent, so that a slow client does not hold up others.
 func (g *guarded) answer(w http.ResponseWriter, r *http.Request, kind kind) {
 	if kind == discovery {
 		g.next.ServeHTTP(w, r)
 		return
 	}
 	party, done := fleet.PartyOf(r.RemoteAddr), func() {}
-	if kind == reading { // readers of Consul's API hold their queries, in a bound of their own
+	if kind == reading { // Consul's blocking queries stay open for long, so they have a separate limit.
 		if err := g.turns.Take(r.Context(), party, 1); err != nil {
 			g.refuse(w, r, &refusal{http.StatusTooManyRequests, RefusedRate, "too many requests wait for their answers: ask again in a second"})
 			return
@@ -57,31 +57,32 @@ func (g *guarded) answer(w http.ResponseWriter, r *http.Request, kind kind) {
 	a := &answer{ResponseWriter: w, accepts: AcceptsGzip(r.Header), begins: done, room: room}
 	g.next.ServeHTTP(a, r)
 	if a.finish(); !a.sent {
-		clear(w.Header()) // of the answer
+		clear(w.Header()) // Discard the handler's headers.
 		setHeaders(w.Header())
 		g.refuse(w, r, &refusal{http.StatusTooManyRequests, RefusedRate, errNoRoom.Error() + ": read them faster, accept gzip, or ask for less at a time"})
 	}
 }
 
-// packedFrom is from how many bytes on JSON is compressed: below, it fits into a packet anyway.
+// minCompressSize is the smallest JSON response that is compressed, in bytes. Anything smaller fits in one packet
+// anyway.
 const packedFrom = 1024
 
 var packers = sync.Pool{New: func() any {
-	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // fails for unknown levels only
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // This fails only for an invalid level.
 	return w
 }}
 
-// answer compresses the JSON that a handler writes, where the client accepts that. It is compressed
-// as a whole before it is sent, so that a slow client holds only the result.
+// responseWriter gzips JSON responses if the client accepts that, and charges large responses to the memory budget. It
+// compresses the whole response before sending it, so that a slow client ties up only the compressed bytes.
 type answer struct {
 	http.ResponseWriter
 	accepts bool
-	begins  func() // called before anything is sent
+	begins  func() // onSend is called once, before anything is sent.
 	room    func(n int64) (give func(), err error)
 
 	status  int
-	sent    bool // the header
-	refused bool // there is no room for it
+	sent    bool
+	refused bool // Whether the response was dropped because the budget was exhausted.
 	packer  *gzip.Writer
 	packed  bytes.Buffer
 }
@@ -104,7 +105,8 @@ func (a *answer) Write(b []byte) (int, error) {
 	return a.deliver(b)
 }
 
-// Pack compresses an answer that many clients receive; nil: it is too short for that.
+// Compress gzips a response in advance, for callers that send it to many clients. It returns nil if b is too short to
+// be worth compressing.
 func Pack(b []byte) []byte {
 	if len(b) < packedFrom {
 		return nil
@@ -112,14 +114,14 @@ func Pack(b []byte) []byte {
 	packer, packed := packers.Get().(*gzip.Writer), new(bytes.Buffer)
 	defer packers.Put(packer)
 	packer.Reset(packed)
-	_, _ = packer.Write(b) // a Buffer takes everything
+	_, _ = packer.Write(b) // Writes to a bytes.Buffer cannot fail.
 	_ = packer.Close()
 	return packed.Bytes()
 }
 
 var errNoRoom = errors.New("too many long answers are on their way")
 
-// deliver writes to the client.
+// deliver writes b to the client. A large b is charged to the budget for the duration of the write.
 func (a *answer) deliver(b []byte) (int, error) {
 	if n := int64(len(b)); n > longAnswer {
 		give, err := a.room(n)
@@ -133,7 +135,7 @@ func (a *answer) deliver(b []byte) (int, error) {
 	return a.ResponseWriter.Write(b)
 }
 
-// isJSON reports whether what follows the header is JSON that is not compressed yet.
+// isJSON reports whether the headers describe a JSON body that is not yet compressed.
 func isJSON(h http.Header) bool {
 	return strings.HasSuffix(h.Get("Content-Type"), "json") && h.Get("Content-Encoding") == ""
 }
@@ -149,23 +151,23 @@ func (a *answer) send() {
 	}
 }
 
-// finish sends what was compressed. It is called after the handler.
+// finish sends the header and any compressed body. It must be called after the handler returns.
 func (a *answer) finish() {
 	if a.packer == nil {
 		a.send()
 		return
 	}
-	_ = a.packer.Close() // a Buffer takes everything
+	_ = a.packer.Close() // Writes to a bytes.Buffer cannot fail.
 	a.packer.Reset(nil)
 	packers.Put(a.packer)
 	h := a.Header()
 	h.Set("Content-Encoding", "gzip")
 	h.Add("Vary", "Accept-Encoding")
 	h.Set("Content-Length", strconv.Itoa(a.packed.Len()))
-	_, _ = a.deliver(a.packed.Bytes()) // fails only when the client disconnected, or without room
+	_, _ = a.deliver(a.packed.Bytes()) // This fails only if the client has disconnected or the budget is exhausted.
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap gives http.ResponseController access to the underlying writer.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // Flush implements http.Flusher.
@@ -174,7 +176,7 @@ func (a *answer) Flush() {
 	_ = http.NewResponseController(a.ResponseWriter).Flush()
 }
 
-// AcceptsGzip reads Accept-Encoding (RFC 9110, section 12.5.3).
+// AcceptsGzip reports whether the Accept-Encoding header allows gzip (RFC 9110, section 12.5.3).
 func AcceptsGzip(h http.Header) bool {
 	for part := range strings.SplitSeq(strings.Join(h.Values("Accept-Encoding"), ","), ",") {
 		coding, quality, _ := strings.Cut(part, ";")

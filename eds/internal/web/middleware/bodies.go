@@ -8,13 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// admitBody waits for room for the body of r, of which none is read before. The room is given
-// back once the body is closed: a handler that works on for long closes it as soon as it has
-// no more use for the bytes. The caller calls done after the handler.
+// admitBody reserves space for r's body in the memory budget, waiting if necessary, before any of the body is read. The
+// caller must call done after the handler returns. Closing the body also releases the space, so a long-running handler
+// should close it as soon as it no longer needs the bytes.
 func (g *guarded) admitBody(r *http.Request) (done func(), no *refusal) {
 	size := r.ContentLength
 	if size < 0 || size > g.MaxBody {
-		size = g.MaxBody // that is all that is read
+		size = g.MaxBody // No more than MaxBody bytes are ever read.
 	}
 	if g.Room == nil || size == 0 {
 		return func() {}, nil
@@ -28,7 +28,7 @@ func (g *guarded) admitBody(r *http.Request) (done func(), no *refusal) {
 	return done, nil
 }
 
-// admittedBody is a body that has room in the budget.
+// admittedBody is a request body that releases its share of the memory budget when it is closed.
 type admittedBody struct {
 	io.ReadCloser
 	done func()

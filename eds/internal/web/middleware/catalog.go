@@ -18,14 +18,15 @@ func kindOfCatalog(method, path string) kind {
 	}
 }
 
-// isConsul reports whether a request is one of Consul's API. Its readers know Consul's way to send a
-// token, and show errors as they are.
+// isConsul reports whether a request is for the Consul-compatible API. Consul clients send their token in a different
+// header, and expect plain-text errors.
 func isConsul(r *http.Request) bool { return regapi.IsConsul(r.URL.EscapedPath()) }
 
-// emptyBasic is what Prometheus sends beside the token when it has no user and no password.
+// emptyBasic is the Authorization header that Prometheus sends alongside a Consul token when it has no user name or
+// password.
 const emptyBasic = "Basic Og=="
 
-// takeToken makes Consul's token the one of the request.
+// useConsulToken copies the X-Consul-Token header to the Authorization header.
 func takeToken(h http.Header) {
 	if token := h.Get("X-Consul-Token"); token != "" {
 		h.Set("Authorization", "Bearer "+token)
@@ -34,8 +35,8 @@ func takeToken(h http.Header) {
 	}
 }
 
-// answerPlainly writes the refusal as Consul does: as text, and without the difference between a token
-// that is missing and one that is not enough.
+// writeText sends the rejection as Consul would: in plain text, and with status 403 for both missing and insufficient
+// credentials.
 func (n *refusal) answerPlainly(w http.ResponseWriter) {
 	detail, status := n.detail, n.status
 	if n.reason == RefusedIdentity || n.reason == RefusedRole {

@@ -8,11 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// DefaultMaxConnections is how many connections one address may have at a listener.
+// DefaultMaxConnections is the default limit on the connections from one client address to one listener.
 const DefaultMaxConnections = 1000
 
-// LimitConnections returns lis with at most so many connections of one address at a
-// time: further ones are closed as they come, and refused is called for each.
+// LimitConnections wraps lis to allow at most maxPerAddr open connections from each client address. It closes further
+// connections immediately, and calls onReject for each.
 func LimitConnections(lis net.Listener, most int, refused func()) net.Listener {
 	return &limited{Listener: lis, most: most, refused: refused, open: make(map[netip.Addr]int)}
 }
@@ -23,7 +23,7 @@ type limited struct {
 	refused func()
 
 	mu   sync.Mutex
-	open map[netip.Addr]int // connections, by address
+	open map[netip.Addr]int // Open connections by client address.
 }
 
 // Accept implements net.Listener.
@@ -37,12 +37,13 @@ func (l *limited) Accept() (net.Conn, error) {
 		if l.enter(addr) {
 			return &counted{Conn: conn, leave: sync.OnceFunc(func() { l.leave(addr) })}, nil
 		}
-		_ = conn.Close() // no request was served
+		_ = conn.Close() // Nothing has been sent on it, so an error does not matter.
 		l.refused()
 	}
 }
 
-// peer is who conn is with; all of those whose address is unknown share one allowance.
+// clientAddr returns the address that conn is counted against. All connections with an unknown address share one
+// allowance.
 func peer(conn net.Conn) netip.Addr {
 	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
 	if !ok {
@@ -69,7 +70,7 @@ func (l *limited) leave(addr netip.Addr) {
 	}
 }
 
-// counted is a connection that has a place.
+// limitedConn is a connection that frees its slot in the limitListener when it is closed.
 type counted struct {
 	net.Conn
 	leave func()
@@ -81,11 +82,11 @@ func (c *counted) Close() error {
 	return c.Conn.Close()
 }
 
-// NetConn returns the connection below, as that of TLS does.
+// NetConn returns the underlying connection, like the method of the same name on tls.Conn.
 func (c *counted) NetConn() net.Conn { return c.Conn }
 
-// CloseWrite lets [net/http] say that it is done before it closes on what the client
-// still sends.
+// CloseWrite lets [net/http] half-close the connection, so that a client that is still sending receives the response
+// before the connection is closed.
 func (c *counted) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()

@@ -1,14 +1,17 @@
-// Package middleware stands before every handler of an EDS server's HTTP port: it
-// decides who is let in, keeps other sites' pages out of the browser of a client
-// that is, and bounds what one address may ask. What it refuses is answered with a
-// problem document and counted. It compresses answers. It also bounds the connections of one address at any
-// port.
+// Package middleware protects the handlers on an EDS server's HTTP port. It authenticates and authorizes requests,
+// blocks cross-site requests from browsers, limits what one client address can consume, compresses responses and
+// recovers from panics. Rejected requests are counted and get a problem document. Package eds wraps the API in it, and
+// also uses LimitConnections on its other ports.
 //
-// Origin and Sec-Fetch-Site keep pages of other sites from changing anything. Where a browser sends neither, over plain HTTP,
-// pages of a host in --http-host count as the console's own. Only known names are answered, against DNS rebinding. Discovery,
-// /healthz and /readyz are the exception, since Envoy sends its cluster's name as Host: without a lock such a page can read
-// /v1/registration. The Content-Security-Policy lets pages speak to this server alone; it allows styles in line, which Swagger
-// UI wants.
+// Against cross-site request forgery, the Origin and Sec-Fetch-Site headers are checked on every write. Over plain
+// HTTP, where a browser may omit these headers, pages from a host listed in --http-host are treated as the console's
+// own.
+//
+// Against DNS rebinding, only known Host names are served. Discovery, /healthz and /readyz are exempt, because Envoy
+// sends its cluster name as the Host. As a result, a rebinding page can read /v1/registration unless authentication is
+// on. Requests to register or join are exempt too.
+//
+// The default Content-Security-Policy forbids everything. The console and Swagger UI replace it with their own.
 package middleware
 
 import (
@@ -33,70 +36,74 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// Reasons for refusing a request: label values of a metric.
+// Reasons for rejecting a request. The strings are metric label values.
 const (
 	RefusedRate        = "http_rate"
 	RefusedHost        = "http_host"
 	RefusedCrossOrigin = "http_cross_origin"
-	RefusedIdentity    = "http_identity" // none, or a wrong one
-	RefusedRole        = "http_role"     // may not do that
+	RefusedIdentity    = "http_identity" // Credentials are missing or invalid.
+	RefusedRole        = "http_role"     // The caller's role does not allow the request.
 	RefusedBytes       = "request_bytes"
 )
 
-// What a connection is refused for.
+// Reasons for rejecting a connection.
 const (
 	RefusedHTTPConnections = "http_connections"
 	RefusedXDSConnections  = "xds_connections"
 	RefusedDNSConnections  = "dns_connections"
 )
 
-// Refusals are all reasons for refusing a request or a connection.
+// Refusals lists the reasons for rejecting a request or a connection, for initializing the metric's labels.
 var Refusals = []string{RefusedRate, RefusedHost, RefusedCrossOrigin, RefusedIdentity, RefusedRole, RefusedHTTPConnections, RefusedXDSConnections, RefusedDNSConnections}
 
-// The default Options.
+// Default values for Options.
 const (
 	DefaultRate          = 1000
 	DefaultDiscoveryRate = 20_000
 	DefaultMaxBody       = 1 << 20
 )
 
-// Options say what is refused.
+// Options configures the middleware's checks and limits.
 type Options struct {
-	Auth   *auth.Authenticator // nil lets every client in
-	Listen netip.Addr          // of the port
-	Hosts  []string            // further names at which it is asked; "*" for any
+	Auth   *auth.Authenticator // Nil disables authentication.
+	Listen netip.Addr          // The address on which the port listens.
+	Hosts  []string            // Additional accepted Host names. "*" accepts any.
 
-	Rate          int   // requests a second of one address, but for discovery; 0: no limit
-	DiscoveryRate int   // the same for discovery and Consul's API, where clients poll for each service
-	MaxBody       int64 // bytes; 0: no limit beyond the handlers' own
+	// Requests per second per client address, except those covered by DiscoveryRate. Zero means no limit.
+	Rate int
+	// The same limit for discovery, registration and the Consul API, where clients send requests for each service.
+	DiscoveryRate int
+	MaxBody       int64 // In bytes. Zero leaves the limit to the handlers.
 
-	// Room is what the bodies being read may take together; nil: no limit. It needs MaxBody.
+	// BodyBudget limits the total size of the request bodies that are being read. Nil means no limit. It requires
+	// MaxBody.
 	Room *fairsem.Budget
 
-	Refused func(reason string) // called for each refusal; may be nil
+	Refused func(reason string) // Refused is called for each rejected request. It may be nil.
 	Panics  panics.Catcher
 	Logger  *slog.Logger
 }
 
-// guarded is the handler that New returns.
+// handler is the middleware that New returns.
 type guarded struct {
 	Options
 	pages            *regapi.Pages
 	rates, discovery *ratelimit.Table
-	denials          *ratelimit.Table // lines of the log about them
+	denials          *ratelimit.Table // Limits the log lines about denied requests.
 	turns            *fairsem.Budget
-	long             *fairsem.Budget // of answers
+	long             *fairsem.Budget // Limits the memory held by large responses.
 	next             http.Handler
 }
 
-// New returns next behind what o refuses. It starts no goroutine.
+// New wraps next in the checks and limits that o configures. It starts no goroutines.
 func New(next http.Handler, o Options) http.Handler {
 	if o.Refused == nil {
 		o.Refused = func(string) {}
 	}
 	return caught(&guarded{
 		Options: o, next: next, pages: regapi.NewPages(o.Listen, o.Hosts),
-		rates: ratelimit.New(o.Rate, 2*o.Rate), discovery: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate), // twice a second's worth at a time
+		// Allow bursts of two seconds' worth of requests.
+		rates: ratelimit.New(o.Rate, 2*o.Rate), discovery: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
 		denials: ratelimit.New(1, denialBurst), turns: newTurns(), long: fairsem.New(fairsem.Options{Total: longAnswers, Waiting: longClients}),
 	}, o.Panics)
 }
@@ -141,18 +148,18 @@ func (g *guarded) refuse(w http.ResponseWriter, r *http.Request, no *refusal) {
 }
 
 const (
-	denialBurst = 5   // lines about one address at a time; then one a second
-	loggedPath  = 200 // bytes
+	denialBurst = 5   // Log lines per client address, before the limit of one per second applies.
+	loggedPath  = 200 // In bytes.
 )
 
-// warnOfDenial logs who was denied what: an operator may have lost access, or a stranger may be
-// looking for it.
+// logDenial logs a request that failed authentication or authorization. Either an operator has lost access, or someone
+// is probing for it.
 func (g *guarded) warnOfDenial(r *http.Request, no *refusal) {
 	ok, leftOut := g.denials.Allow(fleet.PartyOf(r.RemoteAddr), time.Now())
 	if !ok {
 		return
 	}
-	id, _ := g.Auth.Identify(r) // without a name where it has not proven one
+	id, _ := g.Auth.Identify(r) // The name is empty if authentication failed.
 	attrs := []any{"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path", fmt.Sprintf("%.*s", loggedPath, r.URL.Path), "reason", no.detail}
 	if leftOut > 0 {
 		attrs = append(attrs, "left_out", leftOut)
@@ -160,8 +167,8 @@ func (g *guarded) warnOfDenial(r *http.Request, no *refusal) {
 	g.Logger.Warn("access denied", attrs...)
 }
 
-// setHeaders sets what every answer has unless its handler knows better: nothing
-// that is not a page of ours may act as one.
+// setSecurityHeaders sets restrictive defaults, so that a browser never treats a response as a page. The handlers of
+// real pages override them.
 func setHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
 	h.Set("X-Frame-Options", "DENY")
@@ -171,8 +178,9 @@ func setHeaders(h http.Header) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 }
 
-// check returns why a request is refused, nil when it is not; it then carries its
-// author's name, or the claimed one where no proof is required.
+// check applies the rate, header, host, origin and authentication checks, and returns a rejection if one fails. After
+// it succeeds, the request's actor header holds the authenticated name or, if authentication is off, the name that the
+// caller claims.
 func (g *guarded) check(r *http.Request, kind kind) (auth.Identity, *refusal) {
 	limit := g.rates
 	if kind == discovery || kind == catalog || kind == registering || kind == own {
@@ -193,12 +201,12 @@ func (g *guarded) check(r *http.Request, kind kind) (auth.Identity, *refusal) {
 	if g.Auth == nil {
 		return auth.Identity{}, nil
 	}
-	r.Header.Del(fleet.ActorHeader) // only a name that was proven reaches the handlers
+	r.Header.Del(fleet.ActorHeader) // Only an authenticated name may reach the handlers.
 	return g.authorize(r, kind)
 }
 
-// maxFields bounds the header of a request. A field of 6 bytes takes 90 of memory, which those who wait for
-// an answer keep for minutes.
+// maxHeaderFields limits the number of header fields in a request. A 6-byte field takes 90 bytes of memory, which a
+// long-polling request holds for minutes.
 const maxFields = 200
 
 func fields(h http.Header) (n int) {
@@ -208,11 +216,12 @@ func fields(h http.Header) (n int) {
 	return n
 }
 
-// recheckEvery is how often one who waits for an answer, or listens, is looked at again.
+// reauthInterval is how often the credentials of a long-running request are checked again.
 const recheckEvery = 500 * time.Millisecond
 
-// recheck returns r with a context that names id, who asks, and ends when that one may not ask it
-// any more: a token was revoked, or a certificate has expired.
+// watchCredentials returns a copy of r whose context carries the caller's identity. The context is canceled if the
+// caller loses permission while the request is running, for example because a token is revoked or a certificate
+// expires. The caller must call stop when the request is done.
 func (g *guarded) recheck(r *http.Request, kind kind, id auth.Identity) (_ *http.Request, stop func()) {
 	if g.Auth == nil || kind == public || kind == joining {
 		return r, func() {}
@@ -238,7 +247,7 @@ func (g *guarded) recheck(r *http.Request, kind kind, id auth.Identity) (_ *http
 	mu.Lock()
 	defer mu.Unlock()
 	timer = time.AfterFunc(recheckEvery, look)
-	bounded := r.WithContext(ctx) // look reads r
+	bounded := r.WithContext(ctx) // Make a copy, because reauthorize reads r concurrently.
 	bounded.Body = endingBody{r.Body, ctx}
 	return bounded, func() {
 		mu.Lock()
@@ -249,8 +258,8 @@ func (g *guarded) recheck(r *http.Request, kind kind, id auth.Identity) (_ *http
 	}
 }
 
-// endingBody is the body of a request that ends with ctx: what comes of it after that is
-// not read, or it would be acted upon.
+// cancelableBody is a request body whose reads fail once ctx is done, so that a handler cannot act on data that arrives
+// after the caller has lost permission.
 type endingBody struct {
 	io.ReadCloser
 	ctx context.Context
@@ -267,6 +276,7 @@ func (b endingBody) Read(p []byte) (int, error) {
 
 var errEnded = errors.New("its author may no longer ask it, or has closed the connection")
 
+// authorize checks the caller's permission, and records the authenticated name in the request's actor header.
 func (g *guarded) authorize(r *http.Request, kind kind) (auth.Identity, *refusal) {
 	id, no := g.identify(r, kind)
 	if no == nil && kind != public && kind != joining {
@@ -275,7 +285,7 @@ func (g *guarded) authorize(r *http.Request, kind kind) (auth.Identity, *refusal
 	return id, no
 }
 
-// identify returns who asks, or why that one may not.
+// identify authenticates the caller, and returns a rejection if the caller's role does not allow this kind of request.
 func (g *guarded) identify(r *http.Request, kind kind) (auth.Identity, *refusal) {
 	id, err := g.Auth.Identify(r)
 	switch {
@@ -299,14 +309,14 @@ func (g *guarded) identify(r *http.Request, kind kind) (auth.Identity, *refusal)
 	return id, nil
 }
 
-// refusal is a request's answer when it does not get through.
+// rejection is the response to a request that the middleware does not pass on.
 type refusal struct {
 	status int
 	reason string
 	detail string
 }
 
-// answer writes the refusal. It is not to be kept by caches.
+// writeProblem sends the rejection as a problem document that must not be cached.
 func (n *refusal) answer(w http.ResponseWriter) {
 	h := w.Header()
 	if n.status == http.StatusUnauthorized {
@@ -316,37 +326,41 @@ func (n *refusal) answer(w http.ResponseWriter) {
 	problem.Refuse(w, n.status, n.detail)
 }
 
-// kind is what a request is about.
+// requestKind classifies a request, which determines its rate limit and the role that it requires.
 type kind int
 
 const (
-	public    kind = iota // says nothing of the fleet: probes of this process, the console's page
-	discovery             // an Envoy's
-	catalog               // a reader's of Consul's API
+	public    kind = iota // Reveals nothing about the fleet: health checks and static pages.
+	discovery             // An Envoy polls for endpoints over REST.
+	catalog               // Reads from the Consul API.
+	// Reads the state of the fleet. It requires the viewer role.
 	reading
+	// Changes the state of the fleet. It requires the operator role.
 	deciding
-	registering // an endpoint
-	own         // reading what one has registered, as Consul's clients do
-	joining     // the fleet, by an invitation, or by the certificate of a machine: its handler looks at these
+	registering // Registers or deregisters an endpoint.
+	own         // A Consul client reads back its own registrations.
+	joining     // A machine joins or renews. The handler checks its invitation or certificate.
 )
 
-// anyHost reports whether a request may come under any Host. Envoy sends its cluster's
-// name in polls and in health checks, and no Origin, as browsers do in a POST. Programs register at whatever name they know. What the
-// health paths say is of no use to a page.
+// allowsAnyHost reports whether a request is exempt from the Host check. Envoy sends its cluster name as the Host when
+// it polls or checks health, and applications register under whatever name they know. The health paths reveal nothing
+// of use to a malicious page. A request with an Origin header, which browsers add to every POST, is never exempt.
 func anyHost(r *http.Request, kind kind) bool {
 	return r.Header.Get("Origin") == "" && (kind == discovery || kind == registering || kind == joining || isHealth(r.URL.EscapedPath()))
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
 
-// ComparePath is the prefix of paths that read in spite of their method: what they compare with the fleet is
-// longer than a URL can be.
+// ComparePath is the prefix of the paths that only read, although they use POST. They need a body because the state to
+// compare is too long for a URL.
 const ComparePath = "/diff/"
 
-// CertificatesPath is where the machine of an Envoy reports what is wrong with its certificates: it changes nothing that is served, so viewers may.
+// CertificatesPath is where an Envoy's machine reports certificate problems. The request does not affect traffic, so
+// viewers may send it.
 const CertificatesPath = "/clients/certificates"
 
-// kindOf looks at the path as the router does: encoded, and not made clean.
+// classify returns the kind of a request. It must see the path exactly as the router does: still escaped, and not
+// cleaned.
 func kindOf(r *http.Request) kind {
 	switch path := r.URL.EscapedPath(); {
 	case path == "/v2/discovery:endpoints", path == "/v3/discovery:endpoints", strings.HasPrefix(path, "/v1/registration/"):

@@ -6,8 +6,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// caught returns next, whose panics end its request only: with status 500 if nothing
-// was answered, else by closing the connection.
+// recoverPanics wraps next so that a panic fails only its own request. The client gets status 500 or, if the response
+// has already started, a closed connection.
 func caught(next http.Handler, c panics.Catcher) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := &answering{ResponseWriter: w}
@@ -16,12 +16,12 @@ func caught(next http.Handler, c panics.Catcher) http.Handler {
 			switch {
 			case v == nil:
 				return
-			case v == http.ErrAbortHandler: // on purpose
+			case v == http.ErrAbortHandler: // The handler aborted on purpose.
 				panic(v)
 			}
 			c.Report(panics.HTTP, v)
 			if a.began {
-				panic(http.ErrAbortHandler) // net/http closes the connection without a line
+				panic(http.ErrAbortHandler) // This makes net/http close the connection without logging.
 			}
 			failed.answer(w)
 		}()
@@ -31,7 +31,7 @@ func caught(next http.Handler, c panics.Catcher) http.Handler {
 
 var failed = &refusal{http.StatusInternalServerError, "", "the server failed: see its log"}
 
-// answering knows whether an answer has begun.
+// trackingWriter is an http.ResponseWriter that records whether the response has started.
 type answering struct {
 	http.ResponseWriter
 	began bool
@@ -49,10 +49,10 @@ func (a *answering) Write(b []byte) (int, error) {
 	return a.ResponseWriter.Write(b)
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap gives http.ResponseController access to the underlying writer.
 func (a *answering) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// Flush implements http.Flusher, which gRPC's handler asks for by a type assertion.
+// Flush implements http.Flusher, which gRPC's HTTP handler requires by type assertion.
 func (a *answering) Flush() {
 	a.began = true
 	_ = http.NewResponseController(a.ResponseWriter).Flush()
