@@ -113,6 +113,6 @@ func (ac accessControl) limitListener(lis net.Listener, a Access, reason string)
 func (ac accessControl) withMiddleware(next http.Handler, a Access, listen netip.Addr, bodyBudget *fairsem.Budget, catcher panics.Catcher) http.Handler {
 	return middleware.New(next, middleware.Options{
 		Auth: ac.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
-		MaxBody: middleware.DefaultMaxBody, Room: bodyBudget, Refused: ac.countRefusal, Logger: catcher.Logger, Panics: catcher,
+		MaxBody: middleware.DefaultMaxBody, BodyBudget: bodyBudget, Refused: ac.countRefusal, Logger: catcher.Logger, Panics: catcher,
 	})
 }

@@ -47,7 +47,7 @@ func (s *shared) get(key string, accepts bool, make func() []byte) *payload {
 func encode(b []byte, accepts bool) *payload {
 	b = append(b, '\n')
 	if accepts {
-		if packed := middleware.Pack(b); packed != nil {
+		if packed := middleware.Compress(b); packed != nil {
 			return &payload{packed, true}
 		}
 	}

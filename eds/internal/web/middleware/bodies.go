@@ -11,19 +11,19 @@ import (
 // admitBody reserves space for r's body in the memory budget, waiting if necessary, before any of the body is read. The
 // caller must call done after the handler returns. Closing the body also releases the space, so a long-running handler
 // should close it as soon as it no longer needs the bytes.
-func (g *guarded) admitBody(r *http.Request) (done func(), no *refusal) {
+func (g *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 	size := r.ContentLength
 	if size < 0 || size > g.MaxBody {
 		size = g.MaxBody // No more than MaxBody bytes are ever read.
 	}
-	if g.Room == nil || size == 0 {
+	if g.BodyBudget == nil || size == 0 {
 		return func() {}, nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
-	if err := g.Room.Take(r.Context(), party, size); err != nil {
-		return nil, &refusal{http.StatusServiceUnavailable, RefusedBytes, "the server has no room to read the body: " + err.Error()}
+	if err := g.BodyBudget.Take(r.Context(), party, size); err != nil {
+		return nil, &rejection{http.StatusServiceUnavailable, RefusedBytes, "the server has no room to read the body: " + err.Error()}
 	}
-	done = sync.OnceFunc(func() { g.Room.Give(party, size) })
+	done = sync.OnceFunc(func() { g.BodyBudget.Give(party, size) })
 	r.Body = admittedBody{r.Body, done}
 	return done, nil
 }

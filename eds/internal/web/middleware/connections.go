@@ -13,38 +13,38 @@ const DefaultMaxConnections = 1000
 
 // LimitConnections wraps lis to allow at most maxPerAddr open connections from each client address. It closes further
 // connections immediately, and calls onReject for each.
-func LimitConnections(lis net.Listener, most int, refused func()) net.Listener {
-	return &limited{Listener: lis, most: most, refused: refused, open: make(map[netip.Addr]int)}
+func LimitConnections(lis net.Listener, maxPerAddr int, onReject func()) net.Listener {
+	return &limitListener{Listener: lis, maxPerAddr: maxPerAddr, onReject: onReject, open: make(map[netip.Addr]int)}
 }
 
-type limited struct {
+type limitListener struct {
 	net.Listener
-	most    int
-	refused func()
+	maxPerAddr int
+	onReject   func()
 
 	mu   sync.Mutex
 	open map[netip.Addr]int // Open connections by client address.
 }
 
 // Accept implements net.Listener.
-func (l *limited) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		addr := peer(conn)
-		if l.enter(addr) {
-			return &counted{Conn: conn, leave: sync.OnceFunc(func() { l.leave(addr) })}, nil
+		addr := clientAddr(conn)
+		if l.acquire(addr) {
+			return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { l.release(addr) })}, nil
 		}
 		_ = conn.Close() // Nothing has been sent on it, so an error does not matter.
-		l.refused()
+		l.onReject()
 	}
 }
 
 // clientAddr returns the address that conn is counted against. All connections with an unknown address share one
 // allowance.
-func peer(conn net.Conn) netip.Addr {
+func clientAddr(conn net.Conn) netip.Addr {
 	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
 	if !ok {
 		return netip.Addr{}
@@ -52,17 +52,17 @@ func peer(conn net.Conn) netip.Addr {
 	return fleet.Party(tcp.AddrPort().Addr())
 }
 
-func (l *limited) enter(addr netip.Addr) bool {
+func (l *limitListener) acquire(addr netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open[addr] >= l.most {
+	if l.open[addr] >= l.maxPerAddr {
 		return false
 	}
 	l.open[addr]++
 	return true
 }
 
-func (l *limited) leave(addr netip.Addr) {
+func (l *limitListener) release(addr netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[addr]--; l.open[addr] == 0 {
@@ -71,23 +71,23 @@ func (l *limited) leave(addr netip.Addr) {
 }
 
 // limitedConn is a connection that frees its slot in the limitListener when it is closed.
-type counted struct {
+type limitedConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 // Close implements net.Conn.
-func (c *counted) Close() error {
-	defer c.leave()
+func (c *limitedConn) Close() error {
+	defer c.release()
 	return c.Conn.Close()
 }
 
 // NetConn returns the underlying connection, like the method of the same name on tls.Conn.
-func (c *counted) NetConn() net.Conn { return c.Conn }
+func (c *limitedConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite lets [net/http] half-close the connection, so that a client that is still sending receives the response
 // before the connection is closed.
-func (c *counted) CloseWrite() error {
+func (c *limitedConn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
 	}

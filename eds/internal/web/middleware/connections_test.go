@@ -80,7 +80,7 @@ func TestRefusedConnectionIsClosedAndAddressesAreForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := make(chan struct{}, 1)
-	l := LimitConnections(lis, 1, func() { refused <- struct{}{} }).(*limited)
+	l := LimitConnections(lis, 1, func() { refused <- struct{}{} }).(*limitListener)
 	t.Cleanup(func() { _ = l.Close() })
 	dial := func() net.Conn {
 		conn, err := net.Dial("tcp", lis.Addr().String())

@@ -77,7 +77,7 @@ type Options struct {
 
 	// BodyBudget limits the total size of the request bodies that are being read. Nil means no limit. It requires
 	// MaxBody.
-	Room *fairsem.Budget
+	BodyBudget *fairsem.Budget
 
 	Refused func(reason string) // Refused is called for each rejected request. It may be nil.
 	Panics  panics.Catcher
@@ -85,14 +85,14 @@ type Options struct {
 }
 
 // handler is the middleware that New returns.
-type guarded struct {
+type handler struct {
 	Options
-	pages            *regapi.Pages
-	rates, discovery *ratelimit.Table
-	denials          *ratelimit.Table // Limits the log lines about denied requests.
-	turns            *fairsem.Budget
-	long             *fairsem.Budget // Limits the memory held by large responses.
-	next             http.Handler
+	origins                *regapi.Pages
+	apiRate, discoveryRate *ratelimit.Table
+	denialLogRate          *ratelimit.Table // Limits the log lines about denied requests.
+	readSlots              *fairsem.Budget
+	responseBudget         *fairsem.Budget // Limits the memory held by large responses.
+	next                   http.Handler
 }
 
 // New wraps next in the checks and limits that o configures. It starts no goroutines.
@@ -100,67 +100,67 @@ func New(next http.Handler, o Options) http.Handler {
 	if o.Refused == nil {
 		o.Refused = func(string) {}
 	}
-	return caught(&guarded{
-		Options: o, next: next, pages: regapi.NewPages(o.Listen, o.Hosts),
+	return recoverPanics(&handler{
+		Options: o, next: next, origins: regapi.NewPages(o.Listen, o.Hosts),
 		// Allow bursts of two seconds' worth of requests.
-		rates: ratelimit.New(o.Rate, 2*o.Rate), discovery: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
-		denials: ratelimit.New(1, denialBurst), turns: newTurns(), long: fairsem.New(fairsem.Options{Total: longAnswers, Waiting: longClients}),
+		apiRate: ratelimit.New(o.Rate, 2*o.Rate), discoveryRate: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
+		denialLogRate: ratelimit.New(1, denialBurst), readSlots: newReadSlots(), responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, Waiting: maxLargeResponseWaiters}),
 	}, o.Panics)
 }
 
 // ServeHTTP implements http.Handler.
-func (g *guarded) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	setHeaders(w.Header())
-	kind := kindOf(r)
+func (g *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	setSecurityHeaders(w.Header())
+	kind := classify(r)
 	if isConsul(r) {
-		takeToken(r.Header)
+		useConsulToken(r.Header)
 	}
-	id, no := g.check(r, kind)
-	if no != nil {
-		g.refuse(w, r, no)
+	id, denied := g.check(r, kind)
+	if denied != nil {
+		g.reject(w, r, denied)
 		return
 	}
-	done, no := g.admitBody(r)
-	if no != nil {
-		g.refuse(w, r, no)
+	done, denied := g.admitBody(r)
+	if denied != nil {
+		g.reject(w, r, denied)
 		return
 	}
 	defer done()
-	r, stop := g.recheck(r, kind, id)
+	r, stop := g.watchCredentials(r, kind, id)
 	defer stop()
 	if g.MaxBody > 0 {
 		r.Body = http.MaxBytesReader(w, r.Body, g.MaxBody)
 	}
-	g.answer(w, r, kind)
+	g.serveNext(w, r, kind)
 }
 
-func (g *guarded) refuse(w http.ResponseWriter, r *http.Request, no *refusal) {
-	g.Refused(no.reason)
-	g.Logger.Debug("request refused", "reason", no.reason, "remote", r.RemoteAddr, "method", r.Method, "path", r.URL.Path, "detail", no.detail)
-	if no.reason == RefusedIdentity || no.reason == RefusedRole {
-		g.warnOfDenial(r, no)
+func (g *handler) reject(w http.ResponseWriter, r *http.Request, denied *rejection) {
+	g.Refused(denied.reason)
+	g.Logger.Debug("request refused", "reason", denied.reason, "remote", r.RemoteAddr, "method", r.Method, "path", r.URL.Path, "detail", denied.detail)
+	if denied.reason == RefusedIdentity || denied.reason == RefusedRole {
+		g.logDenial(r, denied)
 	}
 	if isConsul(r) {
-		no.answerPlainly(w)
+		denied.writeText(w)
 		return
 	}
-	no.answer(w)
+	denied.writeProblem(w)
 }
 
 const (
-	denialBurst = 5   // Log lines per client address, before the limit of one per second applies.
-	loggedPath  = 200 // In bytes.
+	denialBurst   = 5   // Log lines per client address, before the limit of one per second applies.
+	maxLoggedPath = 200 // In bytes.
 )
 
 // logDenial logs a request that failed authentication or authorization. Either an operator has lost access, or someone
 // is probing for it.
-func (g *guarded) warnOfDenial(r *http.Request, no *refusal) {
-	ok, leftOut := g.denials.Allow(fleet.PartyOf(r.RemoteAddr), time.Now())
+func (g *handler) logDenial(r *http.Request, denied *rejection) {
+	ok, leftOut := g.denialLogRate.Allow(fleet.PartyOf(r.RemoteAddr), time.Now())
 	if !ok {
 		return
 	}
 	id, _ := g.Auth.Identify(r) // The name is empty if authentication failed.
-	attrs := []any{"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path", fmt.Sprintf("%.*s", loggedPath, r.URL.Path), "reason", no.detail}
+	attrs := []any{"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path", fmt.Sprintf("%.*s", maxLoggedPath, r.URL.Path), "reason", denied.detail}
 	if leftOut > 0 {
 		attrs = append(attrs, "left_out", leftOut)
 	}
@@ -169,7 +169,7 @@ func (g *guarded) warnOfDenial(r *http.Request, no *refusal) {
 
 // setSecurityHeaders sets restrictive defaults, so that a browser never treats a response as a page. The handlers of
 // real pages override them.
-func setHeaders(h http.Header) {
+func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -181,22 +181,22 @@ func setHeaders(h http.Header) {
 // check applies the rate, header, host, origin and authentication checks, and returns a rejection if one fails. After
 // it succeeds, the request's actor header holds the authenticated name or, if authentication is off, the name that the
 // caller claims.
-func (g *guarded) check(r *http.Request, kind kind) (auth.Identity, *refusal) {
-	limit := g.rates
-	if kind == discovery || kind == catalog || kind == registering || kind == own {
-		limit = g.discovery
+func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
+	limit := g.apiRate
+	if kind == kindDiscovery || kind == kindConsulRead || kind == kindRegister || kind == kindConsulAgent {
+		limit = g.discoveryRate
 	}
 	if ok, _ := limit.Allow(fleet.PartyOf(r.RemoteAddr), time.Now()); !ok {
-		return auth.Identity{}, &refusal{http.StatusTooManyRequests, RefusedRate, "too many requests from this address: ask again in a second"}
+		return auth.Identity{}, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests from this address: ask again in a second"}
 	}
-	if fields(r.Header) > maxFields {
-		return auth.Identity{}, &refusal{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxFields)}
+	if countHeaderFields(r.Header) > maxHeaderFields {
+		return auth.Identity{}, &rejection{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxHeaderFields)}
 	}
-	if !anyHost(r, kind) && !g.pages.Knows(r.Host) {
-		return auth.Identity{}, &refusal{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host))}
+	if !allowsAnyHost(r, kind) && !g.origins.Knows(r.Host) {
+		return auth.Identity{}, &rejection{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host))}
 	}
-	if err := g.pages.Foreign(r); err != nil {
-		return auth.Identity{}, &refusal{http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error()}
+	if err := g.origins.Foreign(r); err != nil {
+		return auth.Identity{}, &rejection{http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error()}
 	}
 	if g.Auth == nil {
 		return auth.Identity{}, nil
@@ -207,9 +207,9 @@ func (g *guarded) check(r *http.Request, kind kind) (auth.Identity, *refusal) {
 
 // maxHeaderFields limits the number of header fields in a request. A 6-byte field takes 90 bytes of memory, which a
 // long-polling request holds for minutes.
-const maxFields = 200
+const maxHeaderFields = 200
 
-func fields(h http.Header) (n int) {
+func countHeaderFields(h http.Header) (n int) {
 	for _, values := range h {
 		n += len(values)
 	}
@@ -217,39 +217,39 @@ func fields(h http.Header) (n int) {
 }
 
 // reauthInterval is how often the credentials of a long-running request are checked again.
-const recheckEvery = 500 * time.Millisecond
+const reauthInterval = 500 * time.Millisecond
 
 // watchCredentials returns a copy of r whose context carries the caller's identity. The context is canceled if the
 // caller loses permission while the request is running, for example because a token is revoked or a certificate
 // expires. The caller must call stop when the request is done.
-func (g *guarded) recheck(r *http.Request, kind kind, id auth.Identity) (_ *http.Request, stop func()) {
-	if g.Auth == nil || kind == public || kind == joining {
+func (g *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Identity) (_ *http.Request, stop func()) {
+	if g.Auth == nil || kind == kindPublic || kind == kindJoin {
 		return r, func() {}
 	}
 	ctx, cancel := context.WithCancel(auth.WithIdentity(r.Context(), id))
 	var mu sync.Mutex
 	var timer *time.Timer
 	stopped := false
-	look := func() {
-		_, no := g.identify(r, kind)
+	reauthorize := func() {
+		_, denied := g.identify(r, kind)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
 		case stopped:
-		case no == nil:
-			timer.Reset(recheckEvery)
+		case denied == nil:
+			timer.Reset(reauthInterval)
 		default:
-			g.Refused(no.reason)
-			g.Logger.Info("request ended: its token or certificate is no longer allowed", "remote", r.RemoteAddr, "path", r.URL.Path, "reason", no.detail)
+			g.Refused(denied.reason)
+			g.Logger.Info("request ended: its token or certificate is no longer allowed", "remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
 			cancel()
 		}
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(recheckEvery, look)
-	bounded := r.WithContext(ctx) // Make a copy, because reauthorize reads r concurrently.
-	bounded.Body = endingBody{r.Body, ctx}
-	return bounded, func() {
+	timer = time.AfterFunc(reauthInterval, reauthorize)
+	watched := r.WithContext(ctx) // Make a copy, because reauthorize reads r concurrently.
+	watched.Body = cancelableBody{r.Body, ctx}
+	return watched, func() {
 		mu.Lock()
 		defer mu.Unlock()
 		stopped = true
@@ -260,64 +260,64 @@ func (g *guarded) recheck(r *http.Request, kind kind, id auth.Identity) (_ *http
 
 // cancelableBody is a request body whose reads fail once ctx is done, so that a handler cannot act on data that arrives
 // after the caller has lost permission.
-type endingBody struct {
+type cancelableBody struct {
 	io.ReadCloser
 	ctx context.Context
 }
 
 // Read implements io.Reader.
-func (b endingBody) Read(p []byte) (int, error) {
+func (b cancelableBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if b.ctx.Err() != nil {
-		return 0, errEnded
+		return 0, errRequestCanceled
 	}
 	return n, err
 }
 
-var errEnded = errors.New("its author may no longer ask it, or has closed the connection")
+var errRequestCanceled = errors.New("its author may no longer ask it, or has closed the connection")
 
 // authorize checks the caller's permission, and records the authenticated name in the request's actor header.
-func (g *guarded) authorize(r *http.Request, kind kind) (auth.Identity, *refusal) {
-	id, no := g.identify(r, kind)
-	if no == nil && kind != public && kind != joining {
+func (g *handler) authorize(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
+	id, denied := g.identify(r, kind)
+	if denied == nil && kind != kindPublic && kind != kindJoin {
 		r.Header.Set(fleet.ActorHeader, id.Name)
 	}
-	return id, no
+	return id, denied
 }
 
 // identify authenticates the caller, and returns a rejection if the caller's role does not allow this kind of request.
-func (g *guarded) identify(r *http.Request, kind kind) (auth.Identity, *refusal) {
+func (g *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
 	id, err := g.Auth.Identify(r)
 	switch {
-	case kind == public, kind == joining:
+	case kind == kindPublic, kind == kindJoin:
 		return id, nil
 	case err != nil:
-		return id, &refusal{http.StatusUnauthorized, RefusedIdentity, err.Error()}
+		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, err.Error()}
 	case id.Name == "":
-		return id, &refusal{http.StatusUnauthorized, RefusedIdentity, "authentication is required: send a token (Authorization: Bearer TOKEN) or a client certificate"}
-	case (kind == reading || kind == catalog) && !id.Role.May(auth.Viewer):
-		return id, &refusal{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name)}
-	case kind == discovery && id.Role == auth.Registrar:
-		return id, &refusal{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, and read none"}
-	case kind == own && id.Role == "":
-		return id, &refusal{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name)}
-	case kind == registering && !id.Role.May(auth.Registrar):
-		return id, &refusal{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not register endpoints: want role registrar or operator", id.Name)}
-	case kind == deciding && !id.Role.May(auth.Operator):
-		return id, &refusal{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not do that: want role operator", id.Name)}
+		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, "authentication is required: send a token (Authorization: Bearer TOKEN) or a client certificate"}
+	case (kind == kindRead || kind == kindConsulRead) && !id.Role.May(auth.Viewer):
+		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name)}
+	case kind == kindDiscovery && id.Role == auth.Registrar:
+		return id, &rejection{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, and read none"}
+	case kind == kindConsulAgent && id.Role == "":
+		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name)}
+	case kind == kindRegister && !id.Role.May(auth.Registrar):
+		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not register endpoints: want role registrar or operator", id.Name)}
+	case kind == kindWrite && !id.Role.May(auth.Operator):
+		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not do that: want role operator", id.Name)}
 	}
 	return id, nil
 }
 
 // rejection is the response to a request that the middleware does not pass on.
-type refusal struct {
+type rejection struct {
 	status int
 	reason string
 	detail string
 }
 
 // writeProblem sends the rejection as a problem document that must not be cached.
-func (n *refusal) answer(w http.ResponseWriter) {
+func (n *rejection) writeProblem(w http.ResponseWriter) {
 	h := w.Header()
 	if n.status == http.StatusUnauthorized {
 		h.Set("WWW-Authenticate", `Bearer realm="rollcall"`)
@@ -327,26 +327,26 @@ func (n *refusal) answer(w http.ResponseWriter) {
 }
 
 // requestKind classifies a request, which determines its rate limit and the role that it requires.
-type kind int
+type requestKind int
 
 const (
-	public    kind = iota // Reveals nothing about the fleet: health checks and static pages.
-	discovery             // An Envoy polls for endpoints over REST.
-	catalog               // Reads from the Consul API.
+	kindPublic     requestKind = iota // Reveals nothing about the fleet: health checks and static pages.
+	kindDiscovery                     // An Envoy polls for endpoints over REST.
+	kindConsulRead                    // Reads from the Consul API.
 	// Reads the state of the fleet. It requires the viewer role.
-	reading
+	kindRead
 	// Changes the state of the fleet. It requires the operator role.
-	deciding
-	registering // Registers or deregisters an endpoint.
-	own         // A Consul client reads back its own registrations.
-	joining     // A machine joins or renews. The handler checks its invitation or certificate.
+	kindWrite
+	kindRegister    // Registers or deregisters an endpoint.
+	kindConsulAgent // A Consul client reads back its own registrations.
+	kindJoin        // A machine joins or renews. The handler checks its invitation or certificate.
 )
 
 // allowsAnyHost reports whether a request is exempt from the Host check. Envoy sends its cluster name as the Host when
 // it polls or checks health, and applications register under whatever name they know. The health paths reveal nothing
 // of use to a malicious page. A request with an Origin header, which browsers add to every POST, is never exempt.
-func anyHost(r *http.Request, kind kind) bool {
-	return r.Header.Get("Origin") == "" && (kind == discovery || kind == registering || kind == joining || isHealth(r.URL.EscapedPath()))
+func allowsAnyHost(r *http.Request, kind requestKind) bool {
+	return r.Header.Get("Origin") == "" && (kind == kindDiscovery || kind == kindRegister || kind == kindJoin || isHealth(r.URL.EscapedPath()))
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
@@ -361,23 +361,23 @@ const CertificatesPath = "/clients/certificates"
 
 // classify returns the kind of a request. It must see the path exactly as the router does: still escaped, and not
 // cleaned.
-func kindOf(r *http.Request) kind {
+func classify(r *http.Request) requestKind {
 	switch path := r.URL.EscapedPath(); {
 	case path == "/v2/discovery:endpoints", path == "/v3/discovery:endpoints", strings.HasPrefix(path, "/v1/registration/"):
-		return discovery
+		return kindDiscovery
 	case regapi.IsConsul(path):
-		return kindOfCatalog(r.Method, path)
+		return classifyConsul(r.Method, path)
 	case strings.HasPrefix(path, regapi.RegisterPath):
-		return registering
+		return kindRegister
 	case path == joinclient.JoinPath, path == joinclient.RenewPath:
-		return joining
+		return kindJoin
 	case r.Method == http.MethodPost && strings.HasPrefix(path, ComparePath), path == CertificatesPath:
-		return reading
+		return kindRead
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
-		return deciding
+		return kindWrite
 	case path == "/", path == "/api", path == "/openapi.yaml", isHealth(path), strings.HasPrefix(path, "/console/"), strings.HasPrefix(path, "/api/"):
-		return public
+		return kindPublic
 	default:
-		return reading
+		return kindRead
 	}
 }

@@ -96,7 +96,7 @@ func TestRebindingHostIsRefused(t *testing.T) {
 func TestRequestWithManyHeaderFieldsIsRefused(t *testing.T) {
 	d := newDoor(Options{})
 	var many []string
-	for i := range maxFields + 1 {
+	for i := range maxHeaderFields + 1 {
 		many = append(many, strconv.Itoa(i), "")
 	}
 	d.want(t, 200, "", "GET", "http://localhost/members", many[2:]...)

@@ -8,9 +8,9 @@ import (
 
 // recoverPanics wraps next so that a panic fails only its own request. The client gets status 500 or, if the response
 // has already started, a closed connection.
-func caught(next http.Handler, c panics.Catcher) http.Handler {
+func recoverPanics(next http.Handler, c panics.Catcher) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		a := &answering{ResponseWriter: w}
+		a := &trackingWriter{ResponseWriter: w}
 		defer func() {
 			v := recover()
 			switch {
@@ -20,40 +20,40 @@ func caught(next http.Handler, c panics.Catcher) http.Handler {
 				panic(v)
 			}
 			c.Report(panics.HTTP, v)
-			if a.began {
+			if a.started {
 				panic(http.ErrAbortHandler) // This makes net/http close the connection without logging.
 			}
-			failed.answer(w)
+			internalError.writeProblem(w)
 		}()
 		next.ServeHTTP(a, r)
 	})
 }
 
-var failed = &refusal{http.StatusInternalServerError, "", "the server failed: see its log"}
+var internalError = &rejection{http.StatusInternalServerError, "", "the server failed: see its log"}
 
 // trackingWriter is an http.ResponseWriter that records whether the response has started.
-type answering struct {
+type trackingWriter struct {
 	http.ResponseWriter
-	began bool
+	started bool
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *answering) WriteHeader(status int) {
-	a.began = true
+func (a *trackingWriter) WriteHeader(status int) {
+	a.started = true
 	a.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (a *answering) Write(b []byte) (int, error) {
-	a.began = true
+func (a *trackingWriter) Write(b []byte) (int, error) {
+	a.started = true
 	return a.ResponseWriter.Write(b)
 }
 
 // Unwrap gives http.ResponseController access to the underlying writer.
-func (a *answering) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *trackingWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // Flush implements http.Flusher, which gRPC's HTTP handler requires by type assertion.
-func (a *answering) Flush() {
-	a.began = true
+func (a *trackingWriter) Flush() {
+	a.started = true
 	_ = http.NewResponseController(a.ResponseWriter).Flush()
 }

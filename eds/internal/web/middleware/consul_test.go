@@ -55,7 +55,7 @@ func TestWhoRegistersAsAtConsulIsARegistrar(t *testing.T) {
 }
 
 func TestHeldQueriesKeepNoOtherAnswerWaiting(t *testing.T) {
-	const held = answersAtOnce + 1
+	const held = maxConcurrentReads + 1
 	began, end := make(chan struct{}, held), make(chan struct{})
 	h := New(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if isConsul(r) {

@@ -105,7 +105,7 @@ func TestAnswersOfOneAddressKeepNoOtherWaiting(t *testing.T) {
 		}
 		var asking sync.WaitGroup
 		refused := 0
-		for range answersWaiting {
+		for range maxQueuedReads {
 			asking.Go(func() {
 				if status, _ := ask("10.0.0.1"); status == http.StatusTooManyRequests {
 					mu.Lock()
@@ -119,14 +119,14 @@ func TestAnswersOfOneAddressKeepNoOtherWaiting(t *testing.T) {
 			t.Errorf("another address has %d after %v", status, took)
 		}
 		asking.Wait()
-		if most > answersAtOnce/4+1 || refused < answersWaiting/2 {
+		if most > maxConcurrentReads/4+1 || refused < maxQueuedReads/2 {
 			t.Errorf("%d answers were made at a time, %d were refused", most, refused)
 		}
 	})
 }
 
 func TestLongAnswersThatAreReadSlowlyAreBounded(t *testing.T) {
-	long, noise := make([]byte, longAnswers/16), make([]byte, 2*longAnswer)
+	long, noise := make([]byte, largeResponseBudget/16), make([]byte, 2*largeResponseSize)
 	_, _ = rand.Read(noise) // gzip does not make it shorter
 	synctest.Test(t, func(t *testing.T) {
 		d := behind(func(w http.ResponseWriter, r *http.Request) {

@@ -7,14 +7,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 )
 
-func kindOfCatalog(method, path string) kind {
+func classifyConsul(method, path string) requestKind {
 	switch {
 	case method != http.MethodGet && method != http.MethodHead:
-		return registering
+		return kindRegister
 	case strings.HasPrefix(path, "/v1/agent/"):
-		return own
+		return kindConsulAgent
 	default:
-		return catalog
+		return kindConsulRead
 	}
 }
 
@@ -27,7 +27,7 @@ func isConsul(r *http.Request) bool { return regapi.IsConsul(r.URL.EscapedPath()
 const emptyBasic = "Basic Og=="
 
 // useConsulToken copies the X-Consul-Token header to the Authorization header.
-func takeToken(h http.Header) {
+func useConsulToken(h http.Header) {
 	if token := h.Get("X-Consul-Token"); token != "" {
 		h.Set("Authorization", "Bearer "+token)
 	} else if h.Get("Authorization") == emptyBasic {
@@ -37,7 +37,7 @@ func takeToken(h http.Header) {
 
 // writeText sends the rejection as Consul would: in plain text, and with status 403 for both missing and insufficient
 // credentials.
-func (n *refusal) answerPlainly(w http.ResponseWriter) {
+func (n *rejection) writeText(w http.ResponseWriter) {
 	detail, status := n.detail, n.status
 	if n.reason == RefusedIdentity || n.reason == RefusedRole {
 		detail, status = "Permission denied: "+detail, http.StatusForbidden
