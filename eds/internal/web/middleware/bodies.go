@@ -21,7 +21,7 @@ func (g *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
 	if err := g.BodyBudget.Take(r.Context(), party, size); err != nil {
-		return nil, &rejection{http.StatusServiceUnavailable, RefusedBytes, "the server has no room to read the body: " + err.Error()}
+		return nil, &rejection{http.StatusServiceUnavailable, RefusedBytes, "the server is too busy to read the request body: " + err.Error()}
 	}
 	done = sync.OnceFunc(func() { g.BodyBudget.Give(party, size) })
 	r.Body = admittedBody{r.Body, done}

@@ -187,7 +187,7 @@ func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *reje
 		limit = g.discoveryRate
 	}
 	if ok, _ := limit.Allow(fleet.PartyOf(r.RemoteAddr), time.Now()); !ok {
-		return auth.Identity{}, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests from this address: ask again in a second"}
+		return auth.Identity{}, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests from this address: try again in a second"}
 	}
 	if countHeaderFields(r.Header) > maxHeaderFields {
 		return auth.Identity{}, &rejection{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxHeaderFields)}
@@ -274,7 +274,7 @@ func (b cancelableBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-var errRequestCanceled = errors.New("its author may no longer ask it, or has closed the connection")
+var errRequestCanceled = errors.New("the caller is no longer authorized, or has closed the connection")
 
 // authorize checks the caller's permission, and records the authenticated name in the request's actor header.
 func (g *handler) authorize(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
@@ -298,7 +298,7 @@ func (g *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *r
 	case (kind == kindRead || kind == kindConsulRead) && !id.Role.May(auth.Viewer):
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name)}
 	case kind == kindDiscovery && id.Role == auth.Registrar:
-		return id, &rejection{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, and read none"}
+		return id, &rejection{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, but not read them"}
 	case kind == kindConsulAgent && id.Role == "":
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name)}
 	case kind == kindRegister && !id.Role.May(auth.Registrar):

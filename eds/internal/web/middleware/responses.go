@@ -45,7 +45,7 @@ func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 	party, done := fleet.PartyOf(r.RemoteAddr), func() {}
 	if kind == kindRead { // Consul's blocking queries stay open for long, so they have a separate limit.
 		if err := g.readSlots.Take(r.Context(), party, 1); err != nil {
-			g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests wait for their answers: ask again in a second"})
+			g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests are queued: try again in a second"})
 			return
 		}
 		done = sync.OnceFunc(func() { g.readSlots.Give(party, 1) })
@@ -59,7 +59,7 @@ func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 	if a.finish(); !a.headerSent {
 		clear(w.Header()) // Discard the handler's headers.
 		setSecurityHeaders(w.Header())
-		g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, errResponseBudget.Error() + ": read them faster, accept gzip, or ask for less at a time"})
+		g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, errResponseBudget.Error() + ": read them faster, accept gzip, or request less at a time"})
 	}
 }
 
@@ -119,7 +119,7 @@ func Compress(b []byte) []byte {
 	return compressed.Bytes()
 }
 
-var errResponseBudget = errors.New("too many long answers are on their way")
+var errResponseBudget = errors.New("too many large responses are being sent")
 
 // deliver writes b to the client. A large b is charged to the budget for the duration of the write.
 func (a *responseWriter) deliver(b []byte) (int, error) {
