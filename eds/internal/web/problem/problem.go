@@ -1,4 +1,5 @@
-// Package problem is the error answers of the HTTP port: RFC 9457 problem documents.
+// Package problem writes the error responses of the HTTP port as RFC 9457 problem documents. The API handlers and the
+// middleware use it.
 package problem
 
 import (
@@ -9,21 +10,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// contentType is that of a problem document.
+// contentType is the media type of a problem document.
 const contentType = "application/problem+json"
 
-// Problem is a problem document, and the error that becomes one.
+// Problem is an error that can be sent as a problem document.
 type Problem struct{ client.Problem }
 
-// Errorf returns the problem with this HTTP status.
+// Errorf returns a Problem with the given HTTP status and a formatted detail.
 func Errorf(status int, format string, args ...any) *Problem {
 	return &Problem{client.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}}
 }
 
-// Refuse answers with the problem of this HTTP status.
+// Respond sends a problem document with the given HTTP status and detail.
 func Refuse(w http.ResponseWriter, status int, detail string) { Errorf(status, "%s", detail).Write(w) }
 
-// Write answers with p, and with Retry-After where a client may try again soon.
+// Write sends p as the response. It adds Retry-After if the status means that the client should try again soon.
 func (p *Problem) Write(w http.ResponseWriter) {
 	h := w.Header()
 	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests {
@@ -32,6 +33,6 @@ func (p *Problem) Write(w http.ResponseWriter) {
 	h.Set("Content-Type", contentType)
 	w.WriteHeader(p.Status)
 	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false) // it is no HTML, and nosniff says so
-	_ = enc.Encode(p)        // where the client has left, no one reads the error either
+	enc.SetEscapeHTML(false) // The response is not HTML, and nosniff stops browsers from treating it as such.
+	_ = enc.Encode(p)        // This fails only if the client has disconnected.
 }
