@@ -44,7 +44,7 @@ type pair struct {
 
 // answer is there's.
 func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
-	return p.there.Answerer(Asked{Heard: p.heard, Report: p.report, API: p.api, Standings: p.standings, Loads: p.loads, Route: p.route, Refuse: problem.Refuse})(ctx, question)
+	return p.there.Answerer(Asked{Heard: p.heard, Report: p.report, API: p.api, Standings: p.standings, Loads: p.loads, Route: p.route, Refuse: problem.Respond})(ctx, question)
 }
 
 func newPair() *pair {
@@ -284,7 +284,7 @@ func TestOnlyWhatDiffersFromServerToServerIsShown(t *testing.T) {
 		if _, err := p.here.Get(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotShown) {
 			t.Errorf("%s: %v", tt, err)
 		}
-		if v := p.there.show(t.Context(), Asked{API: p.api, Refuse: problem.Refuse}, question{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
+		if v := p.there.show(t.Context(), Asked{API: p.api, Refuse: problem.Respond}, question{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
 			t.Errorf("%s is answered %d", tt, v.Status)
 		}
 	}

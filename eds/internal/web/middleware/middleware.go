@@ -323,7 +323,7 @@ func (n *rejection) writeProblem(w http.ResponseWriter) {
 		h.Set("WWW-Authenticate", `Bearer realm="rollcall"`)
 	}
 	h.Set("Cache-Control", "no-store")
-	problem.Refuse(w, n.status, n.detail)
+	problem.Respond(w, n.status, n.detail)
 }
 
 // requestKind classifies a request, which determines its rate limit and the role that it requires.

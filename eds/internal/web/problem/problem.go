@@ -22,7 +22,7 @@ func Errorf(status int, format string, args ...any) *Problem {
 }
 
 // Respond sends a problem document with the given HTTP status and detail.
-func Refuse(w http.ResponseWriter, status int, detail string) { Errorf(status, "%s", detail).Write(w) }
+func Respond(w http.ResponseWriter, status int, detail string) { Errorf(status, "%s", detail).Write(w) }
 
 // Write sends p as the response. It adds Retry-After if the status means that the client should try again soon.
 func (p *Problem) Write(w http.ResponseWriter) {
