@@ -1,5 +1,6 @@
-// Package sender says who sends a request, and for which services and addresses that one may register endpoints. Its
-// address is that of the connection, never one that a header has.
+// Package sender identifies the sender of an HTTP request, and decides which services and addresses that sender may
+// register. The API and the registration handlers use it. The sender's address always comes from the connection, never
+// from a header.
 package sender
 
 import (
@@ -15,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
-// Name returns who asks: the name that was proven or is claimed, or else the IP address.
+// Name returns the sender's name: the authenticated or claimed name if there is one, and otherwise the IP address.
 func Name(r *http.Request) (string, error) {
 	name := strings.TrimSpace(r.Header.Get(fleet.ActorHeader))
 	if name == "" {
@@ -31,7 +32,7 @@ func Name(r *http.Request) (string, error) {
 	return name, nil
 }
 
-// Address returns the IP address that a request comes from.
+// Address returns the source IP address of a request.
 func Address(r *http.Request) (netip.Addr, error) {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -40,8 +41,8 @@ func Address(r *http.Request) (netip.Addr, error) {
 	return from.Addr().Unmap().WithZone(""), nil
 }
 
-// CheckAddress refuses the address of an endpoint for which a program at from may not speak: it is its own, that of this
-// machine from here, or in a network of allowed.
+// CheckAddress returns an error unless a sender at from may register addr. It may if addr has the sender's own IP
+// address, if the sender is on loopback and addr belongs to this machine, or if addr is in one of the allowed networks.
 func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) error {
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
@@ -53,8 +54,9 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 	return nil
 }
 
-// Endpoint returns the address at which other machines reach what the sender of a request calls addr, and refuses one for which it may
-// not speak: an operator may end a registration at any. Home is as for FromOutside.
+// ResolveEndpoint translates addr, as given by the sender, into the address at which other machines reach the endpoint.
+// It returns an error if the sender may not register that address, except that an operator may deregister any address.
+// See ExternalAddr for the meaning of home.
 func Endpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []netip.Prefix) (netip.AddrPort, error) {
 	from, err := Address(r)
 	if err != nil {
@@ -63,7 +65,7 @@ func Endpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []n
 	own := FromOutside(from, home)
 	addr = netip.AddrPortFrom(FromOutside(addr.Addr(), own), addr.Port())
 	if addr.Addr() == own {
-		from = own // which this machine may not know as its own, behind a router
+		from = own // Behind NAT, this address may not be on any local interface.
 	}
 	if id, _ := auth.IdentityOf(r.Context()); id.Role == auth.Operator && r.Method == http.MethodDelete {
 		from = addr.Addr()
@@ -71,14 +73,14 @@ func Endpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []n
 	return addr, CheckAddress(from, addr, allowed)
 }
 
-// Registrar is who registers endpoints of a service, and ends their registrations.
+// Registrar is the identity under which a sender registers and deregisters endpoints.
 type Registrar struct {
 	fleet.Registered
-	Operator bool   // speaks for others, too
-	Remote   string // where the request comes from
+	Operator bool   // An operator may also act on other senders' registrations.
+	Remote   string // The request's source address.
 }
 
-// Ends returns the name in which r ends registrations: "" for an operator, who may end any.
+// DeregisterAs returns the name whose registrations r may remove. It returns "" for an operator, who may remove any.
 func (r Registrar) Ends() string {
 	if r.Operator {
 		return ""
@@ -86,8 +88,9 @@ func (r Registrar) Ends() string {
 	return r.By
 }
 
-// RegistrarOf says who sends a request about an endpoint of a service, if that one may register it: where no identity is required,
-// its address does, the same one at each EDS server. Home is as for FromOutside.
+// RegistrarOf returns the sender's identity, or an error if the sender may not register the service. Without
+// authentication, the identity is the claimed name or else the sender's external IP address, so that it is the same on
+// every EDS server. See ExternalAddr for the meaning of home.
 func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar, err error) {
 	by.Remote = r.RemoteAddr
 	id, known := auth.IdentityOf(r.Context())
@@ -106,8 +109,8 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 	return by, nil
 }
 
-// FromOutside returns an address by which other machines reach it too: 127.0.0.1 is one of each machine. Home is an address of the
-// machine that is meant: for a request that comes over loopback, the one at which this EDS server gossips.
+// ExternalAddr replaces a loopback address, which is useless to other machines, with home. home is another address of
+// the same machine. For a request that arrives over loopback, that is this EDS server's gossip address.
 func FromOutside(addr, home netip.Addr) netip.Addr {
 	if addr.IsLoopback() && !home.IsLoopback() {
 		return home

@@ -9,19 +9,20 @@ import (
 
 type connKey struct{}
 
-// WithConn is for the ConnContext of a server.
+// WithConn stores the connection in the context. Use it as http.Server.ConnContext.
 func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// Conn returns the connection of a request; nil where its server does not use WithConn.
+// Conn returns the connection that a request arrived on, or nil if the server does not use WithConn.
 func Conn(r *http.Request) net.Conn {
 	c, _ := r.Context().Value(connKey{}).(net.Conn)
 	return c
 }
 
-// Silence returns for how long the machine that a request comes from has acknowledged nothing on its connection; 0 where that is
-// not known. Writes do not show it: Linux repeats them for a quarter of an hour before one fails (tcp_retries2 in tcp(7)).
+// SinceLastAck returns the time since the sender's machine last sent a TCP ACK on the request's connection, or 0 if
+// that is unknown. It detects a dead machine much sooner than a failed write would, because Linux retransmits for about
+// 15 minutes (see tcp_retries2 in tcp(7)).
 func Silence(r *http.Request) time.Duration {
 	for c := Conn(r); ; {
 		switch inner := c.(type) {

@@ -12,7 +12,8 @@ func sinceLastAck(c *net.TCPConn) (ago time.Duration) {
 	if err != nil {
 		return 0
 	}
-	_ = raw.Control(func(fd uintptr) { // fails once it is closed, which ends its requests
+	// This fails only on a closed connection, whose requests are canceled anyway.
+	_ = raw.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			ago = time.Duration(info.Last_ack_recv) * time.Millisecond
 		}

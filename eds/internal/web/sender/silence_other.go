@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// sinceLastAck is known on Linux alone.
+// tcpSinceLastAck returns 0, because the value is available only on Linux.
 func sinceLastAck(*net.TCPConn) time.Duration { return 0 }
