@@ -80,7 +80,7 @@ func (a *apiHandler) sinceLastTCPAck(r *http.Request) time.Duration {
 	if a.SinceLastTCPAck != nil {
 		return a.SinceLastTCPAck(r)
 	}
-	return sender.Silence(r)
+	return sender.SinceLastAck(r)
 }
 
 // holdSlot is a request's slot among the limited number of held registrations. The request gives it up while its sender

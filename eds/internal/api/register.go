@@ -237,7 +237,7 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 			return "", netip.AddrPort{}, problemf(http.StatusBadRequest, `port is missing, or not 1 to 65535: want PUT /register/%s/IP:PORT, or a body such as {"port":9000}`, url.PathEscape(service))
 		}
 		from, err := sender.Address(r)
-		return service, netip.AddrPortFrom(sender.FromOutside(from, a.GossipIP), uint16(*port)), err
+		return service, netip.AddrPortFrom(sender.ExternalAddr(from, a.GossipIP), uint16(*port)), err
 	}
 	if text, err = url.PathUnescape(text); err != nil {
 		return "", netip.AddrPort{}, problemf(http.StatusBadRequest, "address: %v", err)
@@ -246,7 +246,7 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 	if err != nil {
 		return "", addr, problemf(http.StatusBadRequest, "address %.100q is not an ip:port, such as 10.0.0.7:9000", text)
 	}
-	addr, err = sender.Endpoint(r, addr, a.GossipIP, a.AllowedNetworks)
+	addr, err = sender.ResolveEndpoint(r, addr, a.GossipIP, a.AllowedNetworks)
 	return service, addr, err
 }
 

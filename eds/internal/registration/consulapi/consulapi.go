@@ -124,7 +124,7 @@ func refuse(w http.ResponseWriter, err error) {
 // home returns the IP address at which a program counts as being: its ids are those of that machine.
 func (a *Agent) home(r *http.Request) (netip.Addr, error) {
 	from, err := sender.Address(r)
-	return sender.FromOutside(from, a.opts.Home), err
+	return sender.ExternalAddr(from, a.opts.Home), err
 }
 
 // registrar returns in whose name a request registers a service. An operator does so in that of who has registered it before.

@@ -58,7 +58,7 @@ func (a *Agent) endpoint(r *http.Request, home netip.Addr, d definition) (netip.
 	if ip.IsUnspecified() {
 		return netip.AddrPort{}, problem.Errorf(http.StatusBadRequest, "Invalid service address")
 	}
-	return sender.Endpoint(r, netip.AddrPortFrom(ip.Unmap(), uint16(d.Port)), a.opts.Home, a.opts.Allow)
+	return sender.ResolveEndpoint(r, netip.AddrPortFrom(ip.Unmap(), uint16(d.Port)), a.opts.Home, a.opts.Allow)
 }
 
 // enter registers a service. What is refused changes nothing: neither what its program has registered before, nor what another one has at
@@ -128,7 +128,7 @@ func (a *Agent) ender(r *http.Request, was regstore.Registration) (service strin
 	if by, err = sender.RegistrarOf(r, m.Service, a.opts.Home); err != nil {
 		return "", by, err
 	}
-	if err := was.CheckEnd(by.Ends()); err != nil {
+	if err := was.CheckEnd(by.DeregisterAs()); err != nil {
 		return "", by, problem.Errorf(http.StatusForbidden, "%v", err)
 	}
 	return m.Service, by, nil

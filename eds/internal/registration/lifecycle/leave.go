@@ -22,7 +22,7 @@ import (
 // End begins the end of the registration at an address, in the name of by; Leave waits for clients to finish there. It reports
 // false if none was registered there for this service.
 func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar) (endpoint probe.Key, known bool, err error) {
-	was, known, err := f.Store.End(service, addr, by.Ends())
+	was, known, err := f.Store.End(service, addr, by.DeregisterAs())
 	endpoint = probe.Key{ID: was.ID, Addr: addr}
 	if err != nil || !known || was.State == regstore.Leaving || was.State == regstore.Left {
 		return endpoint, known, err

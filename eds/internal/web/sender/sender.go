@@ -47,8 +47,8 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
 	}
-	own := addr.Addr() == from || from.IsLoopback() && localaddr.Has(addr.Addr())
-	if !own && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
+	isOwn := addr.Addr() == from || from.IsLoopback() && localaddr.Has(addr.Addr())
+	if !isOwn && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
 		return problem.Errorf(http.StatusForbidden, "the request comes from %s, and a program speaks for its own address only: if this is meant, pass --allow-address %s to the EDS servers", from, addr.Addr())
 	}
 	return nil
@@ -57,15 +57,15 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 // ResolveEndpoint translates addr, as given by the sender, into the address at which other machines reach the endpoint.
 // It returns an error if the sender may not register that address, except that an operator may deregister any address.
 // See ExternalAddr for the meaning of home.
-func Endpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []netip.Prefix) (netip.AddrPort, error) {
+func ResolveEndpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []netip.Prefix) (netip.AddrPort, error) {
 	from, err := Address(r)
 	if err != nil {
 		return addr, err
 	}
-	own := FromOutside(from, home)
-	addr = netip.AddrPortFrom(FromOutside(addr.Addr(), own), addr.Port())
-	if addr.Addr() == own {
-		from = own // Behind NAT, this address may not be on any local interface.
+	senderIP := ExternalAddr(from, home)
+	addr = netip.AddrPortFrom(ExternalAddr(addr.Addr(), senderIP), addr.Port())
+	if addr.Addr() == senderIP {
+		from = senderIP // Behind NAT, this address may not be on any local interface.
 	}
 	if id, _ := auth.IdentityOf(r.Context()); id.Role == auth.Operator && r.Method == http.MethodDelete {
 		from = addr.Addr()
@@ -81,7 +81,7 @@ type Registrar struct {
 }
 
 // DeregisterAs returns the name whose registrations r may remove. It returns "" for an operator, who may remove any.
-func (r Registrar) Ends() string {
+func (r Registrar) DeregisterAs() string {
 	if r.Operator {
 		return ""
 	}
@@ -97,12 +97,12 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 	if !known {
 		by.By, err = Name(r)
 		if addr, e := netip.ParseAddr(by.By); e == nil {
-			by.By = FromOutside(addr, home).String()
+			by.By = ExternalAddr(addr, home).String()
 		}
 		return by, err
 	}
-	may, named := id.MayRegister(service)
-	if !may {
+	allowed, named := id.MayRegister(service)
+	if !allowed {
 		return by, problem.Errorf(http.StatusForbidden, "%s may not register %q: name the service in the line of its token", id.Name, service)
 	}
 	by.Registered, by.Operator = fleet.Registered{By: id.Name, Named: named}, id.Role == auth.Operator
@@ -111,7 +111,7 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 
 // ExternalAddr replaces a loopback address, which is useless to other machines, with home. home is another address of
 // the same machine. For a request that arrives over loopback, that is this EDS server's gossip address.
-func FromOutside(addr, home netip.Addr) netip.Addr {
+func ExternalAddr(addr, home netip.Addr) netip.Addr {
 	if addr.IsLoopback() && !home.IsLoopback() {
 		return home
 	}

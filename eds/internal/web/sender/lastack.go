@@ -23,11 +23,11 @@ func Conn(r *http.Request) net.Conn {
 // SinceLastAck returns the time since the sender's machine last sent a TCP ACK on the request's connection, or 0 if
 // that is unknown. It detects a dead machine much sooner than a failed write would, because Linux retransmits for about
 // 15 minutes (see tcp_retries2 in tcp(7)).
-func Silence(r *http.Request) time.Duration {
+func SinceLastAck(r *http.Request) time.Duration {
 	for c := Conn(r); ; {
 		switch inner := c.(type) {
 		case *net.TCPConn:
-			return sinceLastAck(inner)
+			return tcpSinceLastAck(inner)
 		case interface{ NetConn() net.Conn }:
 			c = inner.NetConn()
 		default:

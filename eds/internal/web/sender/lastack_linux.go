@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func sinceLastAck(c *net.TCPConn) (ago time.Duration) {
+func tcpSinceLastAck(c *net.TCPConn) (ago time.Duration) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0

@@ -8,4 +8,4 @@ import (
 )
 
 // tcpSinceLastAck returns 0, because the value is available only on Linux.
-func sinceLastAck(*net.TCPConn) time.Duration { return 0 }
+func tcpSinceLastAck(*net.TCPConn) time.Duration { return 0 }
