@@ -36,7 +36,7 @@ func Name(r *http.Request) (string, error) {
 func Address(r *http.Request) (netip.Addr, error) {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
-		return netip.Addr{}, problem.Errorf(http.StatusBadRequest, "the address of the request is not known: register at the EDS server itself")
+		return netip.Addr{}, problem.Errorf(http.StatusBadRequest, "the source address of the request is unknown: register directly with the EDS server")
 	}
 	return from.Addr().Unmap().WithZone(""), nil
 }
@@ -49,7 +49,8 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 	}
 	isOwn := addr.Addr() == from || from.IsLoopback() && localaddr.Has(addr.Addr())
 	if !isOwn && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
-		return problem.Errorf(http.StatusForbidden, "the request comes from %s, and a program speaks for its own address only: if this is meant, pass --allow-address %s to the EDS servers", from, addr.Addr())
+		return problem.Errorf(http.StatusForbidden, "the request comes from %s, and an application may register its own address only: "+
+			"if this is intended, pass --allow-address %s to the EDS servers", from, addr.Addr())
 	}
 	return nil
 }
@@ -103,7 +104,7 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 	}
 	allowed, named := id.MayRegister(service)
 	if !allowed {
-		return by, problem.Errorf(http.StatusForbidden, "%s may not register %q: name the service in the line of its token", id.Name, service)
+		return by, problem.Errorf(http.StatusForbidden, "%s may not register %q: add the service to its token's line in the token file", id.Name, service)
 	}
 	by.Registered, by.Operator = fleet.Registered{By: id.Name, Named: named}, id.Role == auth.Operator
 	return by, nil
