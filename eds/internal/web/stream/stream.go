@@ -1,4 +1,4 @@
-// Package stream writes answers that stay open.
+// Package stream writes long-lived HTTP responses, such as server-sent events and held registrations.
 package stream
 
 import (
@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Writer sends each write at once, and bounds the time that its reader may take for it. One goroutine at a time may use it.
+// Writer flushes each write immediately, and fails if the client takes too long to receive it. It is not safe for
+// concurrent use.
 type Writer struct {
 	to      http.ResponseWriter
 	control *http.ResponseController
@@ -14,7 +15,7 @@ type Writer struct {
 	http2   bool
 }
 
-// New returns a Writer of the answer to r.
+// New returns a Writer for the response to r. The timeout applies to each write.
 func New(to http.ResponseWriter, r *http.Request, within time.Duration) *Writer {
 	return &Writer{to: to, control: http.NewResponseController(to), within: within, http2: r.ProtoMajor > 1}
 }
@@ -28,7 +29,7 @@ func (w *Writer) Write(b []byte) (int, error) {
 	if err == nil {
 		err = w.control.Flush()
 	}
-	if err == nil && w.http2 { // where a deadline that passes ends the answer, also when nothing is being written
+	if err == nil && w.http2 { // In HTTP/2, an expired deadline resets the stream even while it is idle.
 		err = w.control.SetWriteDeadline(time.Time{})
 	}
 	return n, err
