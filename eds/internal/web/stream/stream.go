@@ -9,23 +9,23 @@ import (
 // Writer flushes each write immediately, and fails if the client takes too long to receive it. It is not safe for
 // concurrent use.
 type Writer struct {
-	to      http.ResponseWriter
+	dst     http.ResponseWriter
 	control *http.ResponseController
-	within  time.Duration
+	timeout time.Duration
 	http2   bool
 }
 
 // New returns a Writer for the response to r. The timeout applies to each write.
-func New(to http.ResponseWriter, r *http.Request, within time.Duration) *Writer {
-	return &Writer{to: to, control: http.NewResponseController(to), within: within, http2: r.ProtoMajor > 1}
+func New(dst http.ResponseWriter, r *http.Request, timeout time.Duration) *Writer {
+	return &Writer{dst: dst, control: http.NewResponseController(dst), timeout: timeout, http2: r.ProtoMajor > 1}
 }
 
 // Write implements io.Writer.
 func (w *Writer) Write(b []byte) (int, error) {
-	if err := w.control.SetWriteDeadline(time.Now().Add(w.within)); err != nil {
+	if err := w.control.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
 		return 0, err
 	}
-	n, err := w.to.Write(b)
+	n, err := w.dst.Write(b)
 	if err == nil {
 		err = w.control.Flush()
 	}
