@@ -12,26 +12,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Acks are how far the clients of an EDS server are with services, and what they report of them, and with routes by HOST[/PREFIX].
+// Acks is one EDS server's summary of what its xDS clients have acknowledged, together with their load reports.
 type Acks struct {
-	Services map[string]ServiceAcks `json:"services"`         // that clients ask for
-	Routes   map[string]Ack         `json:"routes,omitempty"` // that clients follow
+	Services map[string]ServiceAcks `json:"services"`         // Only services that have clients.
+	Routes   map[string]Ack         `json:"routes,omitempty"` // Keyed by HOST[/PREFIX].
 }
 
-// ServiceAcks are those of one service.
+// ServiceAcks is the part of Acks that concerns one service.
 type ServiceAcks struct {
-	Clients int                    `json:"clients"`          // that ask for it
-	Report  int                    `json:"report,omitempty"` // that report of their requests
-	Load    loadstats.Load         `json:"load,omitzero"`    // of these
-	At      map[netip.AddrPort]Ack `json:"at,omitempty"`
+	Clients int            `json:"clients"`          // The number of subscribed clients.
+	Report  int            `json:"report,omitempty"` // The number of clients that send load reports.
+	Load    loadstats.Load `json:"load,omitzero"`    // The total load that they report.
+	// Endpoints are omitted if their removal is fully acknowledged and they have no load.
+	At map[netip.AddrPort]Ack `json:"at,omitempty"`
 }
 
-// Ack is how far clients are with one endpoint or route.
+// Ack counts the clients that have acknowledged the current state of one endpoint or route: Have out of Of.
 type Ack struct {
-	In     bool     `json:"in,omitempty"` // the endpoint is in service
+	In     bool     `json:"in,omitempty"` // Whether the endpoint is in service.
 	Have   int      `json:"have,omitempty"`
 	Of     int      `json:"of"`
-	Behind []string `json:"behind,omitempty"` // some of the others
+	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not acknowledged.
 
 	Load loadstats.Load `json:"load,omitzero"`
 }
@@ -40,7 +41,8 @@ func ackOf(st ledger.AckStatus) Ack {
 	return Ack{In: st.In, Have: st.Have, Of: st.Of, Behind: st.Behind}
 }
 
-// Add adds the clients of another server to those of this one. None of them has a change of which their server does not know yet.
+// Add adds another server's counts to this server's counts in st. If the two servers disagree on whether the endpoint
+// is in service, none of the other server's clients counts as up to date.
 func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 	if st.Of += a.Of; a.In == st.In {
 		st.Have += a.Have
@@ -48,7 +50,7 @@ func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 	return st.WithBehind(a.Behind)
 }
 
-// Loads returns what they report of each endpoint.
+// Loads iterates over the reported load of each endpoint.
 func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
 	return func(yield func(netip.AddrPort, loadstats.Load) bool) {
 		for addr, a := range s.At {
@@ -59,15 +61,15 @@ func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
 	}
 }
 
-// Place returns how far they are with the endpoint at addr.
+// AckAt returns the counts for the endpoint at addr.
 func (s ServiceAcks) Place(addr netip.AddrPort) Ack {
 	if a, known := s.At[addr]; known {
 		return a
 	}
-	return Ack{Have: s.Clients, Of: s.Clients} // it is out
+	return Ack{Have: s.Clients, Of: s.Clients} // The endpoint is not served, and every client knows that.
 }
 
-// acks answers another server for the clients of this one.
+// acks answers another server's request for this server's Acks.
 func (a Asked) acks(q question) Acks {
 	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
@@ -100,12 +102,13 @@ func (a Asked) holders(q question) (h ledger.Holders) {
 	return h
 }
 
-// Acks asks the other servers how far their clients are.
+// Acks fetches the other servers' ACK state for the given services and routes.
 func (p *Peers) Acks(ctx context.Context, services, routes []string) []Acks {
 	return askOfClients[Acks](ctx, p, question{Peer: "acks", Services: services, Routes: routes})
 }
 
-// Holders asks the other servers which of their clients have an endpoint.
+// Holders asks the other servers which of their clients have been sent an endpoint. With an aperture, each client gets
+// only a subset of a service's endpoints.
 func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort) (all ledger.Holders) {
 	for _, h := range askOfClients[ledger.Holders](ctx, p, question{Peer: "holders", Services: []string{service}, Addr: addr}) {
 		all = all.Merge(h)
@@ -113,8 +116,8 @@ func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort
 	return all
 }
 
-// askOfClients returns the answers of the other servers. Those that do not answer at once are left out, and so are those of
-// earlier releases, which never do.
+// queryPeers sends req to the other servers in parallel, and returns the responses that arrive within
+// clientQueryTimeout. It skips unreachable servers, and older releases that do not support the request.
 func askOfClients[T any](ctx context.Context, p *Peers, asked question) (heard []T) {
 	ctx, cancel := context.WithTimeout(ctx, heardWithin)
 	defer cancel()
@@ -124,7 +127,7 @@ func askOfClients[T any](ctx context.Context, p *Peers, asked question) (heard [
 	defer p.acking.Release(1)
 	var (
 		asking sync.WaitGroup
-		mu     sync.Mutex // guards heard
+		mu     sync.Mutex // Guards responses.
 	)
 	q := encode(asked)
 	for _, m := range p.others() {

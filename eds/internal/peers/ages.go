@@ -10,13 +10,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// maxAges is of how many endpoints a server says since when they are in their states: each takes some 120 bytes.
+// maxPriorStates limits the number of endpoint states in a response. Each takes about 120 bytes.
 const maxAges = 50_000
 
-// agesWithin is how long a server asks for ages: there may be no other one, or only such of earlier releases.
+// priorStatesTimeout is how long FetchPriorStates keeps trying. There may be no other server, or only older releases.
 const agesWithin = time.Minute
 
-// statesOf returns the state of each endpoint that registered itself.
+// statesOf returns the state of each self-registered endpoint and when it entered that state. The result is empty until
+// the Snapshot has settled.
 func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	states := make(registry.PriorStates)
 	if !snap.Settled {
@@ -32,8 +33,8 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	return states
 }
 
-// Ages waits for another server that knows the fleet, and hands over since when endpoints are in their states. It is for
-// a server that has just started.
+// FetchPriorStates waits for another server that has settled, and passes that server's endpoint states to restore. A
+// server that has just started uses them to learn how long each endpoint has been in its state.
 func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.PriorStates)) {
 	ctx, cancel := context.WithTimeout(ctx, agesWithin)
 	defer cancel()
@@ -48,7 +49,8 @@ func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.
 			b, err := p.Ask(asked, m, encode(question{Peer: "ages"}))
 			cancel()
 			var states registry.PriorStates
-			if err == nil && json.Unmarshal(b, &states) == nil && len(states) > 0 { // one of an earlier release has none
+			// Older releases return no states.
+			if err == nil && json.Unmarshal(b, &states) == nil && len(states) > 0 {
 				recall(ctx, states)
 				return
 			}

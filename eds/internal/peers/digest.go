@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// digest is the same at two servers whose Envoys receive the same endpoints. It remembers that of
-// the last Snapshot.
+// digestCache caches the digest of the latest Snapshot. Two servers have the same digest if they send the same
+// endpoints to their Envoys.
 type digest struct {
 	mu   sync.Mutex
 	snap *registry.Snapshot
@@ -38,11 +38,11 @@ func digestOf(snap *registry.Snapshot) string {
 			fmt.Fprintf(sum, "%d", dropped)
 		}
 		for e := range s.EachServed() {
-			if first { // one without any is the same as none
+			if first { // An empty service must hash the same as an absent one.
 				fmt.Fprintf(sum, "%q", s.Name)
 				first = false
 			}
-			b, _ = e.Addr.AppendBinary(b[:0]) // it never fails
+			b, _ = e.Addr.AppendBinary(b[:0]) // This cannot fail.
 			b = binary.BigEndian.AppendUint32(b, e.Weight)
 			if e.Canary || e.Locality.Region != "" || e.Locality.Zone != "" || len(e.Tags) > 0 {
 				b = appendTraits(b, e)
@@ -53,8 +53,8 @@ func digestOf(snap *registry.Snapshot) string {
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
-// appendTraits appends locality, canary and tags as fmt writes them for "%q%q%t%q", which is slow for 100,000. Earlier releases
-// have that in their digests.
+// appendAttributes appends an endpoint's locality, canary flag and tags exactly as fmt formats them with "%q%q%t%q".
+// Older releases hash that format, but fmt itself is too slow for 100,000 endpoints.
 func appendTraits(b []byte, e *registry.Endpoint) []byte {
 	b = strconv.AppendBool(appendQuoted(appendQuoted(b, e.Locality.Region), e.Locality.Zone), e.Canary)
 	names := make([]string, 0, fleet.MaxTags)
@@ -72,7 +72,7 @@ func appendTraits(b []byte, e *registry.Endpoint) []byte {
 	return append(b, ']')
 }
 
-// appendQuoted is strconv.AppendQuote, and quick for plain text.
+// appendQuoted is strconv.AppendQuote with a fast path for plain ASCII.
 func appendQuoted(b []byte, text string) []byte {
 	for _, c := range []byte(text) {
 		if c < ' ' || c > '~' || c == '"' || c == '\\' {

@@ -10,11 +10,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// heardWithin limits how long a look at what clients say waits for other servers.
+// clientQueryTimeout limits how long a query about other servers' clients may take.
 const heardWithin = 500 * time.Millisecond
 
-// Others asks all other servers what their clients say of endpoints. all: each has answered. One of an earlier
-// version has not.
+// QueryObservations asks all other servers what their clients report about the given endpoints, for outlier detection.
+// complete is true if every server responded. Older releases never respond.
 func (p *Peers) Others(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, heardWithin)
 	defer cancel()

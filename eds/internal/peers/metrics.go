@@ -13,7 +13,7 @@ var (
 	descClock   = prometheus.NewDesc("rollcall_clock_offset_seconds", "The largest difference between the clock of this EDS server and that of another one.", nil, nil)
 )
 
-// Metrics say how the other servers are.
+// Metrics returns a collector for the state and the clock offset of the other servers.
 func (p *Peers) Metrics() prometheus.Collector {
 	return metric.Set{Of: []*prometheus.Desc{descServers, descClock}, Read: func(w metric.Writer) {
 		states, offset := map[string]int{"agrees": 0, "disagrees": 0, "silent": 0}, time.Duration(0)

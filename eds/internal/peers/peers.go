@@ -1,11 +1,15 @@
-// Package peers knows how the other EDS servers of the pool are: whether they answer, make the same
-// assignments and have the same time. Through it one server shows what only another one knows, such
-// as that one's Envoys. Questions and answers travel over gossip, signed where EDS servers have a
-// key; docs/internals/wire.md has their JSON.
+// Package peers monitors and queries the other EDS servers in the fleet. It polls each one to learn whether it
+// responds, whether it serves the same endpoints (by comparing digests), and how far its clock is off. It also fetches
+// what only another server knows, such as the state of that server's Envoys. Package eds runs it, and the HTTP API is
+// its main user.
 //
-// For /servers/{id}/… the role is checked where the request arrives, and the other server believes the one that asks. Without
-// keys of the EDS servers any member can ask. So only some paths that read and the release of a guard are answered in this way:
-// 8 at a time, of 3 MiB and 2 s at most.
+// Requests and responses travel over the gossip transport, and are signed if the EDS servers have a key.
+// docs/internals/wire.md describes their JSON.
+//
+// API requests for /servers/{id}/... are proxied in the same way. The server that receives the HTTP request checks the
+// caller's role, and the other server trusts it. Without a key for the EDS servers, any member could send such a
+// request. For that reason, only a few read-only paths and the release of a guard are proxied, at most 8 at a time, and
+// each is limited to 3 MiB and 2 seconds.
 package peers
 
 import (
@@ -28,25 +32,29 @@ import (
 )
 
 const (
-	every        = 5 * time.Second        // between two questions to a server that agrees
-	again        = 500 * time.Millisecond // after an answer that did not match, or whose clock is far off
-	farOff       = time.Hour              // between clocks: one was set wrong, often for seconds only
+	every = 5 * time.Second // Time between polls of a server that agrees with this one.
+	// Used instead after a failed poll, a digest mismatch or a gross clock offset.
+	again = 500 * time.Millisecond
+	// An offset this large means that a clock was set wrongly, often only briefly.
+	farOff       = time.Hour
 	answerWithin = 2 * time.Second
-	mismatches   = 3 // in a row: servers receive the same change at slightly different times
-	silences     = 2 // in a row, before a server counts as silent
-	viewsAtOnce  = 8 // answers of another server's API, each of up to maxView
+	// Consecutive mismatches before a server disagrees. Changes reach servers at slightly different times.
+	mismatches  = 3
+	silences    = 2 // Consecutive failed polls before a server is unreachable.
+	viewsAtOnce = 8 // Each proxied response can be up to maxResponseSize.
 )
 
-// Options are the parts of Peers; all are required.
+// Options holds the dependencies of Peers. All fields are required.
 type Options struct {
 	Self     uuid.UUID
 	Members  func() []*fleet.Member
 	Ask      func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Snapshot func() *registry.Snapshot
-	API, XDS string // where other machines reach this server's ports; "" where they cannot
+	API, XDS string // This server's addresses as other machines reach them. Empty if they cannot.
 }
 
-// Peers follows the other EDS servers. Its methods may be called from any goroutine, but for Run.
+// Peers tracks the other EDS servers. Its methods are safe for concurrent use, except that only one goroutine may call
+// Run.
 type Peers struct {
 	Options
 	digest                    digest
@@ -56,42 +64,43 @@ type Peers struct {
 	mu    sync.Mutex
 	known map[uuid.UUID]*peer
 
-	reporting *semaphore.Weighted // of one; guards reports
+	reporting *semaphore.Weighted // A mutex that can be acquired with a context. It guards reports.
 	reports   reports
 }
 
-// peer is what is known of one server. The goroutine that asks it owns it meanwhile, but for its
-// Server.
+// peer is the state of one other server. Fields that are not guarded by Peers.mu belong to the goroutine that is
+// polling the server.
 type peer struct {
-	status.Server           // guarded by Peers.mu
-	started       time.Time // by its own clock
+	status.Server           // Guarded by Peers.mu.
+	started       time.Time // When it started, by its own clock.
 	asked         bool
-	xds           string // see state; guarded by Peers.mu, too
-	settled       bool   // as its last answer said; guarded by Peers.mu, too
+	xds           string // Its xDS address. Guarded by Peers.mu.
+	settled       bool   // Whether it had discovered the fleet at the last poll. Guarded by Peers.mu.
 
 	due          time.Time
-	silent       int    // questions in a row without an answer
-	wrong        int    // answers in a row that did not match
-	theirs, ours string // digests of the last look
+	silent       int    // Consecutive polls without a response.
+	wrong        int    // Consecutive polls in which the digests differed.
+	theirs, ours string // The digests at the last poll.
 
-	clock, at time.Time // what its clock showed, and when by this server's; guarded by Peers.mu
+	clock, at time.Time // Its clock's reading, and the local time of that reading. Guarded by Peers.mu.
 }
 
-// offset returns how far its clock is ahead at now, whether or not this server's was set since the last look.
+// offset returns how far the peer's clock is ahead of now. It uses the monotonic clock, so it stays correct if this
+// server's clock has been set since the last poll.
 func (o *peer) offset(now time.Time) time.Duration { return o.clock.Add(now.Sub(o.at)).Sub(now) }
 
-// state is what a server says of itself.
+// peerState is a server's response to a poll.
 type state struct {
 	Digest  string `json:"digest"`
 	Settled bool   `json:"settled"`
-	Now     int64  `json:"now_ms"`        // Unix time in milliseconds
-	API     string `json:"api,omitempty"` // where programs reach its API; "" where they cannot
-	XDS     string `json:"xds,omitempty"` // and its port for discovery
+	Now     int64  `json:"now_ms"`        // Unix time in milliseconds.
+	API     string `json:"api,omitempty"` // The address of its HTTP API. Empty if other machines cannot reach it.
+	XDS     string `json:"xds,omitempty"` // The address of its xDS port, or empty for the same reason.
 
-	Registers bool `json:"registers,omitempty"` // it knows programs that register by a request; those of earlier releases do not
+	Registers bool `json:"registers,omitempty"` // False for releases that predate HTTP registration.
 }
 
-// APIs returns where programs reach the APIs of the other servers, sorted.
+// APIs returns the sorted HTTP API addresses of the other servers that are reachable.
 func (p *Peers) APIs() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,7 +114,7 @@ func (p *Peers) APIs() []string {
 	return all
 }
 
-// Reachable returns the other servers that answer, as other machines reach them, sorted.
+// Reachable returns the addresses of the other servers that respond and that other machines can connect to, sorted.
 func (p *Peers) Reachable() []joinclient.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,7 +128,7 @@ func (p *Peers) Reachable() []joinclient.Server {
 	return all
 }
 
-// Earlier returns where the other servers gossip that know nothing of registrations, sorted.
+// LegacyServers returns the sorted gossip addresses of the other servers that predate HTTP registration.
 func (p *Peers) Earlier() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,7 +142,7 @@ func (p *Peers) Earlier() []string {
 	return all
 }
 
-// decode reads an answer. A server that starts, or is of another version, may answer something else.
+// decode parses and validates a response. A server that is starting, or runs another version, may send something else.
 func (s *state) decode(b []byte) error {
 	err := json.Unmarshal(b, s)
 	if err == nil && (s.Digest == "" || s.Now <= 0) {
@@ -142,7 +151,7 @@ func (s *state) decode(b []byte) error {
 	return err
 }
 
-// New returns Peers that know of no server until Run.
+// New returns a Peers that knows no servers until Run is called.
 func New(opts Options) *Peers {
 	return &Peers{
 		Options: opts, known: make(map[uuid.UUID]*peer),
@@ -151,7 +160,7 @@ func New(opts Options) *Peers {
 	}
 }
 
-// Run asks the other servers until ctx ends.
+// Run polls the other servers until ctx is done.
 func (p *Peers) Run(ctx context.Context) {
 	tick := time.NewTicker(again)
 	defer tick.Stop()
@@ -169,8 +178,8 @@ func (p *Peers) Run(ctx context.Context) {
 	}
 }
 
-// due returns the servers to ask now, and forgets those that have left. One that gossip calls dead
-// does not answer, until another one is at its address.
+// duePeers returns the servers that are due for a poll, and forgets those that have left. A server that gossip has
+// marked dead is not polled, and counts as unreachable until a new server takes over its address.
 func (p *Peers) due(now time.Time) map[*fleet.Member]*peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,8 +206,8 @@ func (p *Peers) due(now time.Time) map[*fleet.Member]*peer {
 	return due
 }
 
-// others returns the other EDS servers that should answer: those that have not left. Of several at one address the latest
-// counts: it takes gossip seconds to notice that the one before has ended.
+// otherServers returns the other EDS servers that have not left. If several have the same address, it returns only the
+// newest, because gossip takes a few seconds to notice that the previous process has exited.
 func (p *Peers) others() []*fleet.Member {
 	at := make(map[netip.AddrPort]*fleet.Member)
 	list := slices.DeleteFunc(slices.Clone(p.Members()), func(m *fleet.Member) bool {
@@ -213,12 +222,12 @@ func (p *Peers) others() []*fleet.Member {
 	return slices.DeleteFunc(list, func(m *fleet.Member) bool { return m.ID == p.Self || at[m.Gossip] != m })
 }
 
-// Alive returns the other EDS servers that gossip calls alive.
+// Alive returns the other EDS servers that gossip considers alive.
 func (p *Peers) Alive() []*fleet.Member {
 	return slices.DeleteFunc(p.others(), func(m *fleet.Member) bool { return m.Liveness != fleet.Alive })
 }
 
-// look asks one server how it is.
+// poll requests one server's state, records the result and schedules the next poll.
 func (p *Peers) look(ctx context.Context, m *fleet.Member, o *peer) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -252,7 +261,8 @@ func (p *Peers) look(ctx context.Context, m *fleet.Member, o *peer) {
 	}
 }
 
-// least returns how far a clock is off at least: a server that has just started may take long for the question or for the answer.
+// minClockOffset returns the smallest offset that is consistent with a measurement and its uncertainty. The delay can
+// be asymmetric, for example when a server has just started.
 func least(offset, doubt time.Duration) time.Duration {
 	if offset < 0 {
 		return min(offset+doubt, 0)
@@ -260,8 +270,8 @@ func least(offset, doubt time.Duration) time.Duration {
 	return max(offset-doubt, 0)
 }
 
-// compare counts answers that do not match. While the fleet changes, each server may be ahead of the
-// other: only what both have had since the last look counts.
+// compareDigests counts consecutive digest mismatches. While the fleet is changing, either server may be ahead of the
+// other, so a mismatch counts only if neither digest has changed since the last poll.
 func (o *peer) compare(s state, ours string, settled bool) {
 	switch stays := s.Digest == o.theirs && ours == o.ours; {
 	case s.Digest == ours, !s.Settled, !settled:
@@ -272,7 +282,7 @@ func (o *peer) compare(s state, ours string, settled bool) {
 	o.theirs, o.ours = s.Digest, ours
 }
 
-// Servers returns the other servers that were asked, by id.
+// Servers returns the state of each server that has been polled, sorted by ID.
 func (p *Peers) Servers() []status.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -286,7 +296,8 @@ func (p *Peers) Servers() []status.Server {
 	return list
 }
 
-// SameTime reports whether any other server answers, and the clocks of all that do are this close to this server's.
+// ClocksAgree reports whether at least one other server is reachable, and all reachable servers' clocks are within the
+// given offset of this server's.
 func (p *Peers) SameTime(within time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -302,7 +313,7 @@ func (p *Peers) SameTime(within time.Duration) bool {
 	return answers
 }
 
-// Settled reports whether another server answers, and knows the fleet.
+// AnySettled reports whether another reachable server has finished discovering the fleet.
 func (p *Peers) Settled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -314,7 +325,7 @@ func (p *Peers) Settled() bool {
 	return false
 }
 
-// RanBefore reports whether another server answers that runs since before t, by its own clock.
+// AnyStartedBefore reports whether another reachable server started before t, by its own clock.
 func (p *Peers) RanBefore(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -326,8 +337,8 @@ func (p *Peers) RanBefore(t time.Time) bool {
 	return false
 }
 
-// AllReached reports whether every other server answers, but for those that have left. One that was not
-// asked yet does not.
+// AllReached reports whether every other server that has not left is reachable. A server that has not been polled yet
+// counts as unreachable.
 func (p *Peers) AllReached() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

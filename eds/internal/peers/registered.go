@@ -13,24 +13,27 @@ import (
 )
 
 const (
-	reachWithin = 500 * time.Millisecond // for another server to connect to an endpoint
-	goneWithin  = 2 * time.Second        // for its clients to let go of one, before it is asked again
+	reachWithin = 500 * time.Millisecond // Time allowed for another server to connect to an endpoint.
+	// Time allowed for one round of asking whether clients have stopped using an endpoint.
+	goneWithin = 2 * time.Second
 
-	// goneAtOnce limits the endpoints about which the others are asked: each may take a second, and a server answers 256
-	// questions at a time, about everything.
+	// maxConcurrentDrainQueries limits the number of endpoints for which Gone runs at once. Each query may take a
+	// second, and a server handles only 256 concurrent requests of all kinds.
 	goneAtOnce = 64
 )
 
-// Registered knows the endpoints that programs have registered by a request, at this server.
+// Registered answers other servers' questions about endpoints that registered over HTTP.
 type Registered interface {
-	// Reaches reports whether the port of one accepts a connection.
+	// Reaches reports whether the endpoint's port accepts a connection from this server.
 	Reaches(ctx context.Context, endpoint probe.Key) bool
 
-	// Gone says how far the clients of this server are with one that leaves. It waits a moment for them.
+	// Gone reports whether this server's clients have stopped using an endpoint that is deregistering. It waits briefly
+	// for them.
 	Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone
 }
 
-// Reaches reports whether another server reaches a registered endpoint, and whether any has tried.
+// Reaches asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any of
+// them succeeded, and whether any of them tried.
 func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
 	ctx, cancel := context.WithTimeout(ctx, reachWithin)
 	defer cancel()
@@ -50,7 +53,7 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 			}
 			if answer.Store(true); there {
 				yes.Store(true)
-				cancel() // the others need not be waited for
+				cancel() // One success is enough.
 			}
 		})
 	}
@@ -58,17 +61,18 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 	return yes.Load(), answer.Load()
 }
 
-// Gone asks all other servers whether their clients are done with an endpoint that leaves.
+// Gone asks all other servers whether their clients have stopped using an endpoint that is deregistering.
 func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
 	ctx, cancel := context.WithTimeout(ctx, goneWithin)
 	defer cancel()
-	if !p.leaving.TryAcquire(1) && p.leaving.Acquire(ctx, 1) != nil { // its time may be over from the start
+	// Try first, because Acquire fails if ctx has already expired.
+	if !p.leaving.TryAcquire(1) && p.leaving.Acquire(ctx, 1) != nil {
 		return lifecycle.Gone{Behind: "other EDS servers: not asked yet, since many endpoints leave"}
 	}
 	defer p.leaving.Release(1)
 	var (
 		asking sync.WaitGroup
-		mu     sync.Mutex // guards all
+		mu     sync.Mutex // Guards all.
 		all    = lifecycle.Gone{Gone: true}
 	)
 	for _, m := range p.others() {
@@ -79,7 +83,7 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
 			var one lifecycle.Gone
 			b, err := p.Ask(ctx, m, encode(question{Peer: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
 			switch {
-			case err == nil && len(b) == 0: // of an earlier version, whose clients never had it
+			case err == nil && len(b) == 0: // An older release, whose clients never had the endpoint.
 				return
 			case err != nil, json.Unmarshal(b, &one) != nil:
 				one = lifecycle.Gone{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}

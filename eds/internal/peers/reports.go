@@ -13,30 +13,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// reportsLast is for how long reports answer all who ask: a console does so every few seconds, and there may be many.
+// reportCacheTTL is how long the other servers' reports are cached. Every open console requests them every few seconds.
 const reportsLast = time.Second
 
-// reports are what the other servers said last.
+// reportCache holds the other servers' latest status reports.
 type reports struct {
-	at      time.Time // when the asking ended: who has waited for it does not wait for a silent server again
+	// When the fetch finished, so that queued callers do not wait for an unreachable server again.
+	at      time.Time
 	heard   []status.Report
-	unheard []client.Server // by where they gossip
+	unheard []client.Server // Their Address is the gossip address.
 }
 
-// Reports returns what the other servers see, and those that do not answer. Its error is that of ctx.
+// Reports returns the other servers' status reports, and the servers that did not respond. It fails only if ctx is
+// done.
 func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, error) {
 	if err := p.reporting.Acquire(ctx, 1); err != nil {
 		return nil, nil, err
 	}
 	defer p.reporting.Release(1)
 	if time.Since(p.reports.at) >= reportsLast {
-		p.reports = p.askAll(context.WithoutCancel(ctx)) // it is for others, too
+		p.reports = p.askAll(context.WithoutCancel(ctx)) // Other callers will use the result too.
 		p.reports.at = time.Now()
 	}
 	return p.reports.heard, p.reports.unheard, nil
 }
 
-// askAll asks all others at once. Those that are known to be silent are not waited for.
+// fetchReports queries all other servers in parallel, skipping those that are known to be unreachable.
 func (p *Peers) askAll(ctx context.Context) (all reports) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -45,7 +47,8 @@ func (p *Peers) askAll(ctx context.Context) (all reports) {
 	var asking sync.WaitGroup
 	for i, m := range servers {
 		if !p.isSilent(m) {
-			asking.Go(func() { answers[i], _ = p.report(ctx, m) }) // who does not answer is named
+			// A server that fails is listed as unreachable below.
+			asking.Go(func() { answers[i], _ = p.report(ctx, m) })
 		}
 	}
 	asking.Wait()
@@ -67,7 +70,7 @@ func (p *Peers) isSilent(m *fleet.Member) bool {
 	return m.Liveness == fleet.Dead || o != nil && o.asked && !o.Reached
 }
 
-// isEarlier reports whether m is of a release that knows no registrations.
+// isLegacy reports whether m runs a release that predates HTTP registration.
 func (p *Peers) isEarlier(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,7 +78,7 @@ func (p *Peers) isEarlier(m *fleet.Member) bool {
 	return o != nil && o.Reached && o.Server.IsLegacy
 }
 
-// report asks one server. One of an earlier release has its API alone.
+// fetchReport fetches one server's report. It falls back to GET /status for older releases.
 func (p *Peers) report(ctx context.Context, m *fleet.Member) (*status.Report, error) {
 	var r status.Report
 	b, err := p.Ask(ctx, m, encode(question{Peer: "report"}))

@@ -24,53 +24,54 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// question is what one server asks another: how it is, or for an answer of its API.
+// request is a message from one EDS server to another. Type determines which of the other fields are used.
 type question struct {
-	Peer   string    `json:"peer"` // state, ages, requests, report, acks, holders, api, reaches, or gone
+	Peer   string    `json:"peer"` // One of state, ages, requests, report, acks, holders, api, reaches and gone.
 	Method string    `json:"method,omitempty"`
-	Path   string    `json:"path,omitempty"` // escaped, with the query
+	Path   string    `json:"path,omitempty"` // The escaped path, including the query.
 	Actor  string    `json:"actor,omitempty"`
-	Role   auth.Role `json:"role,omitempty"` // of actor; "" where no identity is required
+	Role   auth.Role `json:"role,omitempty"` // The actor's role. Empty if authentication is off.
 
-	About loadstats.About `json:"about,omitempty"` // with requests: endpoints that are in doubt
+	About loadstats.About `json:"about,omitempty"` // For "requests": the endpoints that are suspected outliers.
 
-	Services []string `json:"services,omitempty"` // with acks; with holders one, and Addr
-	Routes   []string `json:"routes,omitempty"`   // likewise, as HOST[/PREFIX]
+	Services []string `json:"services,omitempty"` // For "acks". A "holders" request has one service and sets Addr.
+	Routes   []string `json:"routes,omitempty"`   // For "acks", as HOST[/PREFIX].
 
-	ID   uuid.UUID      `json:"id,omitzero"`   // with reaches and gone: a registered process,
-	Addr netip.AddrPort `json:"addr,omitzero"` // and where it serves
+	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches" and "gone": the registered process.
+	Addr netip.AddrPort `json:"addr,omitzero"` // The endpoint's address.
 }
 
-// View is an answer of another server's API.
+// Response is an HTTP response proxied from another server's API.
 type View struct {
 	Status int             `json:"status"`
-	Type   string          `json:"type,omitempty"` // its Content-Type
+	Type   string          `json:"type,omitempty"` // The Content-Type header.
 	Body   json.RawMessage `json:"body,omitempty"`
 
-	Headers map[string]string `json:"headers,omitempty"` // those of shownHeaders that it has
+	Headers map[string]string `json:"headers,omitempty"` // Only the headers in proxiedHeaders.
 }
 
-// maxView is the longest answer that is sent to another server, in bytes.
+// maxResponseSize is the largest API response that is sent to another server, in bytes.
 const maxView = 3 << 20
 
-// Errors of Get.
+// Errors returned by Get.
 var (
 	ErrUnknown  = errors.New("no EDS server of the pool has this id")
 	ErrNotShown = errors.New("this is the same at each EDS server, or is not shown to others: ask the server itself")
 	ErrBusy     = errors.New("too many answers of other EDS servers are on their way: ask again")
 )
 
-// shown are the parts of the API that differ from server to server, by method.
+// proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
+// servers.
 var shown = map[string][]string{
 	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice"},
 	http.MethodDelete: {"/guards"},
 }
 
-// shownTypes are those of its answers. A browser would take another one for a page of this server.
+// proxiedTypes lists the allowed content types. A browser could treat any other type as a page from this server.
 var shownTypes = []string{"application/json", "application/problem+json"}
 
-// shownHeaders say more of an answer: which state it has, whether a list is complete, and where it goes on, relative
-// to the path that was asked for.
+// proxiedHeaders lists the response headers that are passed on. The URL in Link is relative to the request path, so it
+// stays valid through the proxy.
 var shownHeaders = []string{"ETag", "Link", "Retry-After", fleet.UnsettledHeader}
 
 func isShown(method, path string) bool {
@@ -83,7 +84,7 @@ func isShown(method, path string) bool {
 	return false
 }
 
-// Get returns what another server's API answers. The caller has checked that by may ask for it.
+// Get proxies a request to another server's API on behalf of by. The caller must already have authorized the request.
 func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (View, error) {
 	if !isShown(method, path) {
 		return View{}, ErrNotShown
@@ -117,21 +118,23 @@ func (p *Peers) view(ctx context.Context, m *fleet.Member, q question) (v View, 
 	return v, nil
 }
 
-// Asked is what knows the answers to questions of other servers.
+// Sources provides the local data with which this server answers other servers' requests.
 type Asked struct {
-	Heard      func(about loadstats.About) loadstats.Heard // what this server's clients say of endpoints
-	Report     func(now time.Time) status.Report           // what this server sees
+	Heard      func(about loadstats.About) loadstats.Heard // What this server's clients report about the endpoints.
+	Report     func(now time.Time) status.Report           // This server's status report.
 	Standings  func(service string) ledger.ServiceAcks
 	Loads      func(service string) loadstats.Loads
-	Route      func(r fleet.Route) ledger.AckStatus // of the clients that follow routes
+	Route      func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
 	Registered Registered
-	API        http.Handler // without its access control: the server that asks has checked
+	// The API without access control, because the requesting server has already authorized the caller.
+	API http.Handler
 
-	// Refuse answers as the API does where it refuses a request.
+	// WriteError writes an error response in the API's format.
 	Refuse func(w http.ResponseWriter, status int, detail string)
 }
 
-// Answerer returns what answers other servers, and reports whether a question was for it.
+// Handler returns the function that answers other servers' requests. Its second result is false if the message is not
+// meant for this package.
 func (p *Peers) Answerer(asked Asked) func(context.Context, []byte) ([]byte, bool) {
 	return func(ctx context.Context, b []byte) ([]byte, bool) {
 		var q question
@@ -164,7 +167,7 @@ func (p *Peers) Answerer(asked Asked) func(context.Context, []byte) ([]byte, boo
 	}
 }
 
-// show has the API answer as if it had been asked over HTTP.
+// serveProxied runs a proxied request through the local API handler, and returns the recorded response.
 func (p *Peers) show(ctx context.Context, asked Asked, q question) View {
 	where, err := url.ParseRequestURI(q.Path)
 	switch {
@@ -200,7 +203,8 @@ func (a Asked) refused(status int, detail string) View {
 	return w.view()
 }
 
-// answer is an http.ResponseWriter that keeps what is written, up to a little over maxView.
+// responseRecorder is an http.ResponseWriter that buffers the response. It stops buffering once the body exceeds
+// maxResponseSize.
 type answer struct {
 	header http.Header
 	status int
@@ -216,7 +220,7 @@ func (a *answer) WriteHeader(status int) { a.status = status }
 // Write implements http.ResponseWriter.
 func (a *answer) Write(b []byte) (int, error) {
 	if a.body.Len() > maxView {
-		return len(b), nil // it is refused as a whole
+		return len(b), nil // The whole response will be rejected anyway.
 	}
 	return a.body.Write(b)
 }
@@ -231,7 +235,7 @@ func (a *answer) view() View {
 	return v
 }
 
-// encode writes values of this package, which always have a JSON form.
+// encode marshals one of this package's messages, which cannot fail.
 func encode(v any) []byte {
 	b, _ := json.Marshal(v)
 	return b
