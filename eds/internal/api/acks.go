@@ -23,7 +23,7 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 		service := fleetAcks{load: a.Loads.Of(name), local: a.ServiceAcks(name)}
 		for _, h := range peerAcks {
 			if s, ok := h.Services[name]; ok {
-				service.remote, service.load = append(service.remote, s), service.load.With(s.Report, s.Load, s.Loads())
+				service.remote, service.load = append(service.remote, s), service.load.With(s.Reporting, s.Load, s.Loads())
 			}
 		}
 		all[name] = service
@@ -44,7 +44,7 @@ func (s fleetAcks) clientCount() int {
 func (s fleetAcks) statusAt(addr netip.AddrPort) ledger.AckStatus {
 	st := s.local.At(addr)
 	for _, o := range s.remote {
-		st = o.Place(addr).Add(st)
+		st = o.AckAt(addr).Add(st)
 	}
 	return st
 }

@@ -240,7 +240,7 @@ func (others) Reports(context.Context) ([]status.Report, []client.Server, error)
 	return []status.Report{{Status: client.Status{Server: client.Server{ID: otherID.String(), Address: "10.0.0.2:8080"}}, GossipAddr: "10.0.0.2:7946"}}, []client.Server{{ID: uuid.UUID{3}.String(), Address: "10.0.0.3:7946"}}, nil
 }
 
-func (others) Earlier() []string { return nil }
+func (others) LegacyServers() []string { return nil }
 
 func (others) Acks(context.Context, []string, []string) []peers.Acks { return nil }
 
@@ -248,16 +248,16 @@ func (others) Holders(context.Context, string, netip.AddrPort) ledger.Holders {
 	return ledger.Holders{}
 }
 
-func (others) Get(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.View, error) {
+func (others) Get(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error) {
 	switch {
 	case server != otherID:
-		return peers.View{}, peers.ErrUnknown
+		return peers.Response{}, peers.ErrUnknownServer
 	case path == "/members":
-		return peers.View{}, peers.ErrNotShown
+		return peers.Response{}, peers.ErrNotProxied
 	case path == "/guards":
-		return peers.View{}, errors.New("no answer")
+		return peers.Response{}, errors.New("no answer")
 	}
-	return peers.View{Status: 200, Type: "application/json", Body: fmt.Appendf(nil, `{"asked":%q,"by":%q}`, method+" "+path, by.Name), Headers: map[string]string{"Link": `<edsservice?after=a>; rel="next"`}}, nil
+	return peers.Response{Status: 200, Type: "application/json", Body: fmt.Appendf(nil, `{"asked":%q,"by":%q}`, method+" "+path, by.Name), Headers: map[string]string{"Link": `<edsservice?after=a>; rel="next"`}}, nil
 }
 
 func probes(_ context.Context, k probe.Key) (probe.Evidence, probe.Answer, bool) {

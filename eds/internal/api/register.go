@@ -138,7 +138,7 @@ func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 
 func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.Standing, terms regstore.Terms) client.Registration {
 	v := client.Registration{
-		Served: state.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.Earlier(),
+		Served: state.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.LegacyServers(),
 	}
 	if !state.Served {
 		v.Cause = state.Cause

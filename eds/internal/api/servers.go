@@ -36,9 +36,9 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	}
 	v, err := a.Peers.Get(r.Context(), id, method, path, by)
 	switch {
-	case errors.Is(err, peers.ErrUnknown):
+	case errors.Is(err, peers.ErrUnknownServer):
 		return problemf(http.StatusNotFound, "%v: GET /status lists the servers", err)
-	case errors.Is(err, peers.ErrNotShown):
+	case errors.Is(err, peers.ErrNotProxied):
 		return problemf(http.StatusNotFound, "%v", err)
 	case errors.Is(err, peers.ErrBusy):
 		return problemf(http.StatusServiceUnavailable, "%v", err)

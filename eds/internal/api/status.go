@@ -26,11 +26,11 @@ type Peers interface {
 	// Reports returns the other servers' status reports, and lists the servers that did not respond.
 	Reports(ctx context.Context) (heard []status.Report, unheard []client.Server, err error)
 
-	APIs() []string    // APIs returns the addresses of the other servers' HTTP APIs.
-	Earlier() []string // The gossip addresses of the servers that predate HTTP registration.
+	APIs() []string          // APIs returns the addresses of the other servers' HTTP APIs.
+	LegacyServers() []string // The gossip addresses of the servers that predate HTTP registration.
 
 	// Get forwards a request to another server's API on behalf of the caller by.
-	Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.View, error)
+	Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error)
 }
 
 // callerIdentity returns the caller's name and role. If authentication is off, the caller is an operator, and the name

@@ -20,9 +20,9 @@ type Acks struct {
 
 // ServiceAcks is the part of Acks that concerns one service.
 type ServiceAcks struct {
-	Clients int            `json:"clients"`          // The number of subscribed clients.
-	Report  int            `json:"report,omitempty"` // The number of clients that send load reports.
-	Load    loadstats.Load `json:"load,omitzero"`    // The total load that they report.
+	Clients   int            `json:"clients"`          // The number of subscribed clients.
+	Reporting int            `json:"report,omitempty"` // The number of clients that send load reports.
+	Load      loadstats.Load `json:"load,omitzero"`    // The total load that they report.
 	// Endpoints are omitted if their removal is fully acknowledged and they have no load.
 	At map[netip.AddrPort]Ack `json:"at,omitempty"`
 }
@@ -62,7 +62,7 @@ func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
 }
 
 // AckAt returns the counts for the endpoint at addr.
-func (s ServiceAcks) Place(addr netip.AddrPort) Ack {
+func (s ServiceAcks) AckAt(addr netip.AddrPort) Ack {
 	if a, known := s.At[addr]; known {
 		return a
 	}
@@ -70,15 +70,15 @@ func (s ServiceAcks) Place(addr netip.AddrPort) Ack {
 }
 
 // acks answers another server's request for this server's Acks.
-func (a Asked) acks(q question) Acks {
+func (a Sources) acks(q request) Acks {
 	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
-		standings, reported := a.Standings(name), a.Loads(name)
-		s := ServiceAcks{Clients: standings.Clients(), Report: reported.Clients, Load: reported.Total, At: make(map[netip.AddrPort]Ack)}
-		if s.Clients+s.Report == 0 {
+		acks, reported := a.ServiceAcks(name), a.Loads(name)
+		s := ServiceAcks{Clients: acks.Clients(), Reporting: reported.Clients, Load: reported.Total, At: make(map[netip.AddrPort]Ack)}
+		if s.Clients+s.Reporting == 0 {
 			continue
 		}
-		for addr, st := range standings.Each() {
+		for addr, st := range acks.Each() {
 			if load := reported.At(addr); st.In || !st.Acked() || load != (loadstats.Load{}) {
 				ack := ackOf(st)
 				ack.Load = load
@@ -89,28 +89,28 @@ func (a Asked) acks(q question) Acks {
 	}
 	for _, name := range q.Routes {
 		if r, err := fleet.ParseRoute(name); err == nil {
-			all.Routes[name] = ackOf(a.Route(r))
+			all.Routes[name] = ackOf(a.RouteAcks(r))
 		}
 	}
 	return all
 }
 
-func (a Asked) holders(q question) (h ledger.Holders) {
+func (a Sources) holders(q request) (h ledger.Holders) {
 	if len(q.Services) == 1 {
-		h = a.Standings(q.Services[0]).Holders(q.Addr)
+		h = a.ServiceAcks(q.Services[0]).Holders(q.Addr)
 	}
 	return h
 }
 
 // Acks fetches the other servers' ACK state for the given services and routes.
 func (p *Peers) Acks(ctx context.Context, services, routes []string) []Acks {
-	return askOfClients[Acks](ctx, p, question{Peer: "acks", Services: services, Routes: routes})
+	return queryPeers[Acks](ctx, p, request{Type: "acks", Services: services, Routes: routes})
 }
 
 // Holders asks the other servers which of their clients have been sent an endpoint. With an aperture, each client gets
 // only a subset of a service's endpoints.
 func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort) (all ledger.Holders) {
-	for _, h := range askOfClients[ledger.Holders](ctx, p, question{Peer: "holders", Services: []string{service}, Addr: addr}) {
+	for _, h := range queryPeers[ledger.Holders](ctx, p, request{Type: "holders", Services: []string{service}, Addr: addr}) {
 		all = all.Merge(h)
 	}
 	return all
@@ -118,31 +118,31 @@ func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort
 
 // queryPeers sends req to the other servers in parallel, and returns the responses that arrive within
 // clientQueryTimeout. It skips unreachable servers, and older releases that do not support the request.
-func askOfClients[T any](ctx context.Context, p *Peers, asked question) (heard []T) {
-	ctx, cancel := context.WithTimeout(ctx, heardWithin)
+func queryPeers[T any](ctx context.Context, p *Peers, req request) (responses []T) {
+	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout)
 	defer cancel()
-	if p.acking.Acquire(ctx, 1) != nil {
+	if p.ackSlots.Acquire(ctx, 1) != nil {
 		return nil
 	}
-	defer p.acking.Release(1)
+	defer p.ackSlots.Release(1)
 	var (
-		asking sync.WaitGroup
-		mu     sync.Mutex // Guards responses.
+		wg sync.WaitGroup
+		mu sync.Mutex // Guards responses.
 	)
-	q := encode(asked)
-	for _, m := range p.others() {
-		if p.isSilent(m) || p.isEarlier(m) {
+	q := encode(req)
+	for _, m := range p.otherServers() {
+		if p.isUnreachable(m) || p.isLegacy(m) {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			var a T
 			if b, err := p.Ask(ctx, m, q); err == nil && json.Unmarshal(b, &a) == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				heard = append(heard, a)
+				responses = append(responses, a)
 			}
 		})
 	}
-	asking.Wait()
-	return heard
+	wg.Wait()
+	return responses
 }

@@ -31,7 +31,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Of != 3 {
 			t.Fatalf("%s: %+v", when, all)
 		}
-		st := all[0].Services["web"].Place(endpoint).Add(here.ServiceAcks("web").At(endpoint))
+		st := all[0].Services["web"].AckAt(endpoint).Add(here.ServiceAcks("web").At(endpoint))
 		if got := fmt.Sprint(st.Have, "/", st.Of, " ", st.Behind); got != want {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}

@@ -15,13 +15,13 @@ import (
 
 // digestCache caches the digest of the latest Snapshot. Two servers have the same digest if they send the same
 // endpoints to their Envoys.
-type digest struct {
+type digestCache struct {
 	mu   sync.Mutex
 	snap *registry.Snapshot
 	sum  string
 }
 
-func (d *digest) of(snap *registry.Snapshot) string {
+func (d *digestCache) get(snap *registry.Snapshot) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.snap != snap {
@@ -45,7 +45,7 @@ func digestOf(snap *registry.Snapshot) string {
 			b, _ = e.Addr.AppendBinary(b[:0]) // This cannot fail.
 			b = binary.BigEndian.AppendUint32(b, e.Weight)
 			if e.Canary || e.Locality.Region != "" || e.Locality.Zone != "" || len(e.Tags) > 0 {
-				b = appendTraits(b, e)
+				b = appendAttributes(b, e)
 			}
 			sum.Write(b)
 		}
@@ -55,7 +55,7 @@ func digestOf(snap *registry.Snapshot) string {
 
 // appendAttributes appends an endpoint's locality, canary flag and tags exactly as fmt formats them with "%q%q%t%q".
 // Older releases hash that format, but fmt itself is too slow for 100,000 endpoints.
-func appendTraits(b []byte, e *registry.Endpoint) []byte {
+func appendAttributes(b []byte, e *registry.Endpoint) []byte {
 	b = strconv.AppendBool(appendQuoted(appendQuoted(b, e.Locality.Region), e.Locality.Zone), e.Canary)
 	names := make([]string, 0, fleet.MaxTags)
 	for name := range e.Tags {

@@ -14,7 +14,7 @@ import (
 func TestMetricsSayHowTheOtherServersAre(t *testing.T) {
 	p := New(Options{})
 	for i, s := range []status.Server{{Reached: true, Agrees: true, Offset: -2 * time.Second}, {Reached: true}, {Offset: time.Hour}} {
-		p.known[uuid.UUID{byte(i)}] = &peer{Server: s, asked: true}
+		p.known[uuid.UUID{byte(i)}] = &peer{Server: s, polled: true}
 	}
 	for name, want := range map[string]map[string]float64{
 		"rollcall_eds_servers": {"agrees": 1, "disagrees": 1, "silent": 1}, "rollcall_clock_offset_seconds": {"": 2},

@@ -32,16 +32,16 @@ import (
 )
 
 const (
-	every = 5 * time.Second // Time between polls of a server that agrees with this one.
+	pollInterval = 5 * time.Second // Time between polls of a server that agrees with this one.
 	// Used instead after a failed poll, a digest mismatch or a gross clock offset.
-	again = 500 * time.Millisecond
+	retryInterval = 500 * time.Millisecond
 	// An offset this large means that a clock was set wrongly, often only briefly.
-	farOff       = time.Hour
-	answerWithin = 2 * time.Second
+	grossClockOffset = time.Hour
+	requestTimeout   = 2 * time.Second
 	// Consecutive mismatches before a server disagrees. Changes reach servers at slightly different times.
-	mismatches  = 3
-	silences    = 2 // Consecutive failed polls before a server is unreachable.
-	viewsAtOnce = 8 // Each proxied response can be up to maxResponseSize.
+	maxMismatches        = 3
+	maxFailedPolls       = 2 // Consecutive failed polls before a server is unreachable.
+	maxConcurrentProxied = 8 // Each proxied response can be up to maxResponseSize.
 )
 
 // Options holds the dependencies of Peers. All fields are required.
@@ -57,15 +57,15 @@ type Options struct {
 // Run.
 type Peers struct {
 	Options
-	digest                    digest
-	viewing, showing, leaving *semaphore.Weighted
-	acking                    *semaphore.Weighted
+	digest                             digestCache
+	proxySlots, serveSlots, drainSlots *semaphore.Weighted
+	ackSlots                           *semaphore.Weighted
 
 	mu    sync.Mutex
 	known map[uuid.UUID]*peer
 
-	reporting *semaphore.Weighted // A mutex that can be acquired with a context. It guards reports.
-	reports   reports
+	reportLock *semaphore.Weighted // A mutex that can be acquired with a context. It guards reports.
+	reports    reportCache
 }
 
 // peer is the state of one other server. Fields that are not guarded by Peers.mu belong to the goroutine that is
@@ -73,31 +73,33 @@ type Peers struct {
 type peer struct {
 	status.Server           // Guarded by Peers.mu.
 	started       time.Time // When it started, by its own clock.
-	asked         bool
+	polled        bool
 	xds           string // Its xDS address. Guarded by Peers.mu.
 	settled       bool   // Whether it had discovered the fleet at the last poll. Guarded by Peers.mu.
 
-	due          time.Time
-	silent       int    // Consecutive polls without a response.
-	wrong        int    // Consecutive polls in which the digests differed.
-	theirs, ours string // The digests at the last poll.
+	nextPoll               time.Time
+	failedPolls            int    // Consecutive polls without a response.
+	mismatches             int    // Consecutive polls in which the digests differed.
+	theirDigest, ourDigest string // The digests at the last poll.
 
-	clock, at time.Time // Its clock's reading, and the local time of that reading. Guarded by Peers.mu.
+	theirClock, sampledAt time.Time // Its clock's reading, and the local time of that reading. Guarded by Peers.mu.
 }
 
 // offset returns how far the peer's clock is ahead of now. It uses the monotonic clock, so it stays correct if this
 // server's clock has been set since the last poll.
-func (o *peer) offset(now time.Time) time.Duration { return o.clock.Add(now.Sub(o.at)).Sub(now) }
+func (o *peer) offset(now time.Time) time.Duration {
+	return o.theirClock.Add(now.Sub(o.sampledAt)).Sub(now)
+}
 
 // peerState is a server's response to a poll.
-type state struct {
+type peerState struct {
 	Digest  string `json:"digest"`
 	Settled bool   `json:"settled"`
 	Now     int64  `json:"now_ms"`        // Unix time in milliseconds.
 	API     string `json:"api,omitempty"` // The address of its HTTP API. Empty if other machines cannot reach it.
 	XDS     string `json:"xds,omitempty"` // The address of its xDS port, or empty for the same reason.
 
-	Registers bool `json:"registers,omitempty"` // False for releases that predate HTTP registration.
+	SupportsRegistration bool `json:"registers,omitempty"` // False for releases that predate HTTP registration.
 }
 
 // APIs returns the sorted HTTP API addresses of the other servers that are reachable.
@@ -129,7 +131,7 @@ func (p *Peers) Reachable() []joinclient.Server {
 }
 
 // LegacyServers returns the sorted gossip addresses of the other servers that predate HTTP registration.
-func (p *Peers) Earlier() []string {
+func (p *Peers) LegacyServers() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []string
@@ -143,7 +145,7 @@ func (p *Peers) Earlier() []string {
 }
 
 // decode parses and validates a response. A server that is starting, or runs another version, may send something else.
-func (s *state) decode(b []byte) error {
+func (s *peerState) decode(b []byte) error {
 	err := json.Unmarshal(b, s)
 	if err == nil && (s.Digest == "" || s.Now <= 0) {
 		err = errors.New("the answer does not say how the server is")
@@ -155,21 +157,21 @@ func (s *state) decode(b []byte) error {
 func New(opts Options) *Peers {
 	return &Peers{
 		Options: opts, known: make(map[uuid.UUID]*peer),
-		viewing: semaphore.NewWeighted(viewsAtOnce), showing: semaphore.NewWeighted(viewsAtOnce), leaving: semaphore.NewWeighted(goneAtOnce), reporting: semaphore.NewWeighted(1),
-		acking: semaphore.NewWeighted(viewsAtOnce),
+		proxySlots: semaphore.NewWeighted(maxConcurrentProxied), serveSlots: semaphore.NewWeighted(maxConcurrentProxied), drainSlots: semaphore.NewWeighted(maxConcurrentDrainQueries), reportLock: semaphore.NewWeighted(1),
+		ackSlots: semaphore.NewWeighted(maxConcurrentProxied),
 	}
 }
 
 // Run polls the other servers until ctx is done.
 func (p *Peers) Run(ctx context.Context) {
-	tick := time.NewTicker(again)
+	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	for {
-		var asking sync.WaitGroup
-		for m, o := range p.due(time.Now()) {
-			asking.Go(func() { p.look(ctx, m, o) })
+		var wg sync.WaitGroup
+		for m, o := range p.duePeers(time.Now()) {
+			wg.Go(func() { p.poll(ctx, m, o) })
 		}
-		asking.Wait()
+		wg.Wait()
 		select {
 		case <-ctx.Done():
 			return
@@ -180,12 +182,12 @@ func (p *Peers) Run(ctx context.Context) {
 
 // duePeers returns the servers that are due for a poll, and forgets those that have left. A server that gossip has
 // marked dead is not polled, and counts as unreachable until a new server takes over its address.
-func (p *Peers) due(now time.Time) map[*fleet.Member]*peer {
+func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	there, due := make(map[uuid.UUID]bool), make(map[*fleet.Member]*peer)
-	for _, m := range p.others() {
-		there[m.ID] = true
+	present, due := make(map[uuid.UUID]bool), make(map[*fleet.Member]*peer)
+	for _, m := range p.otherServers() {
+		present[m.ID] = true
 		o := p.known[m.ID]
 		if o == nil {
 			o = &peer{Server: status.Server{ID: m.ID, Address: m.Gossip.String()}, started: m.Started}
@@ -193,13 +195,13 @@ func (p *Peers) due(now time.Time) map[*fleet.Member]*peer {
 		}
 		switch {
 		case m.Liveness == fleet.Dead:
-			o.asked, o.Reached, o.silent = true, false, silences
-		case !now.Before(o.due):
+			o.polled, o.Reached, o.failedPolls = true, false, maxFailedPolls
+		case !now.Before(o.nextPoll):
 			due[m] = o
 		}
 	}
 	for id := range p.known {
-		if !there[id] {
+		if !present[id] {
 			delete(p.known, id)
 		}
 	}
@@ -208,7 +210,7 @@ func (p *Peers) due(now time.Time) map[*fleet.Member]*peer {
 
 // otherServers returns the other EDS servers that have not left. If several have the same address, it returns only the
 // newest, because gossip takes a few seconds to notice that the previous process has exited.
-func (p *Peers) others() []*fleet.Member {
+func (p *Peers) otherServers() []*fleet.Member {
 	at := make(map[netip.AddrPort]*fleet.Member)
 	list := slices.DeleteFunc(slices.Clone(p.Members()), func(m *fleet.Member) bool {
 		return m.Role != fleet.RoleEDS || m.Quarantine != "" || m.Liveness == fleet.Left
@@ -224,62 +226,62 @@ func (p *Peers) others() []*fleet.Member {
 
 // Alive returns the other EDS servers that gossip considers alive.
 func (p *Peers) Alive() []*fleet.Member {
-	return slices.DeleteFunc(p.others(), func(m *fleet.Member) bool { return m.Liveness != fleet.Alive })
+	return slices.DeleteFunc(p.otherServers(), func(m *fleet.Member) bool { return m.Liveness != fleet.Alive })
 }
 
 // poll requests one server's state, records the result and schedules the next poll.
-func (p *Peers) look(ctx context.Context, m *fleet.Member, o *peer) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+func (p *Peers) poll(ctx context.Context, m *fleet.Member, o *peer) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	sent := time.Now()
-	b, err := p.Ask(ctx, m, encode(question{Peer: "state"}))
+	b, err := p.Ask(ctx, m, encode(request{Type: "state"}))
 	received := time.Now()
-	var s state
+	var s peerState
 	if err == nil {
 		err = s.decode(b)
 	}
 	if err != nil {
-		o.silent++
+		o.failedPolls++
 	} else {
-		o.silent = 0
+		o.failedPolls = 0
 		snap := p.Snapshot()
-		o.compare(s, p.digest.of(snap), snap.Settled)
+		o.compareDigests(s, p.digest.get(snap), snap.Settled)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case err == nil:
-		o.asked, o.Reached, o.Agrees, o.settled = true, true, o.wrong < mismatches, s.Settled
-		o.API, o.xds, o.IsLegacy = s.API, s.XDS, !s.Registers
-		o.clock, o.at = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
-		o.Offset = least(o.offset(o.at), received.Sub(sent)/2)
-	case o.silent >= silences:
-		o.asked, o.Reached = true, false
+		o.polled, o.Reached, o.Agrees, o.settled = true, true, o.mismatches < maxMismatches, s.Settled
+		o.API, o.xds, o.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
+		o.theirClock, o.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
+		o.Offset = minClockOffset(o.offset(o.sampledAt), received.Sub(sent)/2)
+	case o.failedPolls >= maxFailedPolls:
+		o.polled, o.Reached = true, false
 	}
-	if o.due = received.Add(every); o.silent > 0 || o.theirs != o.ours || o.Offset.Abs() > farOff {
-		o.due = received.Add(again)
+	if o.nextPoll = received.Add(pollInterval); o.failedPolls > 0 || o.theirDigest != o.ourDigest || o.Offset.Abs() > grossClockOffset {
+		o.nextPoll = received.Add(retryInterval)
 	}
 }
 
 // minClockOffset returns the smallest offset that is consistent with a measurement and its uncertainty. The delay can
 // be asymmetric, for example when a server has just started.
-func least(offset, doubt time.Duration) time.Duration {
+func minClockOffset(offset, uncertainty time.Duration) time.Duration {
 	if offset < 0 {
-		return min(offset+doubt, 0)
+		return min(offset+uncertainty, 0)
 	}
-	return max(offset-doubt, 0)
+	return max(offset-uncertainty, 0)
 }
 
 // compareDigests counts consecutive digest mismatches. While the fleet is changing, either server may be ahead of the
 // other, so a mismatch counts only if neither digest has changed since the last poll.
-func (o *peer) compare(s state, ours string, settled bool) {
-	switch stays := s.Digest == o.theirs && ours == o.ours; {
+func (o *peer) compareDigests(s peerState, ours string, settled bool) {
+	switch unchanged := s.Digest == o.theirDigest && ours == o.ourDigest; {
 	case s.Digest == ours, !s.Settled, !settled:
-		o.wrong = 0
-	case stays:
-		o.wrong++
+		o.mismatches = 0
+	case unchanged:
+		o.mismatches++
 	}
-	o.theirs, o.ours = s.Digest, ours
+	o.theirDigest, o.ourDigest = s.Digest, ours
 }
 
 // Servers returns the state of each server that has been polled, sorted by ID.
@@ -288,7 +290,7 @@ func (p *Peers) Servers() []status.Server {
 	defer p.mu.Unlock()
 	var list []status.Server
 	for _, o := range p.known {
-		if o.asked {
+		if o.polled {
 			list = append(list, o.Server)
 		}
 	}
@@ -298,7 +300,7 @@ func (p *Peers) Servers() []status.Server {
 
 // ClocksAgree reports whether at least one other server is reachable, and all reachable servers' clocks are within the
 // given offset of this server's.
-func (p *Peers) SameTime(within time.Duration) bool {
+func (p *Peers) ClocksAgree(within time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, answers := time.Now(), false
@@ -314,7 +316,7 @@ func (p *Peers) SameTime(within time.Duration) bool {
 }
 
 // AnySettled reports whether another reachable server has finished discovering the fleet.
-func (p *Peers) Settled() bool {
+func (p *Peers) AnySettled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, o := range p.known {
@@ -326,7 +328,7 @@ func (p *Peers) Settled() bool {
 }
 
 // AnyStartedBefore reports whether another reachable server started before t, by its own clock.
-func (p *Peers) RanBefore(t time.Time) bool {
+func (p *Peers) AnyStartedBefore(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, o := range p.known {
@@ -342,7 +344,7 @@ func (p *Peers) RanBefore(t time.Time) bool {
 func (p *Peers) AllReached() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.others() {
+	for _, m := range p.otherServers() {
 		if o := p.known[m.ID]; o == nil || !o.Reached {
 			return false
 		}

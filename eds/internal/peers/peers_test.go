@@ -44,7 +44,7 @@ type pair struct {
 
 // answer is there's.
 func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
-	return p.there.Answerer(Asked{Heard: p.heard, Report: p.report, API: p.api, Standings: p.standings, Loads: p.loads, Route: p.route, Refuse: problem.Respond})(ctx, question)
+	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, ServiceAcks: p.standings, Loads: p.loads, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
 }
 
 func newPair() *pair {
@@ -124,9 +124,9 @@ func TestServersThatDisagreeForGoodAreFound(t *testing.T) {
 // A server that has just started is busy: its first answer may take longer than the question did.
 func TestSlowAnswerMakesNoClockWrong(t *testing.T) {
 	p := newPair()
-	p.slow.Store(int64(answerWithin - time.Millisecond))
+	p.slow.Store(int64(requestTimeout - time.Millisecond))
 	p.run(t, func() {
-		time.Sleep(answerWithin)
+		time.Sleep(requestTimeout)
 		if s := p.here.Servers(); len(s) != 1 || !s[0].Reached || s[0].Offset != 0 {
 			t.Errorf("%+v", s)
 		}
@@ -148,12 +148,12 @@ func TestSilentServerIsNamedAndOneThatLeftIsForgotten(t *testing.T) {
 		}
 	})
 	p.member.Liveness = fleet.Dead
-	p.here.due(time.Now())
+	p.here.duePeers(time.Now())
 	if s := p.here.Servers(); len(s) != 1 || s[0].Reached {
 		t.Errorf("%+v, want one that is not reached after it died", s)
 	}
 	p.member.Liveness = fleet.Left
-	p.here.due(time.Now())
+	p.here.duePeers(time.Now())
 	if s := p.here.Servers(); len(s) != 0 {
 		t.Errorf("%+v is known after it has left", s)
 	}
@@ -164,11 +164,11 @@ func TestServerThatDiedIsForgottenOnceAnotherIsAtItsAddress(t *testing.T) {
 	dead, next := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Dead, Gossip: at}, &fleet.Member{ID: uuid.UUID{3}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: at}
 	members := []*fleet.Member{dead}
 	p := New(Options{Self: uuid.UUID{1}, Members: func() []*fleet.Member { return members }})
-	if due := p.due(time.Now()); len(due) != 0 || len(p.Servers()) != 1 {
+	if due := p.duePeers(time.Now()); len(due) != 0 || len(p.Servers()) != 1 {
 		t.Errorf("%v are asked, %+v known; want the dead one known and not asked", due, p.Servers())
 	}
 	members = append(members, next)
-	if due := p.due(time.Now()); due[next] == nil || len(due) != 1 || len(p.Servers()) != 0 {
+	if due := p.duePeers(time.Now()); due[next] == nil || len(due) != 1 || len(p.Servers()) != 0 {
 		t.Errorf("%v are asked, %+v known; want the next one alone", due, p.Servers())
 	}
 }
@@ -181,21 +181,21 @@ func TestClocksAreCompared(t *testing.T) {
 	ask := p.here.Ask
 	p.here.Ask = func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 		b, err := ask(ctx, m, q)
-		var s state
+		var s peerState
 		if err != nil || s.decode(b) != nil {
 			return b, err
 		}
 		s.Now += time.Duration(ahead.Load()).Milliseconds()
 		return encode(s), nil
 	}
-	if p.here.SameTime(24 * time.Hour) {
+	if p.here.ClocksAgree(24 * time.Hour) {
 		t.Error("the clocks agree before another server was asked")
 	}
 	p.run(t, func() {
 		same := func(want bool, when string) {
 			t.Helper()
-			time.Sleep(every + again)
-			if got := p.here.SameTime(24 * time.Hour); got != want {
+			time.Sleep(pollInterval + retryInterval)
+			if got := p.here.ClocksAgree(24 * time.Hour); got != want {
 				t.Errorf("%s the clocks agree: %v", when, got)
 			}
 		}
@@ -203,11 +203,11 @@ func TestClocksAreCompared(t *testing.T) {
 		ahead.Store(int64(25 * time.Hour))
 		same(false, "with a clock that is a day ahead")
 		ahead.Store(int64(-10 * 365 * 24 * time.Hour))
-		time.Sleep(again)
+		time.Sleep(retryInterval)
 		same(false, "with a clock that is ten years behind")
 		ahead.Store(0)
-		time.Sleep(2 * again)
-		if !p.here.SameTime(time.Minute) {
+		time.Sleep(2 * retryInterval)
+		if !p.here.ClocksAgree(time.Minute) {
 			t.Error("a clock that was put right is noticed late")
 		}
 		p.silent.Store(true)
@@ -225,7 +225,7 @@ func TestServerThatCrashedIsForgottenOnceAnotherHasItsAddress(t *testing.T) {
 		{at(2, 0, fleet.Alive), at(3, time.Second, fleet.Alive)}, {at(3, time.Second, fleet.Alive), at(4, 0, fleet.Dead)}, {at(3, time.Second, fleet.Dead), at(4, 0, fleet.Dead)},
 	} {
 		p := New(Options{Self: uuid.UUID{1}, Members: func() []*fleet.Member { return members }})
-		if list := p.others(); len(list) != 1 || list[0].ID != (uuid.UUID{3}) || len(members) != 2 {
+		if list := p.otherServers(); len(list) != 1 || list[0].ID != (uuid.UUID{3}) || len(members) != 2 {
 			t.Errorf("of %v: %v", members, list)
 		}
 	}
@@ -234,7 +234,7 @@ func TestServerThatCrashedIsForgottenOnceAnotherHasItsAddress(t *testing.T) {
 // A server that starts answers what it can; one of another version may mean something else.
 func TestAnswerToAnotherQuestionIsNone(t *testing.T) {
 	for _, answer := range []string{"", "{}", "null", `{"acked":false,"reason":"it has not settled"}`, `{"digest":"x"}`, `{"digest":"x","now_ms":-1}`} {
-		if err := new(state).decode([]byte(answer)); err == nil {
+		if err := new(peerState).decode([]byte(answer)); err == nil {
 			t.Errorf("%s is taken for the state of a server", answer)
 		}
 	}
@@ -281,15 +281,15 @@ func TestOnlyWhatDiffersFromServerToServerIsShown(t *testing.T) {
 		{"GET", "/servers/" + p.member.ID.String() + "/clients"}, {"GET", "/keys"}, {"GET", "/audit"}, {"GET", "/statuses"}, {"GET", "/events"}, {"GET", ""}, {"GET", "status"},
 		{"DELETE", "/edsservice/web"}, {"PUT", "/edsservice/web"}, {"PATCH", "/edsservice/web/hosts/10.0.0.1:80"}, {"DELETE", "/overrides"}, {"POST", "/status"},
 	} {
-		if _, err := p.here.Get(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotShown) {
+		if _, err := p.here.Get(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotProxied) {
 			t.Errorf("%s: %v", tt, err)
 		}
-		if v := p.there.show(t.Context(), Asked{API: p.api, Refuse: problem.Respond}, question{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
+		if v := p.there.serveProxied(t.Context(), Sources{API: p.api, WriteError: problem.Respond}, request{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
 			t.Errorf("%s is answered %d", tt, v.Status)
 		}
 	}
 	for _, id := range []uuid.UUID{{1}, {3}, {4}} { // itself, an upstream, none
-		if _, err := p.here.Get(t.Context(), id, "GET", "/clients", auth.Identity{}); !errors.Is(err, ErrUnknown) {
+		if _, err := p.here.Get(t.Context(), id, "GET", "/clients", auth.Identity{}); !errors.Is(err, ErrUnknownServer) {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
@@ -309,7 +309,7 @@ func TestOtherServerSendsNoPage(t *testing.T) {
 func TestAnswersOfOtherServersAreBounded(t *testing.T) {
 	p := newPair()
 	p.api = func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `"`+strings.Repeat("a", 2*maxView)+`"`)
+		_, _ = io.WriteString(w, `"`+strings.Repeat("a", 2*maxResponseSize)+`"`)
 	}
 	if v, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); err != nil || v.Status != http.StatusInsufficientStorage {
 		t.Errorf("%v, status %d", err, v.Status)
@@ -319,7 +319,7 @@ func TestAnswersOfOtherServersAreBounded(t *testing.T) {
 		p.api = func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 		var asking sync.WaitGroup
 		var busy atomic.Int32
-		for range 3 * viewsAtOnce {
+		for range 3 * maxConcurrentProxied {
 			asking.Go(func() {
 				if _, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); errors.Is(err, ErrBusy) {
 					busy.Add(1)
@@ -328,8 +328,8 @@ func TestAnswersOfOtherServersAreBounded(t *testing.T) {
 		}
 		began := time.Now()
 		asking.Wait()
-		if busy.Load() != 2*viewsAtOnce || time.Since(began) > answerWithin {
-			t.Errorf("%d of %d are refused, after %v", busy.Load(), 3*viewsAtOnce, time.Since(began))
+		if busy.Load() != 2*maxConcurrentProxied || time.Since(began) > requestTimeout {
+			t.Errorf("%d of %d are refused, after %v", busy.Load(), 3*maxConcurrentProxied, time.Since(began))
 		}
 	})
 }
@@ -347,7 +347,7 @@ func TestAnotherServerIsSettledWhileItSaysSo(t *testing.T) {
 	p.run(t, func() {
 		says := func(want bool, when string) {
 			t.Helper()
-			if time.Sleep(2 * every); p.here.Settled() != want {
+			if time.Sleep(2 * pollInterval); p.here.AnySettled() != want {
 				t.Errorf("%s: settled is %t", when, !want)
 			}
 		}

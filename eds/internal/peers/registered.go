@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	reachWithin = 500 * time.Millisecond // Time allowed for another server to connect to an endpoint.
+	reachTimeout = 500 * time.Millisecond // Time allowed for another server to connect to an endpoint.
 	// Time allowed for one round of asking whether clients have stopped using an endpoint.
-	goneWithin = 2 * time.Second
+	drainQueryTimeout = 2 * time.Second
 
 	// maxConcurrentDrainQueries limits the number of endpoints for which Gone runs at once. Each query may take a
 	// second, and a server handles only 256 concurrent requests of all kinds.
-	goneAtOnce = 64
+	maxConcurrentDrainQueries = 64
 )
 
 // Registered answers other servers' questions about endpoints that registered over HTTP.
@@ -35,53 +35,53 @@ type Registered interface {
 // Reaches asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any of
 // them succeeded, and whether any of them tried.
 func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
-	ctx, cancel := context.WithTimeout(ctx, reachWithin)
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	var (
-		asking      sync.WaitGroup
-		yes, answer atomic.Bool
+		wg                      sync.WaitGroup
+		anyReached, anyAnswered atomic.Bool
 	)
-	for _, m := range p.others() {
+	for _, m := range p.otherServers() {
 		if m.Liveness != fleet.Alive {
 			continue
 		}
-		asking.Go(func() {
-			var there bool
-			b, err := p.Ask(ctx, m, encode(question{Peer: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}))
-			if err != nil || json.Unmarshal(b, &there) != nil {
+		wg.Go(func() {
+			var ok bool
+			b, err := p.Ask(ctx, m, encode(request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}))
+			if err != nil || json.Unmarshal(b, &ok) != nil {
 				return
 			}
-			if answer.Store(true); there {
-				yes.Store(true)
+			if anyAnswered.Store(true); ok {
+				anyReached.Store(true)
 				cancel() // One success is enough.
 			}
 		})
 	}
-	asking.Wait()
-	return yes.Load(), answer.Load()
+	wg.Wait()
+	return anyReached.Load(), anyAnswered.Load()
 }
 
 // Gone asks all other servers whether their clients have stopped using an endpoint that is deregistering.
 func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
-	ctx, cancel := context.WithTimeout(ctx, goneWithin)
+	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout)
 	defer cancel()
 	// Try first, because Acquire fails if ctx has already expired.
-	if !p.leaving.TryAcquire(1) && p.leaving.Acquire(ctx, 1) != nil {
+	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
 		return lifecycle.Gone{Behind: "other EDS servers: not asked yet, since many endpoints leave"}
 	}
-	defer p.leaving.Release(1)
+	defer p.drainSlots.Release(1)
 	var (
-		asking sync.WaitGroup
-		mu     sync.Mutex // Guards all.
-		all    = lifecycle.Gone{Gone: true}
+		wg  sync.WaitGroup
+		mu  sync.Mutex // Guards all.
+		all = lifecycle.Gone{Gone: true}
 	)
-	for _, m := range p.others() {
+	for _, m := range p.otherServers() {
 		if m.Liveness != fleet.Alive {
 			continue
 		}
-		asking.Go(func() {
+		wg.Go(func() {
 			var one lifecycle.Gone
-			b, err := p.Ask(ctx, m, encode(question{Peer: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
+			b, err := p.Ask(ctx, m, encode(request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
 			switch {
 			case err == nil && len(b) == 0: // An older release, whose clients never had the endpoint.
 				return
@@ -99,6 +99,6 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }

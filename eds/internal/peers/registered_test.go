@@ -42,7 +42,7 @@ func TestManyEndpointsThatLeaveLeaveRoomForOtherQuestions(t *testing.T) {
 			})
 		}
 		waiting.Wait()
-		if most.Load() > goneAtOnce || gone.Load() != 500 {
+		if most.Load() > maxConcurrentDrainQueries || gone.Load() != 500 {
 			t.Errorf("%d questions at once, and %d of 500 were answered", most.Load(), gone.Load())
 		}
 	})
@@ -54,20 +54,20 @@ func TestServerThatKnowsNoRegistrationsIsNamed(t *testing.T) {
 	ask := p.here.Ask
 	p.here.Ask = func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 		b, err := ask(ctx, m, q)
-		var s state
+		var s peerState
 		if err != nil || !earlier.Load() || s.decode(b) != nil {
 			return b, err
 		}
-		s.Registers = false
+		s.SupportsRegistration = false
 		return encode(s), nil
 	}
 	p.run(t, func() {
-		if time.Sleep(time.Second); len(p.here.Earlier()) > 0 {
-			t.Errorf("of an earlier release are %q", p.here.Earlier())
+		if time.Sleep(time.Second); len(p.here.LegacyServers()) > 0 {
+			t.Errorf("of an earlier release are %q", p.here.LegacyServers())
 		}
 		earlier.Store(true)
-		if time.Sleep(time.Minute); !slices.Equal(p.here.Earlier(), []string{"10.0.0.2:7946"}) {
-			t.Errorf("of an earlier release are %q", p.here.Earlier())
+		if time.Sleep(time.Minute); !slices.Equal(p.here.LegacyServers(), []string{"10.0.0.2:7946"}) {
+			t.Errorf("of an earlier release are %q", p.here.LegacyServers())
 		}
 	})
 }

@@ -14,64 +14,64 @@ import (
 )
 
 // reportCacheTTL is how long the other servers' reports are cached. Every open console requests them every few seconds.
-const reportsLast = time.Second
+const reportCacheTTL = time.Second
 
 // reportCache holds the other servers' latest status reports.
-type reports struct {
+type reportCache struct {
 	// When the fetch finished, so that queued callers do not wait for an unreachable server again.
-	at      time.Time
-	heard   []status.Report
-	unheard []client.Server // Their Address is the gossip address.
+	at          time.Time
+	received    []status.Report
+	unreachable []client.Server // Their Address is the gossip address.
 }
 
 // Reports returns the other servers' status reports, and the servers that did not respond. It fails only if ctx is
 // done.
 func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, error) {
-	if err := p.reporting.Acquire(ctx, 1); err != nil {
+	if err := p.reportLock.Acquire(ctx, 1); err != nil {
 		return nil, nil, err
 	}
-	defer p.reporting.Release(1)
-	if time.Since(p.reports.at) >= reportsLast {
-		p.reports = p.askAll(context.WithoutCancel(ctx)) // Other callers will use the result too.
+	defer p.reportLock.Release(1)
+	if time.Since(p.reports.at) >= reportCacheTTL {
+		p.reports = p.fetchReports(context.WithoutCancel(ctx)) // Other callers will use the result too.
 		p.reports.at = time.Now()
 	}
-	return p.reports.heard, p.reports.unheard, nil
+	return p.reports.received, p.reports.unreachable, nil
 }
 
 // fetchReports queries all other servers in parallel, skipping those that are known to be unreachable.
-func (p *Peers) askAll(ctx context.Context) (all reports) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+func (p *Peers) fetchReports(ctx context.Context) (all reportCache) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	servers := p.others()
+	servers := p.otherServers()
 	answers := make([]*status.Report, len(servers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range servers {
-		if !p.isSilent(m) {
+		if !p.isUnreachable(m) {
 			// A server that fails is listed as unreachable below.
-			asking.Go(func() { answers[i], _ = p.report(ctx, m) })
+			wg.Go(func() { answers[i], _ = p.fetchReport(ctx, m) })
 		}
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, m := range servers {
 		if answers[i] == nil {
-			all.unheard = append(all.unheard, client.Server{ID: m.ID.String(), Address: m.Gossip.String()})
+			all.unreachable = append(all.unreachable, client.Server{ID: m.ID.String(), Address: m.Gossip.String()})
 			continue
 		}
 		answers[i].GossipAddr = m.Gossip.String()
-		all.heard = append(all.heard, *answers[i])
+		all.received = append(all.received, *answers[i])
 	}
 	return all
 }
 
-func (p *Peers) isSilent(m *fleet.Member) bool {
+func (p *Peers) isUnreachable(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.known[m.ID]
-	return m.Liveness == fleet.Dead || o != nil && o.asked && !o.Reached
+	return m.Liveness == fleet.Dead || o != nil && o.polled && !o.Reached
 }
 
 // isLegacy reports whether m runs a release that predates HTTP registration.
-func (p *Peers) isEarlier(m *fleet.Member) bool {
+func (p *Peers) isLegacy(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.known[m.ID]
@@ -79,16 +79,16 @@ func (p *Peers) isEarlier(m *fleet.Member) bool {
 }
 
 // fetchReport fetches one server's report. It falls back to GET /status for older releases.
-func (p *Peers) report(ctx context.Context, m *fleet.Member) (*status.Report, error) {
+func (p *Peers) fetchReport(ctx context.Context, m *fleet.Member) (*status.Report, error) {
 	var r status.Report
-	b, err := p.Ask(ctx, m, encode(question{Peer: "report"}))
+	b, err := p.Ask(ctx, m, encode(request{Type: "report"}))
 	if err != nil {
 		return nil, err
 	}
 	if json.Unmarshal(b, &r) == nil && r.Server.ID != "" {
 		return &r, nil
 	}
-	v, err := p.view(ctx, m, question{Peer: "api", Method: http.MethodGet, Path: "/status"})
+	v, err := p.proxy(ctx, m, request{Type: "api", Method: http.MethodGet, Path: "/status"})
 	if err == nil && v.Status != http.StatusOK {
 		err = errors.New("it does not say how it is")
 	}

@@ -40,7 +40,7 @@ func TestOtherServersReportWhatTheySee(t *testing.T) {
 		if n := p.asked.Load(); n != 1 {
 			t.Errorf("the other server was asked %d times within a moment", n)
 		}
-		time.Sleep(reportsLast)
+		time.Sleep(reportCacheTTL)
 		p.silent.Store(true)
 		reported(0, 1)
 	})
@@ -58,7 +58,7 @@ func TestAllWhoAskWaitOnceForAServerThatHangs(t *testing.T) {
 		var asking sync.WaitGroup
 		for range 5 {
 			asking.Go(func() {
-				if _, silent, err := p.here.Reports(t.Context()); err != nil || len(silent) != 1 || time.Since(began) > answerWithin {
+				if _, silent, err := p.here.Reports(t.Context()); err != nil || len(silent) != 1 || time.Since(began) > requestTimeout {
 					t.Errorf("after %s: %+v do not answer, %v", time.Since(began), silent, err)
 				}
 			})
@@ -89,11 +89,11 @@ func TestServerThatHasStartedTakesAgesFromAnother(t *testing.T) {
 		known.Services[0].Endpoints[0].ID, known.Services[0].Endpoints[0].State, known.Services[0].Endpoints[0].Since = uuid.UUID{9}, registry.StateHealthy, since
 		time.AfterFunc(3*time.Second, func() { p.snaps[1].Store(known) })
 		var got registry.PriorStates
-		p.here.Ages(t.Context(), func(_ context.Context, states registry.PriorStates) { got = states })
+		p.here.FetchPriorStates(t.Context(), func(_ context.Context, states registry.PriorStates) { got = states })
 		if was := got[uuid.UUID{9}]; len(got) != 1 || was.State != registry.StateHealthy || !was.Since.Equal(since) {
 			t.Errorf("%+v", got)
 		}
 		p.silent.Store(true) // it does not ask for ever
-		p.here.Ages(t.Context(), func(context.Context, registry.PriorStates) { t.Error("a silent server has ages") })
+		p.here.FetchPriorStates(t.Context(), func(context.Context, registry.PriorStates) { t.Error("a silent server has ages") })
 	})
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // maxPriorStates limits the number of endpoint states in a response. Each takes about 120 bytes.
-const maxAges = 50_000
+const maxPriorStates = 50_000
 
 // priorStatesTimeout is how long FetchPriorStates keeps trying. There may be no other server, or only older releases.
-const agesWithin = time.Minute
+const priorStatesTimeout = time.Minute
 
 // statesOf returns the state of each self-registered endpoint and when it entered that state. The result is empty until
 // the Snapshot has settled.
@@ -25,7 +25,7 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	}
 	for _, svc := range snap.Services {
 		for _, h := range svc.Endpoints {
-			if h.ID != uuid.Nil && len(states) < maxAges {
+			if h.ID != uuid.Nil && len(states) < maxPriorStates {
 				states[h.ID] = registry.PriorState{State: h.State, Since: h.Since}
 			}
 		}
@@ -35,23 +35,23 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 
 // FetchPriorStates waits for another server that has settled, and passes that server's endpoint states to restore. A
 // server that has just started uses them to learn how long each endpoint has been in its state.
-func (p *Peers) Ages(ctx context.Context, recall func(context.Context, registry.PriorStates)) {
-	ctx, cancel := context.WithTimeout(ctx, agesWithin)
+func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Context, registry.PriorStates)) {
+	ctx, cancel := context.WithTimeout(ctx, priorStatesTimeout)
 	defer cancel()
-	tick := time.NewTicker(again)
+	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	for {
-		for _, m := range p.others() {
-			if p.isSilent(m) {
+		for _, m := range p.otherServers() {
+			if p.isUnreachable(m) {
 				continue
 			}
-			asked, cancel := context.WithTimeout(ctx, answerWithin)
-			b, err := p.Ask(asked, m, encode(question{Peer: "ages"}))
+			askCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+			b, err := p.Ask(askCtx, m, encode(request{Type: "ages"}))
 			cancel()
 			var states registry.PriorStates
 			// Older releases return no states.
 			if err == nil && json.Unmarshal(b, &states) == nil && len(states) > 0 {
-				recall(ctx, states)
+				restore(ctx, states)
 				return
 			}
 		}

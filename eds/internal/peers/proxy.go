@@ -25,8 +25,8 @@ import (
 )
 
 // request is a message from one EDS server to another. Type determines which of the other fields are used.
-type question struct {
-	Peer   string    `json:"peer"` // One of state, ages, requests, report, acks, holders, api, reaches and gone.
+type request struct {
+	Type   string    `json:"peer"` // One of state, ages, requests, report, acks, holders, api, reaches and gone.
 	Method string    `json:"method,omitempty"`
 	Path   string    `json:"path,omitempty"` // The escaped path, including the query.
 	Actor  string    `json:"actor,omitempty"`
@@ -42,7 +42,7 @@ type question struct {
 }
 
 // Response is an HTTP response proxied from another server's API.
-type View struct {
+type Response struct {
 	Status int             `json:"status"`
 	Type   string          `json:"type,omitempty"` // The Content-Type header.
 	Body   json.RawMessage `json:"body,omitempty"`
@@ -51,32 +51,32 @@ type View struct {
 }
 
 // maxResponseSize is the largest API response that is sent to another server, in bytes.
-const maxView = 3 << 20
+const maxResponseSize = 3 << 20
 
 // Errors returned by Get.
 var (
-	ErrUnknown  = errors.New("no EDS server of the pool has this id")
-	ErrNotShown = errors.New("this is the same at each EDS server, or is not shown to others: ask the server itself")
-	ErrBusy     = errors.New("too many answers of other EDS servers are on their way: ask again")
+	ErrUnknownServer = errors.New("no EDS server of the pool has this id")
+	ErrNotProxied    = errors.New("this is the same at each EDS server, or is not shown to others: ask the server itself")
+	ErrBusy          = errors.New("too many answers of other EDS servers are on their way: ask again")
 )
 
 // proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
 // servers.
-var shown = map[string][]string{
+var proxiedPaths = map[string][]string{
 	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice"},
 	http.MethodDelete: {"/guards"},
 }
 
 // proxiedTypes lists the allowed content types. A browser could treat any other type as a page from this server.
-var shownTypes = []string{"application/json", "application/problem+json"}
+var proxiedTypes = []string{"application/json", "application/problem+json"}
 
 // proxiedHeaders lists the response headers that are passed on. The URL in Link is relative to the request path, so it
 // stays valid through the proxy.
-var shownHeaders = []string{"ETag", "Link", "Retry-After", fleet.UnsettledHeader}
+var proxiedHeaders = []string{"ETag", "Link", "Retry-After", fleet.UnsettledHeader}
 
-func isShown(method, path string) bool {
+func isProxied(method, path string) bool {
 	path, _, _ = strings.Cut(path, "?")
-	for _, p := range shown[method] {
+	for _, p := range proxiedPaths[method] {
 		if path == p || strings.HasPrefix(path, p+"/") {
 			return true
 		}
@@ -85,82 +85,82 @@ func isShown(method, path string) bool {
 }
 
 // Get proxies a request to another server's API on behalf of by. The caller must already have authorized the request.
-func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (View, error) {
-	if !isShown(method, path) {
-		return View{}, ErrNotShown
+func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (Response, error) {
+	if !isProxied(method, path) {
+		return Response{}, ErrNotProxied
 	}
-	if !p.viewing.TryAcquire(1) {
-		return View{}, ErrBusy
+	if !p.proxySlots.TryAcquire(1) {
+		return Response{}, ErrBusy
 	}
-	defer p.viewing.Release(1)
+	defer p.proxySlots.Release(1)
 	for _, m := range p.Members() {
 		if m.ID == server && m.Role == fleet.RoleEDS && m.Quarantine == "" && m.ID != p.Self {
-			return p.view(ctx, m, question{Peer: "api", Method: method, Path: path, Actor: by.Name, Role: by.Role})
+			return p.proxy(ctx, m, request{Type: "api", Method: method, Path: path, Actor: by.Name, Role: by.Role})
 		}
 	}
-	return View{}, ErrUnknown
+	return Response{}, ErrUnknownServer
 }
 
-func (p *Peers) view(ctx context.Context, m *fleet.Member, q question) (v View, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (v Response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	b, err := p.Ask(ctx, m, encode(q))
 	if err == nil {
 		err = json.Unmarshal(b, &v)
 	}
-	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(shownTypes, v.Type)) {
+	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(proxiedTypes, v.Type)) {
 		err = fmt.Errorf("its answer has status %d and type %.60q", v.Status, v.Type)
 	}
 	if err != nil {
-		return View{}, fmt.Errorf("ask EDS server %s: %w", m.Gossip, err)
+		return Response{}, fmt.Errorf("ask EDS server %s: %w", m.Gossip, err)
 	}
-	maps.DeleteFunc(v.Headers, func(name, _ string) bool { return !slices.Contains(shownHeaders, name) })
+	maps.DeleteFunc(v.Headers, func(name, _ string) bool { return !slices.Contains(proxiedHeaders, name) })
 	return v, nil
 }
 
 // Sources provides the local data with which this server answers other servers' requests.
-type Asked struct {
-	Heard      func(about loadstats.About) loadstats.Heard // What this server's clients report about the endpoints.
-	Report     func(now time.Time) status.Report           // This server's status report.
-	Standings  func(service string) ledger.ServiceAcks
-	Loads      func(service string) loadstats.Loads
-	Route      func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
-	Registered Registered
+type Sources struct {
+	Observations func(about loadstats.About) loadstats.Heard // What this server's clients report about the endpoints.
+	Report       func(now time.Time) status.Report           // This server's status report.
+	ServiceAcks  func(service string) ledger.ServiceAcks
+	Loads        func(service string) loadstats.Loads
+	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
+	Registered   Registered
 	// The API without access control, because the requesting server has already authorized the caller.
 	API http.Handler
 
 	// WriteError writes an error response in the API's format.
-	Refuse func(w http.ResponseWriter, status int, detail string)
+	WriteError func(w http.ResponseWriter, status int, detail string)
 }
 
 // Handler returns the function that answers other servers' requests. Its second result is false if the message is not
 // meant for this package.
-func (p *Peers) Answerer(asked Asked) func(context.Context, []byte) ([]byte, bool) {
+func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, bool) {
 	return func(ctx context.Context, b []byte) ([]byte, bool) {
-		var q question
+		var q request
 		if json.Unmarshal(b, &q) != nil {
 			return nil, false
 		}
-		switch q.Peer {
+		switch q.Type {
 		case "state":
 			snap := p.Snapshot()
-			return encode(state{Digest: p.digest.of(snap), Settled: snap.Settled, Now: time.Now().UnixMilli(), API: p.API, XDS: p.XDS, Registers: true}), true
+			return encode(peerState{Digest: p.digest.get(snap), Settled: snap.Settled, Now: time.Now().UnixMilli(), API: p.API, XDS: p.XDS, SupportsRegistration: true}), true
 		case "ages":
 			return encode(statesOf(p.Snapshot())), true
 		case "requests":
-			return encode(asked.Heard(q.About).Sent()), true
+			return encode(sources.Observations(q.About).Sent()), true
 		case "report":
-			return encode(asked.Report(time.Now())), true
+			return encode(sources.Report(time.Now())), true
 		case "acks":
-			return encode(asked.acks(q)), true
+			return encode(sources.acks(q)), true
 		case "holders":
-			return encode(asked.holders(q)), true
+			return encode(sources.holders(q)), true
 		case "reaches":
-			return encode(asked.Registered.Reaches(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+			return encode(sources.Registered.Reaches(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "gone":
-			return encode(asked.Registered.Gone(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+			return encode(sources.Registered.Gone(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "api":
-			return encode(p.show(ctx, asked, q)), true
+			return encode(p.serveProxied(ctx, sources, q)), true
 		default:
 			return nil, false
 		}
@@ -168,66 +168,66 @@ func (p *Peers) Answerer(asked Asked) func(context.Context, []byte) ([]byte, boo
 }
 
 // serveProxied runs a proxied request through the local API handler, and returns the recorded response.
-func (p *Peers) show(ctx context.Context, asked Asked, q question) View {
-	where, err := url.ParseRequestURI(q.Path)
+func (p *Peers) serveProxied(ctx context.Context, sources Sources, q request) Response {
+	target, err := url.ParseRequestURI(q.Path)
 	switch {
 	case err != nil:
-		return asked.refused(http.StatusBadRequest, err.Error())
-	case !isShown(q.Method, q.Path):
-		return asked.refused(http.StatusForbidden, ErrNotShown.Error())
-	case !p.showing.TryAcquire(1):
-		return asked.refused(http.StatusServiceUnavailable, ErrBusy.Error())
+		return sources.errorResponse(http.StatusBadRequest, err.Error())
+	case !isProxied(q.Method, q.Path):
+		return sources.errorResponse(http.StatusForbidden, ErrNotProxied.Error())
+	case !p.serveSlots.TryAcquire(1):
+		return sources.errorResponse(http.StatusServiceUnavailable, ErrBusy.Error())
 	}
-	defer p.showing.Release(1)
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer p.serveSlots.Release(1)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if q.Role != "" {
 		ctx = auth.WithIdentity(ctx, auth.Identity{Name: q.Actor, Role: q.Role})
 	}
-	r := (&http.Request{Method: q.Method, URL: where, RequestURI: q.Path, Header: make(http.Header), Body: http.NoBody, RemoteAddr: "another EDS server"}).WithContext(ctx)
+	r := (&http.Request{Method: q.Method, URL: target, RequestURI: q.Path, Header: make(http.Header), Body: http.NoBody, RemoteAddr: "another EDS server"}).WithContext(ctx)
 	r.Header.Set(fleet.ActorHeader, q.Actor)
-	w := &answer{header: make(http.Header), status: http.StatusOK}
-	asked.API.ServeHTTP(w, r)
+	w := &responseRecorder{header: make(http.Header), status: http.StatusOK}
+	sources.API.ServeHTTP(w, r)
 	switch {
-	case w.body.Len() > maxView:
-		return asked.refused(http.StatusInsufficientStorage, "the answer is too long to be sent to another EDS server: ask the server itself")
+	case w.body.Len() > maxResponseSize:
+		return sources.errorResponse(http.StatusInsufficientStorage, "the answer is too long to be sent to another EDS server: ask the server itself")
 	case w.body.Len() > 0 && !json.Valid(w.body.Bytes()):
-		return asked.refused(http.StatusNotImplemented, ErrNotShown.Error())
+		return sources.errorResponse(http.StatusNotImplemented, ErrNotProxied.Error())
 	}
-	return w.view()
+	return w.response()
 }
 
-func (a Asked) refused(status int, detail string) View {
-	w := &answer{header: make(http.Header)}
-	a.Refuse(w, status, detail)
-	return w.view()
+func (a Sources) errorResponse(status int, detail string) Response {
+	w := &responseRecorder{header: make(http.Header)}
+	a.WriteError(w, status, detail)
+	return w.response()
 }
 
 // responseRecorder is an http.ResponseWriter that buffers the response. It stops buffering once the body exceeds
 // maxResponseSize.
-type answer struct {
+type responseRecorder struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
 // Header implements http.ResponseWriter.
-func (a *answer) Header() http.Header { return a.header }
+func (a *responseRecorder) Header() http.Header { return a.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *answer) WriteHeader(status int) { a.status = status }
+func (a *responseRecorder) WriteHeader(status int) { a.status = status }
 
 // Write implements http.ResponseWriter.
-func (a *answer) Write(b []byte) (int, error) {
-	if a.body.Len() > maxView {
+func (a *responseRecorder) Write(b []byte) (int, error) {
+	if a.body.Len() > maxResponseSize {
 		return len(b), nil // The whole response will be rejected anyway.
 	}
 	return a.body.Write(b)
 }
 
-func (a *answer) view() View {
-	v := View{Status: a.status, Type: a.header.Get("Content-Type"), Body: a.body.Bytes(), Headers: make(map[string]string)}
-	for _, name := range shownHeaders {
+func (a *responseRecorder) response() Response {
+	v := Response{Status: a.status, Type: a.header.Get("Content-Type"), Body: a.body.Bytes(), Headers: make(map[string]string)}
+	for _, name := range proxiedHeaders {
 		if value := a.header.Get(name); value != "" {
 			v.Headers[name] = value
 		}

@@ -15,7 +15,7 @@ func TestDigestHasTagsAsEarlierReleasesWriteThem(t *testing.T) {
 		{Tags: map[string]string{"b": `\`, "a": "", "B": "x y~", "\x7f": "\n\xff"}},
 	} {
 		want := fmt.Sprintf("%q%q%t%q", e.Locality.Region, e.Locality.Zone, e.Canary, e.Tags)
-		if got := appendTraits(nil, &registry.Endpoint{Endpoint: e}); string(got) != want {
+		if got := appendAttributes(nil, &registry.Endpoint{Endpoint: e}); string(got) != want {
 			t.Errorf("it has %s, want %s", got, want)
 		}
 	}

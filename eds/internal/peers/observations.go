@@ -11,30 +11,30 @@ import (
 )
 
 // clientQueryTimeout limits how long a query about other servers' clients may take.
-const heardWithin = 500 * time.Millisecond
+const clientQueryTimeout = 500 * time.Millisecond
 
 // QueryObservations asks all other servers what their clients report about the given endpoints, for outlier detection.
 // complete is true if every server responded. Older releases never respond.
-func (p *Peers) Others(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool) {
-	ctx, cancel := context.WithTimeout(ctx, heardWithin)
+func (p *Peers) QueryObservations(ctx context.Context, about loadstats.About) (observations []loadstats.Heard, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout)
 	defer cancel()
-	servers := p.others()
+	servers := p.otherServers()
 	answers := make([]loadstats.Heard, len(servers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range servers {
 		if m.Liveness != fleet.Dead {
-			asking.Go(func() {
-				if b, err := p.Ask(ctx, m, encode(question{Peer: "requests", About: about})); err != nil || json.Unmarshal(b, &answers[i]) != nil {
+			wg.Go(func() {
+				if b, err := p.Ask(ctx, m, encode(request{Type: "requests", About: about})); err != nil || json.Unmarshal(b, &answers[i]) != nil {
 					answers[i] = loadstats.Heard{}
 				}
 			})
 		}
 	}
-	asking.Wait()
+	wg.Wait()
 	for _, a := range answers {
 		if a.Machines != nil {
-			heard = append(heard, a.Sent())
+			observations = append(observations, a.Sent())
 		}
 	}
-	return heard, len(heard) == len(servers)
+	return observations, len(observations) == len(servers)
 }
