@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	descServers = prometheus.NewDesc("rollcall_eds_servers", "Other EDS servers, by state: agrees, disagrees (its Envoys receive other endpoints), silent.", []string{"state"}, nil)
-	descClock   = prometheus.NewDesc("rollcall_clock_offset_seconds", "The largest difference between the clock of this EDS server and that of another one.", nil, nil)
+	descServers = prometheus.NewDesc("rollcall_eds_servers", "Other EDS servers, by state: agrees, disagrees (its Envoys receive different endpoints), silent.", []string{"state"}, nil)
+	descClock   = prometheus.NewDesc("rollcall_clock_offset_seconds", "The largest clock offset between this EDS server and any other.", nil, nil)
 )
 
 // Metrics returns a collector for the state and the clock offset of the other servers.

@@ -148,7 +148,7 @@ func (p *Peers) LegacyServers() []string {
 func (s *peerState) decode(b []byte) error {
 	err := json.Unmarshal(b, s)
 	if err == nil && (s.Digest == "" || s.Now <= 0) {
-		err = errors.New("the answer does not say how the server is")
+		err = errors.New("the response does not contain the server's state")
 	}
 	return err
 }

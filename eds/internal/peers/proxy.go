@@ -56,8 +56,8 @@ const maxResponseSize = 3 << 20
 // Errors returned by Get.
 var (
 	ErrUnknownServer = errors.New("no EDS server of the pool has this id")
-	ErrNotProxied    = errors.New("this is the same at each EDS server, or is not shown to others: ask the server itself")
-	ErrBusy          = errors.New("too many answers of other EDS servers are on their way: ask again")
+	ErrNotProxied    = errors.New("this path is not proxied between EDS servers: send the request to that server directly")
+	ErrBusy          = errors.New("too many requests to other EDS servers are in progress: try again")
 )
 
 // proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
@@ -109,7 +109,7 @@ func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (v Respon
 		err = json.Unmarshal(b, &v)
 	}
 	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(proxiedTypes, v.Type)) {
-		err = fmt.Errorf("its answer has status %d and type %.60q", v.Status, v.Type)
+		err = fmt.Errorf("unexpected response with status %d and type %.60q", v.Status, v.Type)
 	}
 	if err != nil {
 		return Response{}, fmt.Errorf("ask EDS server %s: %w", m.Gossip, err)
@@ -190,7 +190,7 @@ func (p *Peers) serveProxied(ctx context.Context, sources Sources, q request) Re
 	sources.API.ServeHTTP(w, r)
 	switch {
 	case w.body.Len() > maxResponseSize:
-		return sources.errorResponse(http.StatusInsufficientStorage, "the answer is too long to be sent to another EDS server: ask the server itself")
+		return sources.errorResponse(http.StatusInsufficientStorage, "the response is too long to proxy between EDS servers: send the request to that server directly")
 	case w.body.Len() > 0 && !json.Valid(w.body.Bytes()):
 		return sources.errorResponse(http.StatusNotImplemented, ErrNotProxied.Error())
 	}

@@ -67,7 +67,7 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
 	defer cancel()
 	// Try first, because Acquire fails if ctx has already expired.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
-		return lifecycle.Gone{Behind: "other EDS servers: not asked yet, since many endpoints leave"}
+		return lifecycle.Gone{Behind: "other EDS servers: not queried yet, because many endpoints are deregistering"}
 	}
 	defer p.drainSlots.Release(1)
 	var (

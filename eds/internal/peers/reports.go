@@ -90,7 +90,7 @@ func (p *Peers) fetchReport(ctx context.Context, m *fleet.Member) (*status.Repor
 	}
 	v, err := p.proxy(ctx, m, request{Type: "api", Method: http.MethodGet, Path: "/status"})
 	if err == nil && v.Status != http.StatusOK {
-		err = errors.New("it does not say how it is")
+		err = errors.New("the server did not return its status")
 	}
 	if err == nil {
 		err = json.Unmarshal(v.Body, &r.Status)
