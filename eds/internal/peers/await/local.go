@@ -15,62 +15,63 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-const ackedTogether = 2 * time.Millisecond // acknowledgements are looked at this long after the first
+// wakeCoalesceInterval is the minimum time between wake-ups, so that a burst of ACKs is handled together.
+const ackedTogether = 2 * time.Millisecond
 
-// Standings say what the clients of one service have acknowledged, at one moment.
+// ServiceAcks is a snapshot of what the clients of one service have acknowledged.
 type Standings interface {
 	At(addr netip.AddrPort) ledger.AckStatus
 }
 
-// LocalOptions are what a Local learns from. Standings, Cluster and Route are not called before there
-// is a Snapshot that is settled.
+// LocalOptions holds the data sources of a Local. ServiceAcks, Cluster and Route are not called until Update has
+// received a settled Snapshot.
 type LocalOptions struct {
 	Standings func(service string) Standings
-	Cluster   func(service string) ledger.AckStatus // as the cluster is now
-	Route     func(r fleet.Route) ledger.AckStatus  // as the route is now
+	Cluster   func(service string) ledger.AckStatus // ACKs for the current version of a service's cluster.
+	Route     func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
 	StampOf   func(id string) (replica.Stamp, uint64)
-	Acked     <-chan struct{} // clients may have come further
+	Acked     <-chan struct{} // Acked signals that clients may have acknowledged something.
 }
 
-// Local answers questions about the clients of this EDS server. Its methods may be called
-// from any goroutine, but for Run.
+// Local answers a Question for this EDS server's own clients. Its methods are safe for concurrent use, except that only
+// one goroutine may call Run.
 type Local struct {
 	LocalOptions
 	updated latest.Signal
 	snap    atomic.Pointer[registry.Snapshot]
 
 	mu    sync.Mutex
-	next  chan struct{}  // closed when what is known may have changed
-	known map[about]view // since then
+	next  chan struct{}  // Closed and replaced whenever the ACK state may have changed.
+	known map[about]view // States computed since changed was last replaced.
 }
 
-// about is what a Question asks for: endpoints of a service, beside its cluster or not, or a route.
+// subject identifies what a Question is about: a route, or a service's endpoints and optionally its cluster.
 type about struct {
 	service, route string
 	cluster        bool
 }
 
-// view is what is known of the clients of one service, or one route.
+// ackState is what the clients have acknowledged for one subject.
 type view struct {
-	snap      *registry.Snapshot // the clients were sent this one, or a later one
+	snap      *registry.Snapshot // The clients have been sent this Snapshot or a later one.
 	standings Standings
-	resource  ledger.AckStatus // of the cluster or the route
+	resource  ledger.AckStatus // ACKs for the cluster or the route.
 }
 
-// NewLocal returns a Local that knows of no change until Run.
+// NewLocal returns a Local. It does not notice changes until Run is called.
 func NewLocal(opts LocalOptions) *Local {
 	l := &Local{LocalOptions: opts, updated: latest.NewSignal(), next: make(chan struct{}), known: make(map[about]view)}
 	l.snap.Store(&registry.Snapshot{})
 	return l
 }
 
-// Update receives a Snapshot after the xDS server has. It never blocks.
+// Update records a new Snapshot. Call it only after the xDS server has received that Snapshot. It never blocks.
 func (l *Local) Update(snap *registry.Snapshot) {
 	l.snap.Store(snap)
 	l.updated.Set()
 }
 
-// Run wakes those who wait until ctx ends.
+// Run wakes the goroutines that are blocked in Ask whenever an ACK or a Snapshot arrives, until ctx is done.
 func (l *Local) Run(ctx context.Context) {
 	rest := time.NewTimer(0)
 	defer rest.Stop()
@@ -99,18 +100,18 @@ func (l *Local) wake() {
 	clear(l.known)
 }
 
-// look returns what is known of a service or a route, and a channel that is closed when that
-// changes. Those who wait for the same share one look.
+// currentState returns the ACK state of a subject, and a channel that is closed when it may have changed. The result is
+// cached, so waiters for the same subject share the work.
 func (l *Local) look(of about) (view, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v, ok := l.known[of]
 	if !ok {
-		v.snap = l.snap.Load() // before the standings: these are as new at least
+		v.snap = l.snap.Load() // Load this first, so that the ACK state is at least as new.
 		switch {
 		case !v.snap.Settled:
 		case of.route != "":
-			r, _ := fleet.ParseRoute(of.route) // decodeQuestion has read it
+			r, _ := fleet.ParseRoute(of.route) // decodeQuestion has validated the route.
 			v.resource = l.Route(r)
 		default:
 			v.standings = l.Standings(of.service)
@@ -123,8 +124,8 @@ func (l *Local) look(of about) (view, <-chan struct{}) {
 	return v, l.next
 }
 
-// Ask returns once every client has acknowledged what q asks for, or after its hold with
-// what is in the way.
+// Ask waits until every local client has acknowledged the state that q describes. If q.Hold elapses first, the answer
+// says what is still missing.
 func (l *Local) Ask(ctx context.Context, q Question) Answer {
 	ctx, cancel := context.WithTimeout(ctx, q.hold())
 	defer cancel()
@@ -158,8 +159,8 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 	}
 }
 
-// received reports whether this server has the overrides that q is about, and a revision
-// that has them.
+// hasOverrides reports whether this server has received the overrides in q. If so, it also returns a store revision
+// that includes them.
 func (l *Local) received(q Question) (revision uint64, ok bool) {
 	for id, stamp := range q.Overrides {
 		have, now := l.StampOf(id)
@@ -171,7 +172,7 @@ func (l *Local) received(q Question) (revision uint64, ok bool) {
 	return revision, true
 }
 
-// Answer answers another EDS server.
+// Answer handles an encoded Question from another EDS server.
 func (l *Local) Answer(ctx context.Context, question []byte) []byte {
 	q, err := decodeQuestion(question)
 	var a Answer
@@ -180,6 +181,6 @@ func (l *Local) Answer(ctx context.Context, question []byte) []byte {
 	} else {
 		a = l.Ask(ctx, q)
 	}
-	b, _ := json.Marshal(a) // a struct of texts
+	b, _ := json.Marshal(a) // Encoding this type cannot fail.
 	return b
 }

@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// workers is how long an Envoy's worker threads may continue to use an endpoint after
-	// the main thread has acknowledged that it is not served.
+	// envoyWorkerDelay is how long Envoy's worker threads may keep using an endpoint after its main thread has
+	// acknowledged the removal.
 	workers = 25 * time.Millisecond
 
-	// orphaned is how long the clients of an EDS server that ended may take to find another.
-	// Until then no server knows what they have.
+	// reconnectGracePeriod is how long the clients of a stopped EDS server may take to connect to another one. Until
+	// then, no server knows which endpoints they have.
 	orphaned = 4 * time.Second
 
-	hold    = 500 * time.Millisecond // that servers wait for their clients before they say no
-	travels = 500 * time.Millisecond // for a question and its answer on their way
-	pause   = 100 * time.Millisecond // from one question to the next, at least
+	hold    = 500 * time.Millisecond // How long a server waits for its clients before it answers no.
+	travels = 500 * time.Millisecond // Extra time for the network round trip.
+	pause   = 100 * time.Millisecond // Minimum time between two rounds of questions.
 
 	waitsAtOnce = 1000
 )
 
-// Options are the parts of a Pool.
+// Options holds the dependencies of a Pool.
 type Options struct {
 	Self    uuid.UUID
 	Local   *Local
@@ -38,30 +38,30 @@ type Options struct {
 	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 }
 
-// Pool asks all EDS servers. Its methods may be called from any goroutine.
+// Pool waits for acknowledgements from the clients of all EDS servers. It is safe for concurrent use.
 type Pool struct {
 	Options
 	waiting *semaphore.Weighted
-	closed  context.Context // done once no wait is to continue
+	closed  context.Context // Canceled by Close.
 	close   context.CancelFunc
 }
 
-// New returns a Pool. Close ends its waits.
+// New returns a Pool. Call Close to cancel its waits.
 func New(opts Options) *Pool {
 	p := &Pool{Options: opts, waiting: semaphore.NewWeighted(waitsAtOnce)}
 	p.closed, p.close = context.WithCancel(context.Background())
 	return p
 }
 
-// Close has every wait end at once, now and later.
+// Close makes all current and future calls to Wait return immediately.
 func (p *Pool) Close() { p.close() }
 
-// Wait returns true once every client has acknowledged what q asks for and has had the time
-// to act on it, and how many they are. After most, or when ctx is done, it returns false and names
-// what is behind.
+// Wait blocks until every client has acknowledged the state that q describes and has had time to act on it, and returns
+// true and the number of clients. After the timeout, or when ctx is done, it returns false and lists the clients and
+// servers that are behind.
 //
-// A client may change from one server to another while these are asked, and be missed by
-// both. So all of them must still say yes a moment later.
+// A client that moves between servers during a round of questions can be missed by both. Wait therefore requires two
+// successful rounds in a row.
 func (p *Pool) Wait(ctx context.Context, q Question, most time.Duration) (acked bool, by int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
 		return false, 0, []string{"this EDS server: too many requests wait already"}
@@ -93,7 +93,7 @@ func (p *Pool) Wait(ctx context.Context, q Question, most time.Duration) (acked 
 	}
 }
 
-// sleep reports false if ctx is done.
+// sleep waits for d, and returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -104,7 +104,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// ask asks every EDS server once, each of which waits for its clients for so long.
+// askAll sends q to every EDS server, including this one, and combines the answers. Each server waits for its clients
+// for up to hold.
 func (p *Pool) ask(ctx context.Context, q Question, hold time.Duration) (acked bool, by int, behind []string) {
 	q.Hold = hold.Milliseconds()
 	ctx, cancel := context.WithTimeout(ctx, hold+travels)
@@ -135,7 +136,8 @@ func (p *Pool) ask(ctx context.Context, q Question, hold time.Duration) (acked b
 	return all.Acked, all.By, append(all.Behind, lost...)
 }
 
-// servers returns the other EDS servers, and names those that ended a moment ago.
+// servers returns the other running EDS servers, and a message for each server that stopped within
+// reconnectGracePeriod.
 func (p *Pool) servers(now time.Time) (servers []*fleet.Member, lost []string) {
 	for _, m := range p.Members() {
 		switch {
@@ -149,7 +151,7 @@ func (p *Pool) servers(now time.Time) (servers []*fleet.Member, lost []string) {
 	return servers, lost
 }
 
-// askOther asks another EDS server.
+// askOther sends an encoded question to another EDS server, and sanitizes its answer.
 func (p *Pool) askOther(ctx context.Context, m *fleet.Member, question []byte) (a Answer) {
 	b, err := p.Ask(ctx, m, question)
 	if err != nil {

@@ -1,6 +1,9 @@
-// Package await waits until the clients of all EDS servers have acknowledged a change. Each
-// server answers for its own clients; over gossip they ask each other. What is waited for is
-// a state of some endpoints, not a version, which the next change would replace.
+// Package await waits until the xDS clients of all EDS servers have acknowledged a change. The HTTP API uses it for
+// writes with wait=acked.
+//
+// Each server answers for its own clients (see Local), and Pool long-polls the other servers over the gossip transport.
+// A wait is for a state of specific endpoints rather than for a version, because the next unrelated change would
+// replace the version.
 package await
 
 import (
@@ -20,41 +23,45 @@ import (
 )
 
 const (
-	// maxPlaces bounds the addresses in a question: those of a manual list, of the one that it
-	// replaces, and of the members that are hidden or shown by them.
+	// maxAddresses limits the addresses in a Question. It allows for a manual list, the list that it replaces, and the
+	// members that these lists hide or reveal.
 	maxPlaces = 4 * override.MaxEndpoints
 
-	maxHold   = time.Second // that an answer waits for clients
-	maxBehind = 20          // names in an answer
-	maxAnswer = 16 << 10    // bytes
+	maxHold   = time.Second // The longest time that a server waits for its clients before it answers.
+	maxBehind = 20          // The most node IDs that an Answer lists.
+	maxAnswer = 16 << 10    // In bytes.
 )
 
-// Question asks whether every client of an EDS server has acknowledged a state of endpoints
-// of one service, or a route as it is now. docs/internals/wire.md has its JSON.
+// Question asks an EDS server whether all its clients have acknowledged a given state of one service's endpoints, or
+// the current state of a route. docs/internals/wire.md describes its JSON.
 type Question struct {
-	Service string           `json:"service"`
-	Route   string           `json:"route,omitempty"`   // HOST[/PREFIX]; Service and the next three are empty then
-	In      []netip.AddrPort `json:"in,omitempty"`      // served, with what the overrides say of weight and tags
-	Out     []netip.AddrPort `json:"out,omitempty"`     // not served
-	Process uuid.UUID        `json:"process,omitzero"`  // set: whether another process is served there does not matter
-	Cluster bool             `json:"cluster,omitempty"` // and the service's cluster, as it is now
+	Service string `json:"service"`
+	// HOST[/PREFIX]. If it is set, Service, In, Out and Process are empty.
+	Route string `json:"route,omitempty"`
+	// Addresses that must be served, with the weights and tags from the overrides.
+	In  []netip.AddrPort `json:"in,omitempty"`
+	Out []netip.AddrPort `json:"out,omitempty"` // Addresses that must not be served.
+	// If set, other processes at the same addresses are ignored.
+	Process uuid.UUID `json:"process,omitzero"`
+	// Whether the service's current cluster must be acknowledged too.
+	Cluster bool `json:"cluster,omitempty"`
 
-	// Overrides are stamps by the override's id: a server that has not received these, or later
-	// ones, cannot say yes.
+	// Overrides maps override IDs to stamps (version timestamps). A server must have received these versions, or later
+	// ones, before it can answer yes.
 	Overrides map[string]replica.Stamp `json:"overrides,omitempty"`
 
-	Hold int64 `json:"hold_ms"` // how long the answer may wait for the clients, in milliseconds
+	Hold int64 `json:"hold_ms"` // How long the server may wait for its clients, in milliseconds.
 }
 
-// Answer is what an EDS server says of its clients.
+// Answer is an EDS server's response to a Question.
 type Answer struct {
 	Acked  bool     `json:"acked"`
-	By     int      `json:"by,omitempty"`     // clients that have acknowledged it
-	Behind []string `json:"behind,omitempty"` // node ids of some clients that are behind
-	Reason string   `json:"reason,omitempty"` // what else is in the way
+	By     int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
+	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
+	Reason string   `json:"reason,omitempty"` // Any other reason why Acked is false.
 }
 
-// behind adds clients, each once.
+// addLagging adds node IDs to Behind, without duplicates and up to maxBehind.
 func (a *Answer) behind(nodes []string) {
 	for _, node := range nodes {
 		if node == "" {
@@ -66,22 +73,24 @@ func (a *Answer) behind(nodes []string) {
 	}
 }
 
-// add takes in how far clients are with a cluster or a route.
+// add merges the ACK status of a cluster or a route into a.
 func (a *Answer) add(st ledger.AckStatus) {
 	a.Acked, a.By = a.Acked && st.Acked(), max(a.By, st.Have)
 	a.behind(st.Behind)
 }
 
-// judge says how far the clients are with the endpoints that q asks for. Where it names none, all clients
-// of the service have what they are to have.
+// evaluate checks whether the clients have acknowledged the endpoint states in q. If q lists no endpoints, the answer
+// is yes.
 func (q Question) judge(standings Standings) Answer {
 	a := Answer{Acked: true, By: math.MaxInt}
 	look := func(addr netip.AddrPort, wanted bool, otherwise string) {
 		st := standings.At(addr)
 		a.By = min(a.By, st.Have)
-		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID) // a listed address is that of any process
+		// A manually listed address matches any process.
+		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
 		switch {
-		case served != wanted || !st.In && !st.Out: // neither: it is about to leave
+		case served != wanted || !st.In && !st.Out:
+			// Neither In nor Out means that the endpoint is about to be removed.
 			a.Acked, a.By, a.Reason = false, 0, addr.String()+" "+otherwise
 		case !st.Acked():
 			a.Acked = false
@@ -102,7 +111,7 @@ func (q Question) judge(standings Standings) Answer {
 	return a
 }
 
-// decodeQuestion reads what another EDS server asks.
+// decodeQuestion parses and validates a question from another EDS server.
 func decodeQuestion(b []byte) (Question, error) {
 	var q Question
 	if err := json.Unmarshal(b, &q); err != nil {
@@ -119,7 +128,7 @@ func decodeQuestion(b []byte) (Question, error) {
 	return q, nil
 }
 
-// hold is how long the answer may wait.
+// holdDuration returns q.Hold as a duration, limited to maxHold.
 func (q Question) hold() time.Duration {
 	return min(max(time.Duration(q.Hold), 0)*time.Millisecond, maxHold)
 }
