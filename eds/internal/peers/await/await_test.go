@@ -55,7 +55,7 @@ func newServer(t *testing.T, id byte) *server {
 		defer s.mu.Unlock()
 		return s.resource
 	}
-	s.Local = NewLocal(LocalOptions{Standings: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.AckStatus { return resource() }, Cluster: func(string) ledger.AckStatus { return resource() }, StampOf: func(string) (replica.Stamp, uint64) {
+	s.Local = NewLocal(LocalOptions{ServiceAcks: s.snapshot, Acked: s.acked, Route: func(fleet.Route) ledger.AckStatus { return resource() }, Cluster: func(string) ledger.AckStatus { return resource() }, StampOf: func(string) (replica.Stamp, uint64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.stamp, 1
@@ -74,7 +74,7 @@ type standings map[netip.AddrPort]ledger.AckStatus
 
 func (s standings) At(addr netip.AddrPort) ledger.AckStatus { return s[addr] }
 
-func (s *server) snapshot(string) Standings {
+func (s *server) snapshot(string) ServiceAcks {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked++
@@ -176,7 +176,7 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 				if acked || len(names) != 1 || !strings.Contains(names[0], c.want) {
 					t.Errorf("acked %v, behind %q: want %q", acked, names, c.want)
 				}
-				if took < 3*time.Second || took > 3*time.Second+travels {
+				if took < 3*time.Second || took > 3*time.Second+roundTripAllowance {
 					t.Errorf("it took %v", took)
 				}
 			})
@@ -195,7 +195,7 @@ func TestWaitForTheClientsOfAServerThatEnded(t *testing.T) {
 			t.Errorf("acked %v, behind %q", acked, names)
 		}
 		acked, _, _ := p.Wait(t.Context(), question(), 10*time.Second)
-		if took := time.Since(began); !acked || took < orphaned || took > orphaned+2*pause+workers {
+		if took := time.Since(began); !acked || took < reconnectGracePeriod || took > reconnectGracePeriod+2*minPollInterval+envoyWorkerDelay {
 			t.Errorf("acked %v after %v", acked, took)
 		}
 	})
@@ -276,7 +276,7 @@ func TestQuestionAboutAProcess(t *testing.T) {
 		{Question{In: []netip.AddrPort{drained}, Process: old}, false},
 		{Question{In: []netip.AddrPort{drained}, Process: successor}, true},
 	} {
-		if a := c.q.judge(at); a.Acked != c.want {
+		if a := c.q.evaluate(at); a.Acked != c.want {
 			t.Errorf("%+v: %+v", c.q, a)
 		}
 	}
@@ -301,7 +301,7 @@ func TestWaitsAreBounded(t *testing.T) {
 		a.set(drained, behind)
 		p := pool(t, a)
 		var waits sync.WaitGroup
-		for range waitsAtOnce {
+		for range maxConcurrentWaits {
 			waits.Go(func() { p.Wait(t.Context(), question(), time.Second) })
 		}
 		synctest.Wait()
@@ -312,7 +312,7 @@ func TestWaitsAreBounded(t *testing.T) {
 		a.set(drained, gone)
 		waits.Wait()
 		if looks := a.asked - before; looks > 10 {
-			t.Errorf("%d requests look at the clients %d times", waitsAtOnce, looks)
+			t.Errorf("%d requests look at the clients %d times", maxConcurrentWaits, looks)
 		}
 	})
 }
@@ -321,7 +321,7 @@ func TestQuestionsFromTheNetworkAreChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newServer(t, 1)
 		a.set(drained, behind)
-		long := `{"service":"web","out":[` + strings.Repeat(`"10.0.0.1:1",`, maxPlaces) + `"10.0.0.1:1"]}`
+		long := `{"service":"web","out":[` + strings.Repeat(`"10.0.0.1:1",`, maxAddresses) + `"10.0.0.1:1"]}`
 		for _, q := range []string{"", "{", `{"out":["x"]}`, `{"route":"a b"}`, long} {
 			if got := string(a.Answer(t.Context(), []byte(q))); !strings.Contains(got, `"acked":false,"reason":"`) {
 				t.Errorf("%.60q: %s", q, got)

@@ -16,21 +16,21 @@ import (
 )
 
 // wakeCoalesceInterval is the minimum time between wake-ups, so that a burst of ACKs is handled together.
-const ackedTogether = 2 * time.Millisecond
+const wakeCoalesceInterval = 2 * time.Millisecond
 
 // ServiceAcks is a snapshot of what the clients of one service have acknowledged.
-type Standings interface {
+type ServiceAcks interface {
 	At(addr netip.AddrPort) ledger.AckStatus
 }
 
 // LocalOptions holds the data sources of a Local. ServiceAcks, Cluster and Route are not called until Update has
 // received a settled Snapshot.
 type LocalOptions struct {
-	Standings func(service string) Standings
-	Cluster   func(service string) ledger.AckStatus // ACKs for the current version of a service's cluster.
-	Route     func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
-	StampOf   func(id string) (replica.Stamp, uint64)
-	Acked     <-chan struct{} // Acked signals that clients may have acknowledged something.
+	ServiceAcks func(service string) ServiceAcks
+	Cluster     func(service string) ledger.AckStatus // ACKs for the current version of a service's cluster.
+	Route       func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
+	StampOf     func(id string) (replica.Stamp, uint64)
+	Acked       <-chan struct{} // Acked signals that clients may have acknowledged something.
 }
 
 // Local answers a Question for this EDS server's own clients. Its methods are safe for concurrent use, except that only
@@ -40,27 +40,27 @@ type Local struct {
 	updated latest.Signal
 	snap    atomic.Pointer[registry.Snapshot]
 
-	mu    sync.Mutex
-	next  chan struct{}  // Closed and replaced whenever the ACK state may have changed.
-	known map[about]view // States computed since changed was last replaced.
+	mu      sync.Mutex
+	changed chan struct{}        // Closed and replaced whenever the ACK state may have changed.
+	cache   map[subject]ackState // States computed since changed was last replaced.
 }
 
 // subject identifies what a Question is about: a route, or a service's endpoints and optionally its cluster.
-type about struct {
+type subject struct {
 	service, route string
 	cluster        bool
 }
 
 // ackState is what the clients have acknowledged for one subject.
-type view struct {
+type ackState struct {
 	snap      *registry.Snapshot // The clients have been sent this Snapshot or a later one.
-	standings Standings
+	endpoints ServiceAcks
 	resource  ledger.AckStatus // ACKs for the cluster or the route.
 }
 
 // NewLocal returns a Local. It does not notice changes until Run is called.
 func NewLocal(opts LocalOptions) *Local {
-	l := &Local{LocalOptions: opts, updated: latest.NewSignal(), next: make(chan struct{}), known: make(map[about]view)}
+	l := &Local{LocalOptions: opts, updated: latest.NewSignal(), changed: make(chan struct{}), cache: make(map[subject]ackState)}
 	l.snap.Store(&registry.Snapshot{})
 	return l
 }
@@ -73,8 +73,8 @@ func (l *Local) Update(snap *registry.Snapshot) {
 
 // Run wakes the goroutines that are blocked in Ask whenever an ACK or a Snapshot arrives, until ctx is done.
 func (l *Local) Run(ctx context.Context) {
-	rest := time.NewTimer(0)
-	defer rest.Stop()
+	pause := time.NewTimer(0)
+	defer pause.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -83,11 +83,11 @@ func (l *Local) Run(ctx context.Context) {
 		case <-l.updated:
 		}
 		l.wake()
-		rest.Reset(ackedTogether)
+		pause.Reset(wakeCoalesceInterval)
 		select {
 		case <-ctx.Done():
 			return
-		case <-rest.C:
+		case <-pause.C:
 		}
 	}
 }
@@ -95,45 +95,45 @@ func (l *Local) Run(ctx context.Context) {
 func (l *Local) wake() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	close(l.next)
-	l.next = make(chan struct{})
-	clear(l.known)
+	close(l.changed)
+	l.changed = make(chan struct{})
+	clear(l.cache)
 }
 
 // currentState returns the ACK state of a subject, and a channel that is closed when it may have changed. The result is
 // cached, so waiters for the same subject share the work.
-func (l *Local) look(of about) (view, <-chan struct{}) {
+func (l *Local) currentState(key subject) (ackState, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v, ok := l.known[of]
+	v, ok := l.cache[key]
 	if !ok {
 		v.snap = l.snap.Load() // Load this first, so that the ACK state is at least as new.
 		switch {
 		case !v.snap.Settled:
-		case of.route != "":
-			r, _ := fleet.ParseRoute(of.route) // decodeQuestion has validated the route.
+		case key.route != "":
+			r, _ := fleet.ParseRoute(key.route) // decodeQuestion has validated the route.
 			v.resource = l.Route(r)
 		default:
-			v.standings = l.Standings(of.service)
-			if of.cluster {
-				v.resource = l.Cluster(of.service)
+			v.endpoints = l.ServiceAcks(key.service)
+			if key.cluster {
+				v.resource = l.Cluster(key.service)
 			}
 		}
-		l.known[of] = v
+		l.cache[key] = v
 	}
-	return v, l.next
+	return v, l.changed
 }
 
 // Ask waits until every local client has acknowledged the state that q describes. If q.Hold elapses first, the answer
 // says what is still missing.
 func (l *Local) Ask(ctx context.Context, q Question) Answer {
-	ctx, cancel := context.WithTimeout(ctx, q.hold())
+	ctx, cancel := context.WithTimeout(ctx, q.holdDuration())
 	defer cancel()
 	revision, received := uint64(0), false
 	for {
-		v, next := l.look(about{q.Service, q.Route, q.Cluster})
+		v, next := l.currentState(subject{q.Service, q.Route, q.Cluster})
 		if !received {
-			revision, received = l.received(q)
+			revision, received = l.hasOverrides(q)
 		}
 		var a Answer
 		switch {
@@ -145,7 +145,7 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 			a.Acked = true
 			a.add(v.resource)
 		default:
-			a = q.judge(v.standings)
+			a = q.evaluate(v.endpoints)
 			a.add(v.resource)
 		}
 		if a.Acked {
@@ -161,7 +161,7 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 
 // hasOverrides reports whether this server has received the overrides in q. If so, it also returns a store revision
 // that includes them.
-func (l *Local) received(q Question) (revision uint64, ok bool) {
+func (l *Local) hasOverrides(q Question) (revision uint64, ok bool) {
 	for id, stamp := range q.Overrides {
 		have, now := l.StampOf(id)
 		if have.Compare(stamp) < 0 {

@@ -17,17 +17,17 @@ import (
 const (
 	// envoyWorkerDelay is how long Envoy's worker threads may keep using an endpoint after its main thread has
 	// acknowledged the removal.
-	workers = 25 * time.Millisecond
+	envoyWorkerDelay = 25 * time.Millisecond
 
 	// reconnectGracePeriod is how long the clients of a stopped EDS server may take to connect to another one. Until
 	// then, no server knows which endpoints they have.
-	orphaned = 4 * time.Second
+	reconnectGracePeriod = 4 * time.Second
 
-	hold    = 500 * time.Millisecond // How long a server waits for its clients before it answers no.
-	travels = 500 * time.Millisecond // Extra time for the network round trip.
-	pause   = 100 * time.Millisecond // Minimum time between two rounds of questions.
+	longPollTimeout    = 500 * time.Millisecond // How long a server waits for its clients before it answers no.
+	roundTripAllowance = 500 * time.Millisecond // Extra time for the network round trip.
+	minPollInterval    = 100 * time.Millisecond // Minimum time between two rounds of questions.
 
-	waitsAtOnce = 1000
+	maxConcurrentWaits = 1000
 )
 
 // Options holds the dependencies of a Pool.
@@ -48,7 +48,7 @@ type Pool struct {
 
 // New returns a Pool. Call Close to cancel its waits.
 func New(opts Options) *Pool {
-	p := &Pool{Options: opts, waiting: semaphore.NewWeighted(waitsAtOnce)}
+	p := &Pool{Options: opts, waiting: semaphore.NewWeighted(maxConcurrentWaits)}
 	p.closed, p.close = context.WithCancel(context.Background())
 	return p
 }
@@ -62,7 +62,7 @@ func (p *Pool) Close() { p.close() }
 //
 // A client that moves between servers during a round of questions can be missed by both. Wait therefore requires two
 // successful rounds in a row.
-func (p *Pool) Wait(ctx context.Context, q Question, most time.Duration) (acked bool, by int, behind []string) {
+func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, by int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
 		return false, 0, []string{"this EDS server: too many requests wait already"}
 	}
@@ -70,24 +70,24 @@ func (p *Pool) Wait(ctx context.Context, q Question, most time.Duration) (acked 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.closed, cancel)()
-	end, before := time.Now().Add(most), false
+	end, confirming := time.Now().Add(timeout), false
 	for {
-		began, wait := time.Now(), min(hold, max(time.Until(end), 0))
-		if before {
+		began, wait := time.Now(), min(longPollTimeout, max(time.Until(end), 0))
+		if confirming {
 			wait = 0
 		}
-		acked, by, behind = p.ask(ctx, q, wait)
+		acked, by, behind = p.askAll(ctx, q, wait)
 		switch {
-		case acked && before:
+		case acked && confirming:
 			return true, by, nil
 		case !acked && !time.Now().Before(end):
 			return false, by, behind
 		}
-		rest := time.Until(began.Add(pause))
-		if before = acked; acked {
-			rest = workers
+		delay := time.Until(began.Add(minPollInterval))
+		if confirming = acked; acked {
+			delay = envoyWorkerDelay
 		}
-		if !sleep(ctx, rest) {
+		if !sleep(ctx, delay) {
 			return false, by, append(behind, "this EDS server: it stops, or the request ended")
 		}
 	}
@@ -106,49 +106,49 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // askAll sends q to every EDS server, including this one, and combines the answers. Each server waits for its clients
 // for up to hold.
-func (p *Pool) ask(ctx context.Context, q Question, hold time.Duration) (acked bool, by int, behind []string) {
+func (p *Pool) askAll(ctx context.Context, q Question, hold time.Duration) (acked bool, by int, behind []string) {
 	q.Hold = hold.Milliseconds()
-	ctx, cancel := context.WithTimeout(ctx, hold+travels)
+	ctx, cancel := context.WithTimeout(ctx, hold+roundTripAllowance)
 	defer cancel()
 	question, err := json.Marshal(q)
 	if err != nil {
 		return false, 0, []string{"this EDS server: " + err.Error()}
 	}
-	servers, lost := p.servers(time.Now())
+	servers, blockers := p.servers(time.Now())
 	answers := make([]Answer, len(servers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, m := range servers {
-		asking.Go(func() { answers[i] = p.askOther(ctx, m, question) })
+		wg.Go(func() { answers[i] = p.askOther(ctx, m, question) })
 	}
-	own := p.Local.Ask(ctx, q)
-	asking.Wait()
-	all := Answer{Acked: own.Acked && len(lost) == 0, By: own.By, Behind: own.Behind}
-	if own.Reason != "" {
-		lost = append(lost, "this EDS server: "+own.Reason)
+	local := p.Local.Ask(ctx, q)
+	wg.Wait()
+	all := Answer{Acked: local.Acked && len(blockers) == 0, By: local.By, Behind: local.Behind}
+	if local.Reason != "" {
+		blockers = append(blockers, "this EDS server: "+local.Reason)
 	}
 	for i, a := range answers {
 		all.Acked, all.By = all.Acked && a.Acked, all.By+max(a.By, 0)
-		all.behind(a.Behind)
+		all.addLagging(a.Behind)
 		if a.Reason != "" {
-			lost = append(lost, nameOf(servers[i])+": "+a.Reason)
+			blockers = append(blockers, serverName(servers[i])+": "+a.Reason)
 		}
 	}
-	return all.Acked, all.By, append(all.Behind, lost...)
+	return all.Acked, all.By, append(all.Behind, blockers...)
 }
 
 // servers returns the other running EDS servers, and a message for each server that stopped within
 // reconnectGracePeriod.
-func (p *Pool) servers(now time.Time) (servers []*fleet.Member, lost []string) {
+func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []string) {
 	for _, m := range p.Members() {
 		switch {
 		case m.Role != fleet.RoleEDS || m.Quarantine != "" || m.ID == p.Self:
 		case m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining:
 			servers = append(servers, m)
-		case now.Before(m.Since.Add(orphaned)):
-			lost = append(lost, nameOf(m)+": it ended, and its clients may not have found another server")
+		case now.Before(m.Since.Add(reconnectGracePeriod)):
+			departed = append(departed, serverName(m)+": it ended, and its clients may not have found another server")
 		}
 	}
-	return servers, lost
+	return servers, departed
 }
 
 // askOther sends an encoded question to another EDS server, and sanitizes its answer.
@@ -157,7 +157,7 @@ func (p *Pool) askOther(ctx context.Context, m *fleet.Member, question []byte) (
 	if err != nil {
 		return Answer{Reason: "no answer: it cannot be reached, or is of an earlier version"}
 	}
-	if err := json.Unmarshal(b, &a); err != nil || len(b) > maxAnswer {
+	if err := json.Unmarshal(b, &a); err != nil || len(b) > maxAnswerSize {
 		return Answer{Reason: "its answer cannot be read"}
 	}
 	for i, node := range a.Behind {
@@ -167,4 +167,4 @@ func (p *Pool) askOther(ctx context.Context, m *fleet.Member, question []byte) (
 	return a
 }
 
-func nameOf(m *fleet.Member) string { return fmt.Sprintf("EDS server %s at %s", m.ID, m.Gossip) }
+func serverName(m *fleet.Member) string { return fmt.Sprintf("EDS server %s at %s", m.ID, m.Gossip) }

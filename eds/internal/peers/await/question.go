@@ -25,11 +25,11 @@ import (
 const (
 	// maxAddresses limits the addresses in a Question. It allows for a manual list, the list that it replaces, and the
 	// members that these lists hide or reveal.
-	maxPlaces = 4 * override.MaxEndpoints
+	maxAddresses = 4 * override.MaxEndpoints
 
-	maxHold   = time.Second // The longest time that a server waits for its clients before it answers.
-	maxBehind = 20          // The most node IDs that an Answer lists.
-	maxAnswer = 16 << 10    // In bytes.
+	maxHold       = time.Second // The longest time that a server waits for its clients before it answers.
+	maxBehind     = 20          // The most node IDs that an Answer lists.
+	maxAnswerSize = 16 << 10    // In bytes.
 )
 
 // Question asks an EDS server whether all its clients have acknowledged a given state of one service's endpoints, or
@@ -62,7 +62,7 @@ type Answer struct {
 }
 
 // addLagging adds node IDs to Behind, without duplicates and up to maxBehind.
-func (a *Answer) behind(nodes []string) {
+func (a *Answer) addLagging(nodes []string) {
 	for _, node := range nodes {
 		if node == "" {
 			node = "a client without a node id"
@@ -76,15 +76,15 @@ func (a *Answer) behind(nodes []string) {
 // add merges the ACK status of a cluster or a route into a.
 func (a *Answer) add(st ledger.AckStatus) {
 	a.Acked, a.By = a.Acked && st.Acked(), max(a.By, st.Have)
-	a.behind(st.Behind)
+	a.addLagging(st.Behind)
 }
 
 // evaluate checks whether the clients have acknowledged the endpoint states in q. If q lists no endpoints, the answer
 // is yes.
-func (q Question) judge(standings Standings) Answer {
+func (q Question) evaluate(acks ServiceAcks) Answer {
 	a := Answer{Acked: true, By: math.MaxInt}
-	look := func(addr netip.AddrPort, wanted bool, otherwise string) {
-		st := standings.At(addr)
+	check := func(addr netip.AddrPort, wanted bool, otherwise string) {
+		st := acks.At(addr)
 		a.By = min(a.By, st.Have)
 		// A manually listed address matches any process.
 		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
@@ -94,18 +94,18 @@ func (q Question) judge(standings Standings) Answer {
 			a.Acked, a.By, a.Reason = false, 0, addr.String()+" "+otherwise
 		case !st.Acked():
 			a.Acked = false
-			a.behind(st.Behind)
+			a.addLagging(st.Behind)
 		}
 	}
 	for _, addr := range q.In {
-		look(addr, true, "is not served")
+		check(addr, true, "is not served")
 	}
 	for _, addr := range q.Out {
-		look(addr, false, "is still served")
+		check(addr, false, "is still served")
 	}
 	if len(q.In)+len(q.Out) == 0 {
 		if a.By = 0; !q.Cluster {
-			a.By = standings.At(netip.AddrPort{}).Of
+			a.By = acks.At(netip.AddrPort{}).Of
 		}
 	}
 	return a
@@ -122,13 +122,13 @@ func decodeQuestion(b []byte) (Question, error) {
 			return q, err
 		}
 	}
-	if n := len(q.In) + len(q.Out); n > maxPlaces {
-		return q, fmt.Errorf("the question is about %d addresses: want at most %d", n, maxPlaces)
+	if n := len(q.In) + len(q.Out); n > maxAddresses {
+		return q, fmt.Errorf("the question is about %d addresses: want at most %d", n, maxAddresses)
 	}
 	return q, nil
 }
 
 // holdDuration returns q.Hold as a duration, limited to maxHold.
-func (q Question) hold() time.Duration {
+func (q Question) holdDuration() time.Duration {
 	return min(max(time.Duration(q.Hold), 0)*time.Millisecond, maxHold)
 }
