@@ -64,7 +64,7 @@ func (p *Pool) Close() { p.close() }
 // successful rounds in a row.
 func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, by int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
-		return false, 0, []string{"this EDS server: too many requests wait already"}
+		return false, 0, []string{"this EDS server: too many requests are already waiting"}
 	}
 	defer p.waiting.Release(1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -88,7 +88,7 @@ func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (ack
 			delay = envoyWorkerDelay
 		}
 		if !sleep(ctx, delay) {
-			return false, by, append(behind, "this EDS server: it stops, or the request ended")
+			return false, by, append(behind, "this EDS server: it is shutting down, or the request was canceled")
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []strin
 		case m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining:
 			servers = append(servers, m)
 		case now.Before(m.Since.Add(reconnectGracePeriod)):
-			departed = append(departed, serverName(m)+": it ended, and its clients may not have found another server")
+			departed = append(departed, serverName(m)+": it stopped, and its clients may not have reconnected to another server yet")
 		}
 	}
 	return servers, departed
@@ -155,7 +155,7 @@ func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []strin
 func (p *Pool) askOther(ctx context.Context, m *fleet.Member, question []byte) (a Answer) {
 	b, err := p.Ask(ctx, m, question)
 	if err != nil {
-		return Answer{Reason: "no answer: it cannot be reached, or is of an earlier version"}
+		return Answer{Reason: "no answer: it cannot be reached, or runs an earlier version"}
 	}
 	if err := json.Unmarshal(b, &a); err != nil || len(b) > maxAnswerSize {
 		return Answer{Reason: "its answer cannot be read"}
