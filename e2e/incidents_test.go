@@ -90,7 +90,7 @@ func (f incidents) endpointFails() {
 	f.rollcall("merge", f.Service, bad, "--probe", "--wait")
 	load := f.load()
 	broken.Store(true)
-	f.names(bothServers, "all requests", bad, "while its health check passes", "rollcall why "+f.Service+" "+bad)
+	f.names(bothServers, "all requests", bad, "even though its health check passes", "rollcall why "+f.Service+" "+bad)
 	broken.Store(false)
 	f.isWell()
 	load.Stop()
@@ -149,7 +149,7 @@ func (f incidents) canaryDies() {
 
 func (f incidents) otherServerDies() {
 	f.eds[1].Kill()
-	f.names(bothServers[:1], "EDS server "+f.at[1].Gossip, "does not answer", "rollcall members")
+	f.names(bothServers[:1], "EDS server "+f.at[1].Gossip, "does not respond", "rollcall members")
 	f.leadsToTheOther(1)
 	_, port, _ := net.SplitHostPort(f.at[1].HTTP)
 	must(f.t, 0, os.RemoveAll(filepath.Join(f.Dir, "eds-"+port))) // as a container without a volume
@@ -178,7 +178,7 @@ func (f incidents) otherServerDies() {
 // A server whose machine is off closes no connection.
 func (f incidents) ownServerFallsSilent() {
 	must(f.t, 0, f.eds[0].Signal(syscall.SIGSTOP))
-	silent := []string{"EDS server " + f.at[0].Gossip, "does not answer", "rollcall members"}
+	silent := []string{"EDS server " + f.at[0].Gossip, "does not respond", "rollcall members"}
 	began := time.Now()
 	f.leadsToTheOther(0)
 	f.t.Logf("its own page after %s", time.Since(began).Round(100*time.Millisecond))

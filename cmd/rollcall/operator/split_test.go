@@ -58,7 +58,7 @@ func TestAnOperatorSteersARamp(t *testing.T) {
 		step{"services", 0, "step 1 of 3"},
 		step{"ramp pause web --reason errors", 0, "web: paused at step 1 of 3 by ann: errors\n"},
 		step{"ramp back web", 0, "web: taken back by ann\n"},
-		step{"ramp go web", cli.ExitConflict, "the ramp was taken back, which is final"},
+		step{"ramp go web", cli.ExitConflict, "the ramp was rolled back and cannot be resumed"},
 		step{"split web version=2:5% rest: --ramp 5%/10m,100%", cli.ExitUsage, "--ramp is for one group without a share"},
 		step{"split web version=2 --ramp 5%,100%", cli.ExitUsage, "wants a duration, such as 5%/10m"},
 		step{"split web version=2 --ramp x/10m,100%", cli.ExitUsage, `step "x/10m" of the ramp has no share`},

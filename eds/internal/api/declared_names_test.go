@@ -20,7 +20,7 @@ func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
 		`{"routes":{"a.test":"legacy"},"services":{"legacy":{"merge":{"hosts":["10.0.0.9:80"]},"hosts":{"10.0.0.9:80":{"state":"drain"}}}}}`: nil,
 		`{"hosts":[{"selector":{"zone":"us-centrall-a"},"state":"drain"}]}`:                                                                  {`no endpoint has zone=us-centrall-a: the override waits for one; did you mean "us-central1-a"?`},
 		`{"hosts":[{"selector":{"zone":"us-central1-a","tag.canary":"false"},"state":"drain"}]}`:                                             {`no endpoint has tag.canary=false zone=us-central1-a: the override waits for one`},
-		`{"services":{"myservice":{"hosts":{"127.0.0.1:8082":{"state":"drain"}}}}}`:                                                          {`service "myservice" has no endpoint 127.0.0.1:8082: its override waits for it; did you mean "127.0.0.1:8081"?`},
+		`{"services":{"myservice":{"hosts":{"127.0.0.1:8082":{"state":"drain"}}}}}`:                                                          {`service "myservice" has no endpoint 127.0.0.1:8082: the override will apply once it registers; did you mean "127.0.0.1:8081"?`},
 		many.String()[:len(many.String())-1] + `}}`:                                                                                          {`service "s00" has no members: what is declared for it waits for them`, "10 more names are unknown"},
 	} {
 		r := newRig(t)
