@@ -28,7 +28,7 @@ func TestAnAddressAloneStandsForAllEndpointsThere(t *testing.T) {
 		step{"drain 10.77.1.99", cli.ExitNotFound, "no endpoint has ip=10.77.1.99"},
 		step{"drain web", cli.ExitUsage, "want rollcall drain SERVICE ENDPOINT | drain IP | drain --zone ZONE"},
 		step{"drain 10.77.1.12 --zone z1", cli.ExitUsage, "wrong number of arguments"},
-		step{"undrain 10.77.1.12", cli.ExitNotFound, "no override is for an endpoint at 10.77.1.12"},
+		step{"undrain 10.77.1.12", cli.ExitNotFound, "there is no override for an endpoint at 10.77.1.12"},
 		step{"drain 10.77.1.12 --dry-run", 0, "ip=10.77.1.12: 3 endpoints in all services; 2 services would change\n"},
 		step{"drain 10.77.1.13", cli.ExitUsage, "this changes all endpoints with ip=10.77.1.13, of 2 services: pass --yes if that is intended"},
 		step{"drain --member-host 10.77.1.13", 0, "0 of 2 such endpoints are served"}, // as in earlier releases
@@ -45,13 +45,13 @@ func TestEndpointsOfOneServiceAtAnAddressAreChangedTogether(t *testing.T) {
 	r.runSteps(
 		step{"drain web 10.77.1.99", cli.ExitNotFound, `no endpoint of service "web" is at 10.77.1.99: known endpoints are "10.77.1.1`},
 		step{"drain web 10.77.1.12 --dry-run", 0, "web: 1 of 3 endpoints would be served, now 3;"},
-		step{"drain web 10.77.1.12 --if-match auto", cli.ExitUsage, "--if-match is of one endpoint: name one of 10.77.1.12:8081, 10.77.1.12:8082"},
+		step{"drain web 10.77.1.12 --if-match auto", cli.ExitUsage, "--if-match applies to a single endpoint: name one of 10.77.1.12:8081, 10.77.1.12:8082"},
 		step{"drain web 10.77.1.12", 0, "web 10.77.1.12:8082: drain by ann, until revoked\nout, not served\n1 of 3 endpoints of the service are served\n"},
 		step{"drain web 10.77.1.13", cli.ExitUsage, `no endpoint of service "web" would be served any more`},
 		step{"services", 0, "other    auto  2 of 2  0\nweb      auto  1 of 3  2\n"},
 		step{"why web 10.77.1.13", 0, "web 10.77.1.13:8081 is up: it answers"},
 		step{"why web 10.77.1.12", cli.ExitUsage, `10.77.1.12 has several endpoints of service "web": name one of 10.77.1.12:8081, 10.77.1.12:8082`},
-		step{"undrain other 10.77.1.12", cli.ExitNotFound, "no override is for an endpoint at 10.77.1.12"},
+		step{"undrain other 10.77.1.12", cli.ExitNotFound, "there is no override for an endpoint at 10.77.1.12"},
 		step{"undrain web 10.77.1.12", 0, "web 10.77.1.12:8082: no override\nup, served"},
 		step{"services", 0, "web      auto  3 of 3  0\n"},
 	)
@@ -67,7 +67,7 @@ func TestWhatIsAtAnAddressIsUndone(t *testing.T) {
 		step{"undrain 10.77.1.12", 0, "other 10.77.1.12:8083: no override\n"},
 		step{"undrain 10.77.1.12", cli.ExitNotFound, "no endpoint at 10.77.1.12 is drained, excluded or forced: rollcall undo 10.77.1.12 revokes"},
 		step{"undo 10.77.1.12", 0, "web 10.77.1.12:8081: revoked\n"},
-		step{"undo 10.77.1.12", cli.ExitNotFound, "no override is for an endpoint at 10.77.1.12"},
+		step{"undo 10.77.1.12", cli.ExitNotFound, "there is no override for an endpoint at 10.77.1.12"},
 		step{"drain 10.77.1.99:80", cli.ExitNotFound, "no service has an endpoint at 10.77.1.99:80"},
 	)
 	if left := r.overrides(); len(left) > 0 {

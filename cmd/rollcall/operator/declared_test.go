@@ -217,7 +217,7 @@ func TestExportNamesWhatItLeavesOut(t *testing.T) {
 	root.SetOut(&out)
 	root.SetErr(&said)
 	root.SetArgs([]string{"export"})
-	if err := root.ExecuteContext(t.Context()); err != nil || !strings.Contains(said.String(), "left out, since a process has a new id at each start: web "+secondID+": ") || !strings.Contains(out.String(), "127.0.0.1:8083") || strings.Contains(out.String(), secondID) {
+	if err := root.ExecuteContext(t.Context()); err != nil || !strings.Contains(said.String(), "omitted, because a process gets a new id each time it starts: web "+secondID+"; ") || !strings.Contains(out.String(), "127.0.0.1:8083") || strings.Contains(out.String(), secondID) {
 		t.Errorf("%v: it writes %s and says %s", err, &out, &said)
 	}
 }

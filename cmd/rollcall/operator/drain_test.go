@@ -13,7 +13,7 @@ func TestEndpointsOfAllServicesAreDrainedTogether(t *testing.T) {
 		step{"drain web 1f0c0 --zone z1", cli.ExitUsage, "wrong number of arguments"},
 		step{"drain", cli.ExitUsage, "wrong number of arguments"},
 		step{"drain --zone= --region eu --yes", cli.ExitUsage, "--zone is empty"},
-		step{"drain --tag version=1 --tag version=2 --dry-run", cli.ExitUsage, "--tag version is given twice: endpoints have one value of it"},
+		step{"drain --tag version=1 --tag version=2 --dry-run", cli.ExitUsage, "--tag version is given twice: an endpoint has only one value for each tag"},
 		step{"drain --tag version=2 --tag stage=prod --dry-run", cli.ExitNotFound, "no endpoint has tag.stage=prod tag.version=2"},
 		step{"drain --tag az=z1 --dry-run", cli.ExitUsage, "--tag az=z1 is not possible: use --zone z1"},
 		step{"drain --tag region=eu --dry-run", cli.ExitUsage, "--tag region=eu is not possible: use --region eu"},
@@ -51,7 +51,7 @@ func TestMachineIsDrainedAndBack(t *testing.T) {
 	r := newTestAPIWith(t, one, other)
 	r.runSteps(
 		step{"__complete drain --machine ''", 0, "web-1\nweb-2\n"},
-		step{"undrain --machine web-1", cli.ExitNotFound, "no override is for all endpoints with tag.machine=web-1"},
+		step{"undrain --machine web-1", cli.ExitNotFound, "there is no override for all endpoints with tag.machine=web-1"},
 		step{"drain --machine web-1 --tag machine=web-2", cli.ExitUsage, "--tag machine is given twice"},
 		step{"drain --machine= --yes", cli.ExitUsage, "--machine is empty"},
 		step{"drain --machine web-1 --yes", 0, "tag.machine=web-1: drain by ann"},

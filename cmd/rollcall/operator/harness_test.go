@@ -20,7 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // as long as the process
+	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // It runs until the process exits.
 }
 
 // The ids of the members in a testAPI.
@@ -79,7 +79,7 @@ func member(id, service string, port uint16) *fleet.Member {
 // newRoot returns the rollcall command with only this package's subcommands.
 func newRoot() *cobra.Command { return cli.Root(Commands()...) }
 
-// result is how a run of rollcall ended.
+// result is the outcome of running rollcall.
 type result struct {
 	out  string
 	code int
@@ -104,7 +104,7 @@ func rollcallTo(ctx context.Context, out io.Writer, args ...string) error {
 	return root.ExecuteContext(ctx)
 }
 
-// mustRun is rollcall for runs that have to end well.
+// mustRun is like rollcall, but fails the test if the command fails.
 func (r *testAPI) mustRun(args ...string) string {
 	r.Helper()
 	got := rollcall(r.Context(), args...)

@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// enableAuth puts TLS, tokens and roles before r's API, and returns the address and the folder with certificates
-// and the tokens ann.token of an operator and vera.token of a viewer.
+// enableAuth puts TLS, tokens and roles in front of r's API. It returns the address and a directory with
+// certificates, an operator's token (ann.token) and a viewer's token (vera.token).
 func (r *testAPI) enableAuth() (address, dir string) {
 	r.Helper()
 	dir = r.newCertDir()
@@ -44,7 +44,7 @@ func (r *testAPI) enableAuth() (address, dir string) {
 	return s.Listener.Addr().String(), dir
 }
 
-// newCertDir has certificates of a CA of its own.
+// newCertDir returns a directory with certificates from a new CA.
 func (r *testAPI) newCertDir() string {
 	r.Helper()
 	dir := r.TempDir()
@@ -98,8 +98,8 @@ func TestHintsOnTheCertificateOfAServer(t *testing.T) {
 	ca, err := certs.NewCA("test", time.Hour)
 	r.check(err)
 	for hint, leaf := range map[string]certs.Leaf{
-		"(pass --server with a name that is in the certificate)":               {Name: "eds", Hosts: []string{"eds.test"}},
-		"(put a new certificate into the file of the server's --http-cert, or": {Name: "eds", Hosts: []string{"127.0.0.1"}, Life: -time.Minute},
+		"(pass --server with a name that is in the certificate)": {Name: "eds", Hosts: []string{"eds.test"}},
+		"(renew the certificate in the server's --http-cert, or": {Name: "eds", Hosts: []string{"127.0.0.1"}, Life: -time.Minute},
 	} {
 		cert, key, err := ca.Issue(leaf)
 		r.check(err)

@@ -119,7 +119,7 @@ func TestPersonAtATerminalIsAsked(t *testing.T) {
 	}
 }
 
-// Who drained the endpoint may be about to take out its disk.
+// The operator who drained the endpoint may be about to remove its disk.
 func TestWhoReplacesAnothersOverrideIsToldOfIt(t *testing.T) {
 	const byBob = " --yes --actor bob --reason disk"
 	for _, tt := range []struct{ bobs, does, command, set string }{

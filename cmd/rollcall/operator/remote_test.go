@@ -23,7 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// step is a run of rollcall, and what it has to say, or what its error has.
+// step is one run of rollcall, with text that its output or error must contain.
 type step struct {
 	args string
 	code int
@@ -96,7 +96,7 @@ func TestWhatWentWrongIsInTheExitCode(t *testing.T) {
 		step{"pin web 99990000-2222-4333-8444-555555555555", cli.ExitNotFound, "no endpoint of service"},
 		step{"keys add new.key", cli.ExitUsage, "--gossip-key-file of each member"},
 		step{"keys use 0123 --without someone", cli.ExitUsage, "pass --yes"},
-		step{"keys use zz", cli.ExitUsage, "not the beginning of a fingerprint"},
+		step{"keys use zz", cli.ExitUsage, "not a fingerprint prefix"},
 		step{"keys use 99", cli.ExitNotFound, "no key"},
 		step{"keys remove 99", cli.ExitNotFound, "no key"},
 		step{"keys use 01", cli.ExitConflict, "not all have it"},

@@ -15,7 +15,7 @@ import (
 func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
 	r := newTestAPI(t)
 	r.runSteps(
-		step{"drain wbe 10.0.0.9:80", cli.ExitNotFound, `service "wbe" is unknown: it has no members and no overrides: known services are "web", "other"; with --ahead the override waits for it`},
+		step{"drain wbe 10.0.0.9:80", cli.ExitNotFound, `service "wbe" is unknown: it has no members and no overrides: known services are "web", "other"; use --ahead to set the override in advance`},
 		step{"weight wbe 10.0.0.9:80 5", cli.ExitNotFound, `known services are "web", "other"; with --ahead`},
 		step{"undrain wbe 10.0.0.9:80", cli.ExitNotFound, `known services are "web", "other"`},
 		step{"hosts wbe", cli.ExitNotFound, `known services are "web", "other"`},
@@ -27,7 +27,7 @@ func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
 	}
 	r.runSteps(
 		step{"exclude new 10.0.0.9:80 --ahead", 0, "no endpoint has this address yet"},
-		step{"drain new 10.0.0.8:80", cli.ExitNotFound, "with --ahead"}, // an override has heard of the service only
+		step{"drain new 10.0.0.8:80", cli.ExitNotFound, "use --ahead"}, // The service is known only from an override.
 		step{"drain new 10.0.0.8:80 --ahead", 0, "drain by ann"},
 		step{"undrain new 10.0.0.9:80", 0, "no override"},
 	)

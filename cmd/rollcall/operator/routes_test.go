@@ -21,7 +21,7 @@ func TestAnOperatorSetsWhoAnswersARoute(t *testing.T) {
 		step{"routes", 0, "other  /     other    its name  0/0    0s     -\nweb    /     web      its name"},
 		step{"route set shop.example.org/api web --dry-run", 0, "shop.example.org/api: web would answer, now no service\n"},
 		step{"route set shop.example.org/api web --for 1h --reason new", 0, "shop.example.org/api: to web by ann, 60m left: new\n"},
-		step{"route set shop.example.org/api web=95 other=5", 0, "to other=5 web=95 by ann, 60m left: new\n"}, // with its end and its reason
+		step{"route set shop.example.org/api web=95 other=5", 0, "to other=5 web=95 by ann, 60m left: new\n"}, // The expiry and reason are kept.
 		step{"routes", 0, "shop.example.org  /api  other=5 web=95  operator ann"},
 		step{"overrides", 0, "shop.example.org/api  to other=5 web=95"},
 		step{"route set shop.example.org/api web --for forever --if-match auto", cli.ExitConflict, "another operator was first: to other=5 web=95 by ann"},
@@ -38,7 +38,7 @@ func TestAnOperatorSetsWhoAnswersARoute(t *testing.T) {
 	}
 }
 
-// beforeFirstWrite has another operator make a request right before the first write of the commands that follow.
+// beforeFirstWrite sends another operator's request just before the next command's first write.
 func (r *testAPI) beforeFirstWrite(method, path, body string) {
 	r.Helper()
 	behind, err := url.Parse(r.URL)
@@ -85,7 +85,7 @@ func TestSlowerOperatorReplacesNoRouteUnseen(t *testing.T) {
 func TestBadRouteIsRefusedBeforeItIsSent(t *testing.T) {
 	r := newTestAPI(t)
 	r.runSteps(
-		step{"route set shop wep", cli.ExitNotFound, `known services are "web", "other"; with --ahead the override waits for it`},
+		step{"route set shop wep", cli.ExitNotFound, `known services are "web", "other"; use --ahead to set the override in advance`},
 		step{"route set shop wep --ahead", 0, "shop: to wep by ann"},
 		step{"route set shop:80 web", cli.ExitUsage, "no port"},
 		step{"route set shop web other", cli.ExitUsage, `"web" has no weight: want one service, or several such as a=95 b=5`},

@@ -10,11 +10,11 @@ func TestAnOperatorSplitsAService(t *testing.T) {
 	r := newTestAPI(t)
 	r.runSteps(
 		step{"split web version=2:5% rest: --dry-run", 0, "version=2"},
-		step{"split web version=2:5% rest:", cli.ExitUsage, `95% of the requests of service "web" would fail, since a group has no endpoint in service: pass --yes`},
+		step{"split web version=2:5% rest:", cli.ExitUsage, `95% of the requests of service "web" would fail, because a group has no endpoint in service: pass --yes`},
 		step{"split web version=2:5% rest: --reason canary --for 1h --yes", 0, "web: version=2:5% rest:95% by ann, 60m left: canary\n"},
 		step{"overrides web", 0, "web      split  version=2:5% rest:95%  ann"},
 		step{"split web version=2:10% version=1:90% --overflow", 0, "web: version=1:90% version=2:10% with overflow by ann, 60m left: canary\n"},
-		step{"split web auto", 0, "web: endpoints share the requests by their own weights again\n"},
+		step{"split web auto", 0, "web: split removed; endpoints share the requests by their own weights again\n"},
 		step{"split web auto", cli.ExitNotFound, "no override exists"},
 	)
 }
@@ -24,7 +24,7 @@ func TestADrainThatEmptiesAGroupHasToBeConfirmed(t *testing.T) {
 	old := member(otherID, "web", 8083)
 	old.Endpoint.Tags = map[string]string{"version": "1"}
 	r := newTestAPIWith(t, member(firstID, "web", 8081), member(secondID, "web", 8082), old)
-	const fail = `95% of the requests of service "web" would fail, since a group has no endpoint in service: pass --yes`
+	const fail = `95% of the requests of service "web" would fail, because a group has no endpoint in service: pass --yes`
 	r.runSteps(
 		step{"split web version=2:5% version=1:95%", 0, ""},
 		step{"drain web 127.0.0.1:8083", cli.ExitUsage, fail},
@@ -39,7 +39,7 @@ func TestABadSplitIsRefusedBeforeItIsSent(t *testing.T) {
 	r.runSteps(
 		step{"split wep version=2:5% rest:", cli.ExitNotFound, "known services are"},
 		step{"split web version=2", cli.ExitUsage, `"version=2" has no share: want TAG=VALUE:SHARE`},
-		step{"split web version:5%", cli.ExitUsage, `"version:5%" is no group`},
+		step{"split web version:5%", cli.ExitUsage, `"version:5%" is not a group`},
 		step{"split web version=2:x", cli.ExitUsage, `the share of "version=2" is "x": want 0% to 100%`},
 		step{"split web version=2:5% stage=b:95%", cli.ExitUsage, `the tags "version" and "stage": want one tag`},
 		step{"split web version=2:5% version=2:95%", cli.ExitUsage, "given twice"},
@@ -57,9 +57,9 @@ func TestAnOperatorSteersARamp(t *testing.T) {
 		step{"split web version=2 --ramp 5%/10m,25%/30m,50% --overflow", 0, "web: version=2:5% rest:95% with overflow on a ramp to 50% by ann, until revoked\n"},
 		step{"services", 0, "step 1 of 3"},
 		step{"ramp pause web --reason errors", 0, "web: paused at step 1 of 3 by ann: errors\n"},
-		step{"ramp back web", 0, "web: taken back by ann\n"},
+		step{"ramp back web", 0, "web: rolled back by ann\n"},
 		step{"ramp go web", cli.ExitConflict, "the ramp was rolled back and cannot be resumed"},
-		step{"split web version=2:5% rest: --ramp 5%/10m,100%", cli.ExitUsage, "--ramp is for one group without a share"},
+		step{"split web version=2:5% rest: --ramp 5%/10m,100%", cli.ExitUsage, "--ramp takes one group without a share"},
 		step{"split web version=2 --ramp 5%,100%", cli.ExitUsage, "wants a duration, such as 5%/10m"},
 		step{"split web version=2 --ramp x/10m,100%", cli.ExitUsage, `step "x/10m" of the ramp has no share`},
 		step{"split web version=2 --ramp 5%/10m,100% --abort-on fire", cli.ExitUsage, `abort_on has "fire"`},

@@ -15,19 +15,19 @@ func TestChangeIsWaitedFor(t *testing.T) {
 		step{"drain web 1f0c0 --wait", 0, "1 of 2 endpoints of the service are served\nacknowledged by every Envoy\n"},
 		step{"drain web 1f0c0 --wait -o json", 0, `"acked": true`},
 		step{"undrain web 1f0c0 --wait-timeout 2s", 0, "acknowledged by every Envoy\n"},
-		step{"drain web 1f0c0 --wait --dry-run", cli.ExitUsage, "leave one out"},
+		step{"drain web 1f0c0 --wait --dry-run", cli.ExitUsage, "cannot be combined with --wait"},
 		step{"drain web 1f0c0 --wait-timeout 11m", cli.ExitUsage, "at most 10m"},
 		step{"drain web 1f0c0 --linger -1s", cli.ExitUsage, "--linger"},
 	)
 	r.runSteps(step{"protocol web h2 --wait", 0, "acknowledged by every Envoy\n"})
 	r.Clients(0)
-	r.runSteps(step{"drain web 1f0c0 --wait", 0, "nothing to wait for: no Envoy is connected that uses this\n"})
+	r.runSteps(step{"drain web 1f0c0 --wait", 0, "nothing to wait for: no connected Envoy is affected\n"})
 	r.Behind("edge-7", "EDS server x: no answer")
-	const late = "the change is in force, but not every Envoy has acknowledged it within 10s: edge-7; EDS server x: no answer"
+	const late = "the change is active, but not every Envoy has acknowledged it within 10s: edge-7; EDS server x: no answer"
 	r.runSteps(
 		step{"drain web 1f0c0", 0, "1 of 2 endpoints of the service are served\n"},
 		step{"undrain web 1f0c0 --wait", cli.ExitProblem, late},
-		step{"drain web 1f0c0 --wait --linger 1h", cli.ExitProblem, late}, // at once
+		step{"drain web 1f0c0 --wait --linger 1h", cli.ExitProblem, late}, // A failed wait does not linger.
 		step{"undo web 1f0c0 --wait", cli.ExitProblem, late},
 		step{"pin web 127.0.0.1:8081 --wait", cli.ExitProblem, late},
 		step{"unpin web --wait", cli.ExitProblem, late},

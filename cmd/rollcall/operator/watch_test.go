@@ -28,7 +28,7 @@ func (s *screen) Write(p []byte) (int, error) {
 	return s.text.Write(p)
 }
 
-// await waits until s has part, and forgets what came up to it.
+// await waits until s contains part, and discards the output up to that point.
 func (s *screen) await(t *testing.T, part string) {
 	t.Helper()
 	// The sleep paces a bounded poll.
@@ -49,8 +49,7 @@ func (s *screen) await(t *testing.T, part string) {
 	}
 }
 
-// startWatch runs rollcall watch until the end that it returns is called, which
-// returns its error.
+// startWatch starts rollcall watch. The returned function stops it and returns its error.
 func startWatch(t *testing.T, out io.Writer, args ...string) (end func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -145,7 +144,7 @@ func TestAScriptGetsEachChangeAsAnObject(t *testing.T) {
 		return line
 	}
 	line := next()
-	for line.Event != "reset" { // the rig may tell of its members yet
+	for line.Event != "reset" { // The API may still be reporting its initial members.
 		line = next()
 	}
 	if len(line.State) != 2 || len(line.State["web"].Hosts) != 2 {
@@ -158,12 +157,12 @@ func TestAScriptGetsEachChangeAsAnObject(t *testing.T) {
 		t.Errorf("it goes on with %s %s", line.ID, line.Data)
 	}
 	_ = pr.Close()
-	if err := end(); err != nil && !errors.Is(err, io.ErrClosedPipe) { // which there is if it had more to say
+	if err := end(); err != nil && !errors.Is(err, io.ErrClosedPipe) { // The pipe may close during a write.
 		t.Errorf("it ends with %v", err)
 	}
 }
 
-// newTerminal makes a terminal on which s is what can be seen.
+// newTerminal returns a terminal whose output is copied to s.
 func newTerminal(t *testing.T, s *screen) *os.File {
 	t.Helper()
 	master, tty, err := pty.Open()
