@@ -171,7 +171,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	j.startFirstServer(firstServer,
 		"rollcall eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:8053 --dns-allow-cidr 10.0.0.11/32")
 	joined := j.script(secondServer, j.script(firstServer, productionCommand(t, "rollcall invite")+" --yes"))
-	if !strings.Contains(joined, "does not reach this machine") {
+	if !strings.Contains(joined, "cannot reach this machine") {
 		t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", productionPage, joined)
 	}
 	j.forgetReachabilityTest(secondServer)

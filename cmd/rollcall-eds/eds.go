@@ -220,7 +220,7 @@ func explainEDSError(err error) error {
 // notifyFile wraps the value of --notify so that the files it refers to get their permissions checked too.
 type notifyFile struct{ pflag.Value }
 
-// ReferencedFiles implements cli.Naming.
+// ReferencedFiles implements cli.FileReferrer.
 func (n notifyFile) ReferencedFiles() (files []cli.File) {
 	secrets, others := eds.Options{Notifications: n.String()}.NamedFiles()
 	for _, path := range secrets {

@@ -29,7 +29,7 @@ func (c *certDirFlag) Set(text string) error { *c = certDirFlag(text); return ni
 func (c *certDirFlag) String() string        { return string(*c) }
 func (c *certDirFlag) Type() string          { return "string" }
 
-// ReferencedFiles implements cli.Naming.
+// ReferencedFiles implements cli.FileReferrer.
 func (c *certDirFlag) ReferencedFiles() (files []cli.File) {
 	if *c == "" {
 		return nil

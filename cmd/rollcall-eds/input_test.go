@@ -39,7 +39,7 @@ func TestWhatPeopleTypeCountsAsTheyMeanIt(t *testing.T) {
 		{line: "upstream|--tag|screen=15\"|--tag|a=b", flag: "tag", want: `[a=b,"screen=15"""]`},
 
 		// Quotes that are left.
-		{line: "upstream", env: `SERVICE="shop"`, flag: "service", want: "shop", warns: "ROLLCALL_SERVICE: quotes around the value are taken off: leave them out"},
+		{line: "upstream", env: `SERVICE="shop"`, flag: "service", want: "shop", warns: "ROLLCALL_SERVICE: quotes around the value were removed: leave them out"},
 		{line: "upstream", env: "SERVICE='shop'", flag: "service", want: "shop", warns: "quotes"},
 		{line: `upstream|--service="shop"`, flag: "service", want: "shop", warns: "--service: quotes around the value"},
 		{line: "upstream", env: `PORT="8082"`, flag: "port", want: "8082", warns: "quotes"},
@@ -116,8 +116,8 @@ func TestTildeIsTheHomeFolder(t *testing.T) {
 		{line: "agent|--containers=~/docker.sock", flag: "containers", want: home + "/docker.sock"},
 		{line: "agent", env: "SERVICE_KEY=~/a.key, b.key", flag: "service-key", want: "[" + home + "/a.key,b.key]"},
 		{line: "agent", config: "service-key: [~/a.key, b.key]", flag: "service-key", want: "[" + home + "/a.key,b.key]"},
-		{line: "eds", config: "data-dir: $HOME/rollcall", flag: "data-dir", want: "$HOME/rollcall", warns: "variables in a path are not replaced"},
-		{line: "eds", env: "DATA_DIR=${STATE}/rollcall", flag: "data-dir", want: "${STATE}/rollcall", warns: "or ~ for the home folder"},
+		{line: "eds", config: "data-dir: $HOME/rollcall", flag: "data-dir", want: "$HOME/rollcall", warns: "variables in a path are not expanded"},
+		{line: "eds", env: "DATA_DIR=${STATE}/rollcall", flag: "data-dir", want: "${STATE}/rollcall", warns: "or use ~ for the home directory"},
 		{line: "eds|--data-dir=~other", flag: "data-dir", want: "~other"},
 	} {
 		t.Run(tt.line+tt.env+tt.config, func(t *testing.T) {

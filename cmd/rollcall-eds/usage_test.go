@@ -27,7 +27,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // as long as the process
+	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*nonBlockingWriter).run")) // as long as the process
 }
 
 // invoke runs rollcall in this process and returns what it prints.

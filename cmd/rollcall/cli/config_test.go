@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 )
 
-// configuredFlags is what a command gets from the file text, after its own args.
+// configuredFlags holds the flag values that result from a config file and the command line.
 type configuredFlags struct {
 	near     string
 	interval time.Duration
@@ -91,10 +91,10 @@ func TestMistakesInAFileAreNamedWithTheirLines(t *testing.T) {
 		"interval: soon\nguard: much":        "FILE:1: interval is \"soon\": want a duration with its unit, such as 500ms, 10s, 1h30m or 7d\nFILE:2: guard is \"much\": want a number, such as 0.5",
 		"near: [zone, off]":                  "FILE:1: near takes one value, not 2",
 		"interval:":                          "FILE:1: interval has no value",
-		"config: other.yaml":                 `FILE:1: config is for the command line alone`,
-		"help: true":                         `FILE:1: help is for the command line alone`,
+		"config: other.yaml":                 `FILE:1: config can only be given on the command line`,
+		"help: true":                         `FILE:1: help can only be given on the command line`,
 		"guard: 0.1\nguard: 0.2":             `FILE:2: guard is given twice`,
-		"join: [{a: b}]":                     "FILE:1: a value is neither text, nor a list of texts",
+		"join: [{a: b}]":                     "FILE:1: a value must be a string, a list of strings",
 		"just words":                         "want lines such as data-dir: /var/lib/rollcall",
 		strings.Repeat("#", maxYAMLBytes+10): "longer than",
 	} {

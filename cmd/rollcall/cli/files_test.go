@@ -67,7 +67,7 @@ func TestWhatEverybodyCanWriteIsToldOfAndRefusedIfStrict(t *testing.T) {
 	}
 }
 
-// Who can write to a folder can put another file in the place of one in it.
+// Anyone who can write to a directory can replace the files in it.
 func TestAFolderThatEverybodyCanWriteIsToldOf(t *testing.T) {
 	dir := t.TempDir()
 	key, pub := filepath.Join(dir, "gossip.key"), filepath.Join(dir, "eds.pub")

@@ -57,7 +57,7 @@ func FromMachine(c *cobra.Command) {
 	}
 	saved, err := dir.Settings()
 	if err != nil {
-		flagLogger(c).Warn("cannot read this machine's saved fleet settings; continuing as if it had not joined", "err", err,
+		flagLogger(c).Warn("this machine's saved fleet settings cannot be read; continuing as if it had not joined", "err", err,
 			"do", "join again after `rollcall leave`, or become a member of the group rollcall")
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// What starts with an earlier version starts with this one, and says what to change.
+// A configuration that worked with an earlier version still starts, with a warning about what to change.
 func TestAMistakenValueIsWarnedOfAtAStartAndRefusedByCheck(t *testing.T) {
 	var log bytes.Buffer
 	was, u := Stderr, newNonBlockingWriter(&log)
@@ -27,11 +27,11 @@ func TestAMistakenValueIsWarnedOfAtAStartAndRefusedByCheck(t *testing.T) {
 		return service, root.Execute()
 	}
 	if _, err := run("--check"); err == nil || ExitCode(err) != ExitUsage || log.Len() > 0 ||
-		err.Error() != "ROLLCALL_SERVICE: quotes around the value are taken off: leave them out: docker run --env-file and the args of Kubernetes keep them" {
+		err.Error() != "ROLLCALL_SERVICE: quotes around the value were removed: leave them out, because docker run --env-file and Kubernetes args pass them on literally" {
 		t.Errorf("--check: %v, and logs %s", err, &log)
 	}
 	if _, err := run(); err != nil || strings.Count(log.String(), "\n") != 1 ||
-		!strings.Contains(log.String(), `level=WARN msg="quotes around the value are taken off" setting=ROLLCALL_SERVICE value=shop do="leave them out`) {
+		!strings.Contains(log.String(), `level=WARN msg="quotes around the value were removed" setting=ROLLCALL_SERVICE value=shop do="leave them out`) {
 		t.Errorf("a start: %v, and logs %s", err, &log)
 	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*unblocked).run")) // It runs until the process exits.
+	leakcheck.Main(m, goleak.IgnoreAnyFunction("github.com/rollcall-fleet/rollcall/cmd/rollcall/cli.(*nonBlockingWriter).run")) // It runs until the process exits.
 }
 
 // The ids of the members in a testAPI.
