@@ -50,7 +50,7 @@ func TestServiceStaysKnownAfterItsOnlyUpstreamWasKilled(t *testing.T) {
 	for _, command := range []string{"services", "hosts"} {
 		_, out := rollcall(t, command, "--server", "http://"+h.Addresses.HTTP)
 		out = strings.Join(strings.Fields(out), " ") // lines end anywhere
-		if want := "last endpoint " + addr + " down for "; !strings.Contains(out, want) || !strings.Contains(out, "1 Envoy asks") {
+		if want := "last endpoint " + addr + " down for "; !strings.Contains(out, want) || !strings.Contains(out, "1 Envoy subscribed") {
 			t.Errorf("rollcall %s lacks %q:\n%s", command, want, out)
 		}
 	}

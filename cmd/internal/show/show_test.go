@@ -57,7 +57,7 @@ func services() map[string]client.Service {
 	}
 }
 
-// assertOutput compares what draw writes.
+// assertOutput checks that draw writes text.
 func assertOutput(t *testing.T, text string, draw func(w io.Writer) error) {
 	t.Helper()
 	var b bytes.Buffer
@@ -69,7 +69,7 @@ func assertOutput(t *testing.T, text string, draw func(w io.Writer) error) {
 	}
 }
 
-// unavailableServices are a service whose only endpoint was killed, and one whose members are refused.
+// unavailableServices returns a service whose only endpoint was killed, and one whose members are refused.
 func unavailableServices() map[string]client.Service {
 	return map[string]client.Service{
 		"web": {Mode: "auto", Of: 1, Clients: 1, Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "dead", Since: now.Add(-12 * time.Second), Cause: "its ports refuse connections"},
@@ -333,7 +333,7 @@ func TestAChangeIsALine(t *testing.T) {
 			"03:04:05 endpoint changed web 10.0.0.1:80 down: its ports refuse connections"},
 		{"endpoint", `{"change":"removed","service":"web","ip_address":"10.0.0.1","port":80,"state":"dead"}`, "03:04:05 endpoint removed web 10.0.0.1:80"},
 		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"silent","served":true,"held":true}`,
-			"03:04:05 endpoint changed web 10.0.0.1:80 failing: nothing of it answers"},
+			"03:04:05 endpoint changed web 10.0.0.1:80 failing: none of its ports answer"},
 		{"override", `{"change":"added","service":"web","host":"10.0.0.1:80","state":"drain","actor":"ann","reason":"disk","until":"2026-01-02T04:04:05Z"}`,
 			"03:04:05 override added   web 10.0.0.1:80 drain by ann, 60m left: disk"},
 		{"override", `{"change":"expired","service":"web","mode":"pin","actor":"ann"}`, "03:04:05 override expired web list pin"},

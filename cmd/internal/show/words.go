@@ -27,10 +27,10 @@ var stateDescriptions = map[string]string{
 	"dead":         "its ports refuse connections",
 	"refusing":     "its port refuses connections",
 	"hanging":      "its port does not answer",
-	"silent":       "nothing of it answers",
+	"silent":       "none of its ports answer",
 	"contradicted": "connections to it fail, but its process answers",
 	"lying":        "all requests to it fail, its health check passes",
-	"damped":       "it came and went too often",
+	"damped":       "it has failed and recovered too often",
 }
 
 // operatorCausePrefixes are how the API's causes start when an operator keeps an endpoint out of service, whatever its
