@@ -35,7 +35,7 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// closedAddr is an address that refuses connections.
+// closedAddr returns an address that refuses connections.
 func closedAddr(t *testing.T) string {
 	t.Helper()
 	port, err := localfleet.FreePort() // which the kernel gives to no other server
@@ -104,7 +104,7 @@ func TestWhoIsNotTheAPIIsToldApart(t *testing.T) {
 	})
 	for server, want := range map[string]string{
 		"http://" + address: "speaks TLS, give its URL as https://" + address,
-		strings.Replace(serve(t, http.NotFound), "http", "https", 1): "it speaks no TLS, give its URL with http://:",
+		strings.Replace(serve(t, http.NotFound), "http", "https", 1): "it does not use TLS, so give its URL with http://:",
 		grpc: "answers as a gRPC server: " + wrongPortHint,
 		serveRaw(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00"): wrongPortHint + ": it answers, but not in HTTP",
 		serveRaw(t, ""): wrongPortHint + ": EOF",
@@ -377,7 +377,7 @@ func TestDryRunIsAnsweredWithAPreview(t *testing.T) {
 	}
 }
 
-// The time that the server waits for Envoys comes on top of that of the request.
+// The time that the server waits for Envoys is added to the request's timeout.
 func TestWriteThatWaitsHasTheTimeForIt(t *testing.T) {
 	const body = `{"service":"s","served":0,"of":1,"acked":false,"behind":["edge-7"]}`
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }))

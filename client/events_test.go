@@ -21,7 +21,7 @@ func writeEvents(w http.ResponseWriter, events string) {
 
 var errEnough = errors.New("enough")
 
-// collectEvents follows until n events were received.
+// collectEvents calls Follow until it has received n events.
 func collectEvents(t *testing.T, c *Client, n int) ([]string, error) {
 	t.Helper()
 	var heard []string
@@ -159,7 +159,7 @@ func TestAStreamThatSaysNothingAnyMoreIsOpenedAgain(t *testing.T) {
 			Lost: func(err error) { lost = err },
 		})
 		took := time.Since(begun)
-		if !errors.Is(err, context.Canceled) || lost == nil || !strings.Contains(lost.Error(), "nothing was heard") || took < 30*time.Second+streamIdleTimeout || took > 31*time.Second+streamIdleTimeout {
+		if !errors.Is(err, context.Canceled) || lost == nil || !strings.Contains(lost.Error(), "timed out waiting for data") || took < 30*time.Second+streamIdleTimeout || took > 31*time.Second+streamIdleTimeout {
 			t.Errorf("after %s: %v, lost %v", took, err, lost)
 		}
 		time.Sleep(time.Minute) // the goroutines of the second stream end
