@@ -36,9 +36,9 @@ func TestStatusAndWhyOfAServiceThatDies(t *testing.T) {
 	h.serves(u)
 	endpoint := "127.0.0.1:" + strconv.Itoa(u.Port)
 	h.says(0, []string{"all is well", "Envoys     1, 0 behind, 0 refusing"}, "status")
-	h.says(0, []string{"is up: it answers", "1 of 1 have acknowledged this", "its last answer was good; last answer "}, "why", h.Service, endpoint)
+	h.says(0, []string{"is up: it answers", "1 of 1 have acknowledged this", "its last health check passed; last answer "}, "why", h.Service, endpoint)
 	u.Kill()
-	h.says(5, []string{h.Service + ": 0 of 1 endpoint in service, last " + endpoint + ", down for ", "Envoys ask for it"}, "status")
+	h.says(5, []string{h.Service + ": 0 of 1 endpoint in service; the last endpoint, " + endpoint + ", has been down for ", "Envoys ask for it"}, "status")
 	h.says(0, []string{"is down: its ports refuse connections"}, "why", h.Service, endpoint)
 }
 

@@ -175,7 +175,7 @@ func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 	})
 	p := &pair{harness: h, api: [2]*localfleet.API{h.API}}
 	w := p.wait(u, `"drain"`, "1s")
-	if w.Acked || len(w.Behind) != 1 || !strings.HasSuffix(w.Behind[0], at.Gossip+": no answer: it cannot be reached, or is of an earlier version") {
+	if w.Acked || len(w.Behind) != 1 || !strings.HasSuffix(w.Behind[0], at.Gossip+": no answer: it cannot be reached, or runs an earlier version") {
 		t.Errorf("the answer is %+v", w)
 	}
 }

@@ -90,7 +90,7 @@ func TestWhatWentWrongIsInTheExitCode(t *testing.T) {
 		step{"drain web abcd", cli.ExitNotFound, `no endpoint of service "web" has an id that begins with abcd: known endpoints are "127.0.0.1:8081"`},
 		step{"drain web 99990000-2222-4333-8444-555555555555", cli.ExitNotFound, "does not exist"},
 		step{"undo web 1f0c0", cli.ExitNotFound, "no override exists"},
-		step{"undo 0123456789abcdef", cli.ExitNotFound, "no override in force has the id"},
+		step{"undo 0123456789abcdef", cli.ExitNotFound, "no active override has the id"},
 		step{"undo web", cli.ExitNotFound, `"web" is a service: rollcall undo web --all revokes all`},
 		step{"unpin web", cli.ExitNotFound, "no override exists"},
 		step{"pin web 99990000-2222-4333-8444-555555555555", cli.ExitNotFound, "no endpoint of service"},

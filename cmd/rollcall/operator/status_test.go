@@ -15,7 +15,7 @@ func TestStatusEndsWithTheExitCodeOfWhatItFinds(t *testing.T) {
 	refused.Quarantine = "no service key"
 	bad := edstest.Start(t, refused)
 	got := rollcall(t.Context(), "status", "--server", bad.URL)
-	if got.code != cli.ExitProblem || !strings.Contains(got.out, "problem: payments: 1 member refused: no service key → rollcall members\n") {
+	if got.code != cli.ExitProblem || !strings.Contains(got.out, "problem: payments: 1 member rejected: no service key → rollcall members\n") {
 		t.Errorf("with a refused member it ends with %d, %v:\n%s", got.code, got.err, got.out)
 	}
 	if exit, ok := errors.AsType[cli.ExitError](got.err); !ok || exit.Cause != nil {

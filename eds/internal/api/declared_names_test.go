@@ -15,13 +15,13 @@ func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
 	}
 	for body, want := range map[string][]string{
 		`{"routes":{"a.test":"myservice"},"hosts":[{"selector":{"zone":"us-central1-a"},"state":"drain"}]}`:                                  nil,
-		`{"routes":{"a.test":{"services":{"myservcie":5,"myservice":95}}}}`:                                                                  {`service "myservcie" has no members: what is declared for it waits for them; did you mean "myservice"?`},
-		`{"routes":{"a.test":"x"},"services":{"x":{"near":"zone","hosts":{"10.0.0.1:80":{"state":"drain"}}}}}`:                               {`service "x" has no members: what is declared for it waits for them`},
+		`{"routes":{"a.test":{"services":{"myservcie":5,"myservice":95}}}}`:                                                                  {`service "myservcie" has no members: its overrides will apply once it has some; did you mean "myservice"?`},
+		`{"routes":{"a.test":"x"},"services":{"x":{"near":"zone","hosts":{"10.0.0.1:80":{"state":"drain"}}}}}`:                               {`service "x" has no members: its overrides will apply once it has some`},
 		`{"routes":{"a.test":"legacy"},"services":{"legacy":{"merge":{"hosts":["10.0.0.9:80"]},"hosts":{"10.0.0.9:80":{"state":"drain"}}}}}`: nil,
-		`{"hosts":[{"selector":{"zone":"us-centrall-a"},"state":"drain"}]}`:                                                                  {`no endpoint has zone=us-centrall-a: the override waits for one; did you mean "us-central1-a"?`},
-		`{"hosts":[{"selector":{"zone":"us-central1-a","tag.canary":"false"},"state":"drain"}]}`:                                             {`no endpoint has tag.canary=false zone=us-central1-a: the override waits for one`},
+		`{"hosts":[{"selector":{"zone":"us-centrall-a"},"state":"drain"}]}`:                                                                  {`no endpoint has zone=us-centrall-a: the override will apply once one does; did you mean "us-central1-a"?`},
+		`{"hosts":[{"selector":{"zone":"us-central1-a","tag.canary":"false"},"state":"drain"}]}`:                                             {`no endpoint has tag.canary=false zone=us-central1-a: the override will apply once one does`},
 		`{"services":{"myservice":{"hosts":{"127.0.0.1:8082":{"state":"drain"}}}}}`:                                                          {`service "myservice" has no endpoint 127.0.0.1:8082: the override will apply once it registers; did you mean "127.0.0.1:8081"?`},
-		many.String()[:len(many.String())-1] + `}}`:                                                                                          {`service "s00" has no members: what is declared for it waits for them`, "10 more names are unknown"},
+		many.String()[:len(many.String())-1] + `}}`:                                                                                          {`service "s00" has no members: its overrides will apply once it has some`, "10 more names are unknown"},
 	} {
 		r := newRig(t)
 		r.registry.members[0].Endpoint.Locality.Zone = "us-central1-a"

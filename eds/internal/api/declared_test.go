@@ -305,7 +305,7 @@ func TestImportTakesWhatIsAsDeclaredAndNamesTheRest(t *testing.T) {
 	r.as("ann", 200, "PATCH", "/edsservice/myservice", `{"near":"zone"}`)
 	r.as("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)
 	p := planOf(t, r.as("ci", 200, "PUT", "/declared/ci?import=true", `{"services":{"myservice":{"near":"zone","hosts":{"10.0.0.7:8081":{"state":"drain"}}}}}`))
-	if len(p.Steps) != 1 || len(p.Warnings) != 2 || !strings.HasPrefix(p.Warnings[0], `the host 10.0.0.7:8081 of service "myservice" is not as in the file`) {
+	if len(p.Steps) != 1 || len(p.Warnings) != 2 || !strings.HasPrefix(p.Warnings[0], `the host 10.0.0.7:8081 of service "myservice" differs from the file`) {
 		t.Errorf("it has %+v", p)
 	}
 	if got := r.must(200, "GET", "/declared/ci", "").body; got != `{"services":{"myservice":{"near":"zone"}}}`+"\n" {

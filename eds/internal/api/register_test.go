@@ -155,7 +155,7 @@ func TestBadRegistrationsAreRefusedAndChangeNothing(t *testing.T) {
 		status     int
 		want       string
 	}{
-		{"/register/shop/9000", `{}`, 400, "no ip:port"},
+		{"/register/shop/9000", `{}`, 400, "not an ip:port"},
 		{"/register/shop/127.0.0.1:0", `{}`, 400, "port"},
 		{"/register/shop", `{}`, 400, `{\"port\":9000}`},
 		{"/register/shop", `{"port":70000}`, 400, "1 to 65535"},

@@ -47,7 +47,7 @@ func TestWhy(t *testing.T) {
 	r.must(200, "PATCH", hostByID, `{"state":"drain","reason":"disk"}`)
 	for host, want := range map[string]string{
 		"127.0.0.1:8081": `"served":false,"state":"healthy","cause":"drained by 127.0.0.1: disk",` +
-			`"probe":{"verdict":"good","since":"2026-01-02T03:04:05Z","at":"2026-01-02T03:04:05Z","latency_ms":1.234,"detail":"its last answer was good"},` +
+			`"probe":{"verdict":"good","since":"2026-01-02T03:04:05Z","at":"2026-01-02T03:04:05Z","latency_ms":1.234,"detail":"its last health check passed"},` +
 			`"gossip":{"liveness":"alive","since":"2026-01-02T03:04:05Z","address":"127.0.0.1:7946"},"clients":{"have":0,"of":0,"behind":[]},` +
 			`"rules":[{"rule":"evidence","result":"it answers"},{"rule":"override","result":"drain by 127.0.0.1: disk"}]}`,
 		"127.0.0.1:8082": `"served":false,"state":"left","cause":"it has left"`,
@@ -115,7 +115,7 @@ func TestWhyDoesNotCallAnAnswerGoodThatIsNotTheEndpoints(t *testing.T) {
 	for _, m := range r.registry.members {
 		m.Probe.Kind = fleet.ProbeNone
 	}
-	if got := r.must(200, "GET", "/why/myservice/127.0.0.1:8081", "").body; !strings.Contains(got, `"detail":"its process answers, and says itself how healthy it is"`) {
+	if got := r.must(200, "GET", "/why/myservice/127.0.0.1:8081", "").body; !strings.Contains(got, `"detail":"its process responds and reports its own health"`) {
 		t.Error(got)
 	}
 }

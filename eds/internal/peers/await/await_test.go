@@ -191,7 +191,7 @@ func TestWaitForTheClientsOfAServerThatEnded(t *testing.T) {
 		a.set(drained, gone)
 		b.member.Liveness, b.member.Since = fleet.Dead, time.Now()
 		p, began := pool(t, a, b), time.Now()
-		if acked, _, names := p.Wait(t.Context(), question(), time.Second); acked || len(names) != 1 || !strings.Contains(names[0], "it ended") {
+		if acked, _, names := p.Wait(t.Context(), question(), time.Second); acked || len(names) != 1 || !strings.Contains(names[0], "it stopped") {
 			t.Errorf("acked %v, behind %q", acked, names)
 		}
 		acked, _, _ := p.Wait(t.Context(), question(), 10*time.Second)
