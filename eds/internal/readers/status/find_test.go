@@ -40,7 +40,7 @@ func settled(services ...registry.Service) *registry.Snapshot {
 	return &registry.Snapshot{Settled: true, Services: services}
 }
 
-// serviceWithOutlier is a service with an endpoint that clients speak against.
+// serviceWithOutlier returns a service with an endpoint on which clients' requests fail.
 func serviceWithOutlier(d registry.Outlier) registry.Service {
 	s := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true))
 	d.Addr = s.Endpoints[0].Addr

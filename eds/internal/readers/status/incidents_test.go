@@ -22,7 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// pool is a fleet in virtual time: a registry that decides, a Memory, and an Envoy that asks for each service.
+// pool is a fleet in virtual time: a registry, a LossTracker, and an Envoy that subscribes to every service.
 type pool struct {
 	*testing.T
 	registry  *registry.Registry
