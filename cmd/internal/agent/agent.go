@@ -1,6 +1,9 @@
-// Package agent speaks for what runs on a machine: it follows the containers whose labels ask for it, checks them where they
-// are, and tells an EDS server what it finds. It is a member of the pool. All EDS servers keep what it says, so that what it has
-// registered is served without it, too, for as long as it answers.
+// Package agent implements rollcall agent, which registers endpoints on behalf of a machine. It watches the containers
+// that have rollcall labels, checks their health locally, and streams the results to one EDS server through a tunnel on
+// the gossip port. It also relays HTTP registrations from local applications and drains containers for rollcall stop.
+//
+// The agent is a member of the gossip pool, but its endpoints are not. All EDS servers store its registrations, so an
+// endpoint stays in service without the agent for as long as it responds.
 package agent
 
 import (
@@ -19,26 +22,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// leaveWithin bounds leaving the pool.
+// shutdownTimeout limits each step of shutting down: closing an HTTP server and leaving the gossip pool.
 const leaveWithin = 5 * time.Second
 
 // Options configure an agent. Name, Address and Pool are required.
 type Options struct {
-	Name    string                        // of the machine, by which operators know it
-	Address netip.Addr                    // of the machine, as others reach it
-	Pool    gossip.Options                // but its Member
-	Socket  string                        // of the container engine; "": none is followed
-	Keys    map[string]ed25519.PrivateKey // of services that want one
+	Name    string                        // Machine name shown to operators.
+	Address netip.Addr                    // Address at which other machines reach this one.
+	Pool    gossip.Options                // Gossip options. Run sets Member.
+	Socket  string                        // Container engine socket. Empty disables containers.
+	Keys    map[string]ed25519.PrivateKey // Private service keys, by service name.
 	Ports   Ports
 
-	Locality fleet.Locality // of containers whose labels name none
+	Locality fleet.Locality // Default for containers without locality labels.
 	Logger   *slog.Logger
 
-	// Control is where to take requests of rollcall stop: a ControlSocket; "": nowhere.
+	// Control is the socket, from ControlSocket, on which the agent serves rollcall stop. Empty disables it.
 	Control string
 }
 
-// Run speaks for the machine until ctx ends. What it has registered is served on.
+// Run runs the agent until ctx is done. The endpoints that it registered stay in service afterwards.
 func Run(ctx context.Context, o Options) error {
 	o.Pool.Member = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion}
 	o.Pool.Logger = o.Logger

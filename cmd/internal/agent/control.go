@@ -16,34 +16,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// The bounds of requests.
+// Limits and timing of the control socket.
 const (
 	maxConnections = 256
-	quietFor       = time.Second // before a drain says what it waits for: most end sooner
+	quietFor       = time.Second // Progress is only reported after this delay, because most drains finish sooner.
 	writeWait      = 5 * time.Second
 )
 
-// MaxTime bounds both parameters of POST /drain/CONTAINER.
+// MaxDrainDuration is the largest value allowed for either parameter of POST /drain/CONTAINER.
 const MaxTime = 24 * time.Hour
 
-// The parameters of POST /drain/CONTAINER.
+// The query parameters of POST /drain/CONTAINER.
 const (
-	ParamWait = "wait" // longest time to wait for clients
-	ParamEnds = "ends" // that the container then has to end by itself
+	ParamWait = "wait" // Maximum time to wait for clients.
+	ParamEnds = "ends" // Time that the container then has to exit before it is killed.
 )
 
-// Progress is a line of the answer to POST /drain/CONTAINER, where CONTAINER is a whole id. If the request ends before the last
-// line, the endpoints are served again.
+// Progress is one JSON line of the response to POST /drain/CONTAINER, where CONTAINER is a full ID. If the client
+// disconnects before the last line, the endpoints go back into service.
 type Progress struct {
-	Behind []string `json:"behind,omitempty"` // who may have requests, in words
-	Done   bool     `json:"done,omitempty"`   // the last line: the container may be stopped, or its time is over if there is Behind
-	Undone bool     `json:"undone,omitempty"` // the last line: another request has ended the drain
+	Behind []string `json:"behind,omitempty"` // Descriptions of the clients that may still have requests in flight.
+	// Marks the last line: the container may be stopped. If Behind is not empty, the drain timed out.
+	Done   bool `json:"done,omitempty"`
+	Undone bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
 }
 
-// control answers the requests of rollcall stop. Nothing that is asked here leads to the container engine.
+// controlHandler serves the requests of rollcall stop. No request here can make the agent change a container.
 type control struct{ table *table }
 
-// serveControl answers until ctx ends.
+// serveControl serves the control socket until ctx is done.
 func (t *table) serveControl(ctx context.Context, listener net.Listener) {
 	c := control{t}
 	mux := http.NewServeMux()
@@ -59,14 +60,14 @@ func (t *table) serveControl(ctx context.Context, listener net.Listener) {
 		<-ctx.Done()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
 		defer cancel()
-		_ = server.Shutdown(ending) // requests end with ctx
+		_ = server.Shutdown(ending) // Requests are cancelled together with ctx.
 	})
 	if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
 		t.opts.Logger.Warn("rollcall stop does not reach this agent any more", "err", err)
 	}
 }
 
-// drain takes the endpoints of a container from clients, and answers once none has a request there.
+// handleDrain drains a container's endpoints and streams progress until no client has a request in flight there.
 func (c control) drain(w http.ResponseWriter, r *http.Request) {
 	wait, err := duration(r, ParamWait)
 	ends, wrong := duration(r, ParamEnds)
@@ -91,7 +92,8 @@ func (c control) drain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// await returns once a drain may begin, or why it may not by the end.
+// awaitReplacement waits until no newly started container of the same service is still out of service. It returns an
+// error if that has not happened by the deadline.
 func (c control) await(ctx context.Context, id string, end time.Time) error {
 	if err := c.table.look(ctx); err != nil {
 		return err
@@ -111,7 +113,8 @@ func (c control) await(ctx context.Context, id string, end time.Time) error {
 	}
 }
 
-// follow writes how far d is, until no client has a request or end. It reports false if that is not known to have arrived.
+// streamProgress writes the progress of d until no client has a request in flight or the deadline passes. It reports
+// whether it wrote the final Done line successfully.
 func (c control) follow(ctx context.Context, d *drain, end time.Time, out progress) bool {
 	if out.write(nil) != nil {
 		return false
@@ -141,7 +144,7 @@ func (c control) follow(ctx context.Context, d *drain, end time.Time, out progre
 	return false
 }
 
-// undrain has the endpoints of a container served again, which is not to be stopped after all.
+// handleUndrain puts a container's endpoints back into service when it will not be stopped after all.
 func (c control) undrain(w http.ResponseWriter, r *http.Request) {
 	d := c.table.draining(r.PathValue("container"))
 	if d == nil {
@@ -161,13 +164,13 @@ func duration(r *http.Request, name string) (time.Duration, error) {
 	return d, nil
 }
 
-// progress writes lines of JSON, each at once.
+// progressWriter writes JSON lines and flushes each one.
 type progress struct {
 	http.ResponseWriter
 	control *http.ResponseController
 }
 
-// write writes v; nil: the header alone.
+// write writes v as one line. If v is nil, it only sends the response headers.
 func (p progress) write(v any) error {
 	if err := p.control.SetWriteDeadline(time.Now().Add(writeWait)); err != nil {
 		return err

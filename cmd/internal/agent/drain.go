@@ -14,20 +14,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// drain is a container that somebody is about to stop: its endpoints are taken from clients.
+// containerDrain tracks a container that rollcall stop is about to stop. Its endpoints are withdrawn from clients while
+// the drain exists.
 type drain struct {
-	name, instance string                                    // of the container
-	open           map[netip.AddrPort]*openconns.Connections // of the one request that waits for it
-	end            *time.Timer                               // undoes it; nil while the request waits
+	name, instance string // The container's name and instance.
+	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
+	open map[netip.AddrPort]*openconns.Connections
+	// Cancels the drain when it fires. Nil while the request is still waiting.
+	end *time.Timer
 }
 
-// drain takes the endpoints of a container from clients, until undrain. It returns nil if the container has none.
+// startDrain withdraws a container's endpoints from clients until cancelDrain is called. It returns nil if the
+// container has no endpoints.
 func (t *table) drain(id string) *drain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.rows {
 		if r.ID() == id {
-			t.drains[r.Instance].forget() // it gives nothing back then
+			t.drains[r.Instance].forget() // An earlier drain's timer must not undo this one.
 			d := &drain{name: r.Container, instance: r.Instance, open: make(map[netip.AddrPort]*openconns.Connections)}
 			t.drains[r.Instance] = d
 			t.drained()
@@ -37,7 +41,7 @@ func (t *table) drain(id string) *drain {
 	return nil
 }
 
-// undrain gives back what d took. It reports whether anything is served again.
+// cancelDrain ends d unless a newer drain has replaced it. It reports whether any endpoint went back into service.
 func (t *table) undrain(d *drain) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -55,7 +59,7 @@ func (d *drain) forget() {
 	}
 }
 
-// draining returns the drain of a container; nil if there is none.
+// findDrain returns the active drain of a container, or nil.
 func (t *table) draining(id string) *drain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,7 +71,8 @@ func (t *table) draining(id string) *drain {
 	return nil
 }
 
-// drained has the rows follow the drains. It reports whether any is back. The caller holds mu.
+// applyDrains updates each endpoint's draining flag from t.drains. It reports whether any endpoint stopped draining.
+// The caller must hold mu.
 func (t *table) drained() (back bool) {
 	for _, r := range t.rows {
 		was := r.leaves
@@ -78,7 +83,7 @@ func (t *table) drained() (back bool) {
 	return back
 }
 
-// look returns once what runs now is known: an event may come late.
+// refreshContainers rereads all containers and waits for the result, because the engine's events may be delayed.
 func (t *table) look(ctx context.Context) error {
 	if t.opts.Socket == "" {
 		return nil
@@ -101,14 +106,15 @@ func (t *table) look(ctx context.Context) error {
 
 var errUnknown = errors.New("the agent does not know what runs: see its log")
 
-// lookWithin is for a container engine that has many containers, or has just started.
+// refreshTimeout is long enough for a container engine that has many containers or has just started.
 const lookWithin = 10 * time.Second
 
-// newFor is how long others wait for a container that has started and is not in service.
+// replacementTimeout is how long a new container that is not in service blocks drains of its service's other
+// containers.
 const newFor = time.Minute
 
-// before returns what a drain of a container has to wait for; nil: nothing. One that was started in its place is in service a
-// moment later, and until then it may be the last one of its service.
+// checkReplacementReady returns an error if another container of the same service has just started and is not in
+// service yet. Until the replacement gets traffic, the container to be drained may be its service's last endpoint.
 func (t *table) before(id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -126,13 +132,14 @@ func (t *table) before(id string) error {
 	return nil
 }
 
-// leaving is an endpoint of a drain, and how far clients are with it.
+// drainingEndpoint is an endpoint that is being drained, with the EDS server's latest report on it.
 type leaving struct {
 	containers.Endpoint
 	said agentproto.Said
 }
 
-// leaving returns the endpoints that clients may still use, and false if they were given back.
+// drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was
+// cancelled.
 func (t *table) leaving(d *drain) (list []leaving, drains bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,7 +152,7 @@ func (t *table) leaving(d *drain) (list []leaving, drains bool) {
 	return list, t.drains[d.instance] != nil
 }
 
-// waits says what a drain waits for; nothing once no client has a request at its endpoints.
+// blockers describes what the drain is waiting for. It is empty once no client has a request in flight.
 func (d *drain) waits(list []leaving) (behind []string) {
 	for _, e := range list {
 		said := []string{e.said.Behind}
@@ -162,7 +169,8 @@ func (d *drain) waits(list []leaving) (behind []string) {
 	return behind
 }
 
-// connections says on which ones requests may be in flight that no client reports.
+// connectionBlockers describes the open connections from clients that do not report their requests, and so may still
+// have some in flight.
 func (d *drain) connections(e leaving) []string {
 	addr, inner := e.Member.Endpoint.Addr, e.Inner
 	if d.open[addr] == nil {
@@ -177,10 +185,11 @@ func (d *drain) connections(e leaving) []string {
 	return d.open[addr].Waits(e.said.Unsure)
 }
 
-// keepOut is how long after a drain, and after the time that a container has to end by itself, its endpoints stay out although it runs on.
+// undoDrainDelay is how long a drained container that keeps running stays out of service beyond its stop timeout.
 const keepOut = time.Minute
 
-// keep has the endpoints of a container that is told to stop come back if it still runs after a time.
+// scheduleUndo arranges for a drained container to go back into service if it is still running well after its stop
+// timeout.
 func (t *table) keep(d *drain, ends time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

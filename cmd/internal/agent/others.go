@@ -11,23 +11,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// An EDS server is named that has refused so many tunnels in a row: by then gossip has told it of the agent, or given it up.
+// A warning is logged after an EDS server has refused maxCompatAttempts tunnels in a row. By then gossip has either
+// told that server about this agent or declared the server dead.
 const (
 	tryEvery = 15 * time.Second
 	tryTimes = 3
 )
 
-// others finds the EDS servers that know nothing of agents, beside the one that hears this agent: their clients lack what runs here.
+// compatChecker warns about EDS servers that do not support agents, because their clients would be missing this
+// machine's endpoints.
 type others struct {
 	pool interface {
 		Members() []*fleet.Member
 		Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, error)
 	}
 	logger *slog.Logger
-	tried  map[uuid.UUID]int // how often; tryTimes for one of which enough is known
+	tried  map[uuid.UUID]int // Failed attempts by server. maxCompatAttempts means that the check is finished.
 }
 
-// try opens a tunnel to each server once, until ctx ends. It leaves out the one that hears the agent: a tunnel ends the one before.
+// run checks each EDS server by opening a tunnel to it, until ctx is done. It skips the connected server, because a new
+// tunnel would close the one in use.
 func (o *others) try(ctx context.Context, hears uuid.UUID) {
 	for {
 		select {
@@ -45,7 +48,7 @@ func (o *others) try(ctx context.Context, hears uuid.UUID) {
 	}
 }
 
-// ask tries a server that was tried so often, and returns how often that is now.
+// checkServer makes one attempt, unless the check is finished, and returns the updated number of attempts.
 func (o *others) ask(ctx context.Context, server *fleet.Member, tried int) int {
 	if tried == tryTimes {
 		return tried

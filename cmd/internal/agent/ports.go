@@ -17,17 +17,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
-// connectionsMost is how many connections a port has at a time.
+// maxPortConnections limits the open connections on each port.
 const connectionsMost = 2000
 
-// Ports are where programs of the machine register, as at an EDS server. They are on loopback: what comes from there needs no token.
+// Ports are the addresses where local applications register, using the same API as on an EDS server. They must be
+// loopback addresses, because requests to them need no token.
 type Ports struct {
-	HTTP       netip.AddrPort // zero: none
-	Consul     bool           // answer Consul's API at HTTP, too
-	ConsulHTTP netip.AddrPort // for Consul's API alone; turns Consul on; zero: none
+	HTTP       netip.AddrPort // The zero value disables the port.
+	Consul     bool           // Whether to serve the Consul API on HTTP too.
+	ConsulHTTP netip.AddrPort // Serves only the Consul API, and implies Consul. The zero value disables it.
 }
 
-// port is one that is open, and what it answers.
+// openPort is a listener and the URL paths that it serves.
 type port struct {
 	net.Listener
 	paths []string
@@ -44,7 +45,7 @@ func (p Ports) Check() error {
 	return errors.Join(check("HTTP", p.HTTP), check("ConsulHTTP", p.ConsulHTTP))
 }
 
-// open opens the ports. Serve closes them.
+// open starts listening on the ports. openPort.serve closes them.
 func (p Ports) open() (open []port, err error) {
 	if err := p.Check(); err != nil {
 		return nil, err
@@ -73,7 +74,8 @@ func (p Ports) open() (open []port, err error) {
 	return open, nil
 }
 
-// serve has r answer until ctx ends: what the port is for, and nothing else. Requests that are under way then have a moment to end.
+// serve passes requests for the port's paths to r and rejects all others. When ctx is done, it gives requests in flight
+// a short time to finish.
 func (p port) serve(ctx context.Context, r *relay) {
 	mux := http.NewServeMux()
 	for _, path := range p.paths {

@@ -21,32 +21,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 )
 
-// So many requests are passed on at a time. Together they are fewer than an EDS server takes from one machine, and programs that
-// read leave room for those that register.
+// These limit the requests that are relayed concurrently. Their sum is below an EDS server's limit for one machine.
+// Reads have a separate limit so that they cannot crowd out registrations.
 const (
 	registeringMost = 650
 	readingMost     = 300
 )
 
 const (
-	answerWait = 30 * time.Second       // for a program to read each part of its answer
-	serverWait = 500 * time.Millisecond // for another EDS server to hear the agent
+	answerWait = 30 * time.Second       // How long an application may take to read each part of a response.
+	serverWait = 500 * time.Millisecond // How long a request waits for the agent to connect to another EDS server.
 )
 
-// relay passes on what programs of the machine ask, to the EDS server that hears the agent, and through the same tunnel.
+// relay is a reverse proxy that forwards local applications' requests to the EDS server that the agent is connected to,
+// through the agent's own tunnel.
 type relay struct {
-	ctx                  context.Context // of the agent: requests that stay open end with it
+	ctx                  context.Context // The agent's context. Long-running requests are cancelled with it.
 	logger               *slog.Logger
 	pages                *regapi.Pages
 	registering, reading *semaphore.Weighted
 	server               atomic.Pointer[server]
 }
 
-// server is an EDS server, or the reason why there is none.
+// relayTarget handles relayed requests. It is either a proxy to an EDS server or a handler that explains why none is
+// connected.
 type server struct {
 	http.Handler
-	transport *http.Transport // nil: there is none
-	over      chan struct{}   // closed once another one has its place
+	transport *http.Transport // Nil if no EDS server is connected.
+	over      chan struct{}   // Closed when another target replaces this one.
 }
 
 func newRelay(ctx context.Context, logger *slog.Logger) *relay {
@@ -58,7 +60,7 @@ func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 	return r
 }
 
-// take has s answer from now on. It has one caller at a time.
+// setTarget sends all future requests to s. It must not be called concurrently.
 func (r *relay) take(s *server) {
 	s.over = make(chan struct{})
 	if old := r.server.Swap(s); old != nil {
@@ -66,23 +68,26 @@ func (r *relay) take(s *server) {
 	}
 }
 
-// unheard has programs come again: no EDS server hears the agent.
+// setDisconnected makes the relay respond with 503, which tells applications to retry.
 func (r *relay) unheard(why error) {
 	r.take(&server{Handler: http.HandlerFunc(func(w http.ResponseWriter, asked *http.Request) {
 		refuse(w, asked, http.StatusServiceUnavailable, "no EDS server hears the agent of this machine: %v", why)
 	})})
 }
 
-// heard has programs ask the EDS server at the other end of transport, which knows it as host.
+// setConnected makes the relay forward requests through transport to the EDS server at host.
 func (r *relay) heard(host string, transport *http.Transport) {
 	r.take(&server{transport: transport, Handler: &httputil.ReverseProxy{
 		Transport: transport, FlushInterval: -1, BufferPool: small{}, ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", host
 			here, _ := p.In.Context().Value(http.LocalAddrContextKey).(net.Addr)
-			p.Out.Host = cmp.Or(p.In.Host, fmt.Sprint(here)) // where the program is to come back
+			// The application must send later requests to this address.
+			p.Out.Host = cmp.Or(p.In.Host, fmt.Sprint(here))
 			for _, own := range []string{"Connection", "Upgrade", "Expect"} {
-				p.Out.Header.Del(own) // of the program's connection: Java's client asks for HTTP/2 over it
+				// These apply only to the application's own connection. For example, Java's client requests an upgrade
+				// to HTTP/2.
+				p.Out.Header.Del(own)
 			}
 		},
 		ModifyResponse: func(answer *http.Response) error {
@@ -103,7 +108,8 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, asked *http.Request) {
 	if reads {
 		places = r.reading
 	}
-	if (reads || asked.Header.Get("Origin") != "") && !r.pages.Knows(asked.Host) { // programs register by whatever name they know
+	// Registrations may use any host name, unless they come from a browser.
+	if (reads || asked.Header.Get("Origin") != "") && !r.pages.Knows(asked.Host) {
 		refuse(w, asked, http.StatusMisdirectedRequest, "unknown host %q: use 127.0.0.1", regapi.HostOf(asked.Host))
 		return
 	}
@@ -124,13 +130,14 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, asked *http.Request) {
 	server := r.find(ctx)
 	defer func() {
 		if server.transport != nil && server != r.server.Load() {
-			server.transport.CloseIdleConnections() // this may have been the last request there
+			server.transport.CloseIdleConnections() // This may have been the last request to the old server.
 		}
 	}()
 	server.ServeHTTP(patient{w}, asked.WithContext(ctx))
 }
 
-// find returns the EDS server that hears the agent. After the end of one, there is another in a moment.
+// awaitTarget returns the current target. If no EDS server is connected, it first waits up to failoverTimeout, because
+// the agent usually reconnects quickly.
 func (r *relay) find(ctx context.Context) *server {
 	ctx, cancel := context.WithTimeout(ctx, serverWait)
 	defer cancel()
@@ -147,7 +154,8 @@ func (r *relay) find(ctx context.Context) *server {
 	}
 }
 
-// refuse answers as an EDS server would: Consul's clients show text.
+// writeError writes an error in the same format as an EDS server: plain text for Consul clients, and problem JSON
+// otherwise.
 func refuse(w http.ResponseWriter, r *http.Request, status int, format string, args ...any) {
 	detail := fmt.Sprintf(format, args...)
 	if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
@@ -162,7 +170,8 @@ func refuse(w http.ResponseWriter, r *http.Request, status int, format string, a
 	_ = json.NewEncoder(w).Encode(client.Problem{Title: http.StatusText(status), Status: status, Detail: detail})
 }
 
-// lines is an answer that programs read by the line. Where it is cut off, it ends, and they ask again.
+// eofOnErrorBody turns read errors into EOF. Applications read registration responses line by line and retry when one
+// ends, so a broken tunnel should look like a normal end.
 type lines struct{ io.ReadCloser }
 
 // Read implements io.Reader.
@@ -174,7 +183,8 @@ func (l lines) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// patient waits for a program that reads slowly, but not for ever.
+// deadlineWriter renews the write deadline before each write, so that a response can stay open indefinitely but a
+// stalled reader times out.
 type patient struct{ http.ResponseWriter }
 
 func (p patient) wait() {
@@ -193,10 +203,11 @@ func (p patient) Write(b []byte) (int, error) {
 	return p.ResponseWriter.Write(b)
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap lets http.ResponseController reach the underlying writer.
 func (p patient) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-// small has buffers for answers that mostly have a few lines, and stay open for as long as a program runs.
+// smallBufferPool hands out small buffers, because most responses have only a few lines but stay open for as long as
+// the application runs.
 type small struct{}
 
 // Get implements httputil.BufferPool.

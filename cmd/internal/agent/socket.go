@@ -15,34 +15,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
 
-// controlSocket begins the names of the sockets at which agents take the requests of rollcall stop: abstract Unix sockets, which
-// each network namespace has for itself. They are open to all users of the machine, as ports on loopback are.
+// controlSocketPrefix starts the name of each socket on which an agent serves rollcall stop. These are abstract Unix
+// sockets, so they are scoped to a network namespace and, like loopback ports, open to all local users.
 const controlSocket = "@rollcall-agent-"
 
-// ControlSocket is that of the agent that follows a container engine. Two of one engine would undo what the other does.
+// ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine
+// prevents a second agent for the same engine, which would undo the first one's work.
 func ControlSocket(engine string) string {
 	return fmt.Sprintf("%s%x", controlSocket, sha256.Sum256([]byte(containers.SocketOf(engine))))[:len(controlSocket)+16]
 }
 
-// ControlSockets are those of all agents that run on this machine. The engine of an agent in a container may have another path there.
+// ControlSockets returns the control sockets of all agents on this machine. Callers cannot just use ControlSocket,
+// because an agent in a container may see the engine under a different path.
 func ControlSockets() ([]string, error) {
 	b, err := os.ReadFile("/proc/net/unix")
 	if err != nil {
 		return nil, err
 	}
 	var sockets []string
-	for line := range strings.Lines(string(b)) { // which end with a name, if the socket has one
+	for line := range strings.Lines(string(b)) { // The last field is the socket's name, if it has one.
 		if fields := strings.Fields(line); len(fields) > 0 && strings.HasPrefix(fields[len(fields)-1], controlSocket) {
 			sockets = append(sockets, fields[len(fields)-1])
 		}
 	}
 	slices.Sort(sockets)
-	return slices.Compact(sockets), nil // connections have the name, too
+	return slices.Compact(sockets), nil // Accepted connections repeat the listener's name.
 }
 
-// listenControl opens socket; it returns nil if there cannot be one, without which the agent does all else.
+// listenControl opens the control socket. It returns an error only if another agent has it. If the socket is
+// unavailable for any other reason, it returns nil and the agent runs without it.
 func listenControl(socket, engine string, logger *slog.Logger) (net.Listener, error) {
-	if socket == "" || runtime.GOOS != "linux" { // others have no abstract sockets, and would make a file
+	if socket == "" || runtime.GOOS != "linux" { // Other systems have no abstract sockets and would create a file.
 		return nil, nil
 	}
 	listener, err := net.Listen("unix", socket)

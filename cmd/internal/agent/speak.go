@@ -27,27 +27,29 @@ import (
 )
 
 const (
-	speakAgain  = 50 * time.Millisecond // after a connection that ended; doubles up to speakSeldom
+	speakAgain  = 50 * time.Millisecond // First delay before reconnecting. It doubles up to maxBackoff.
 	speakSeldom = 2 * time.Second
-	unheardFor  = 5 * time.Second      // before that is a warning
-	together    = 5 * time.Millisecond // for which changes are collected
+	unheardFor  = 5 * time.Second      // How long the agent may be disconnected before it logs a warning.
+	together    = 5 * time.Millisecond // Changes within this window are sent together.
 
-	// An EDS server that says nothing for serverSilent is asked, and has serverGone to answer.
+	// The agent pings an EDS server that has been idle for pingInterval, and disconnects if there is no reply within
+	// pingTimeout.
 	serverSilent, serverGone = time.Second, time.Second
 )
 
-// speaker keeps a table at one EDS server, and finds another one when that is gone.
+// reporter streams the endpoint table to one EDS server, and fails over to another when the connection breaks.
 type speaker struct {
 	pool   *gossip.Pool
 	table  *table
-	relay  *relay // speaks with the same server
+	relay  *relay // Shares the reporter's connection.
 	logger *slog.Logger
 
-	session int64       // the number of the last one
-	failed  []uuid.UUID // servers at which one has ended, until all have had their turn
+	session int64       // Number of the latest session. It only ever increases.
+	failed  []uuid.UUID // Servers whose connection failed. They are skipped until all others have been tried.
 	others  others
 }
 
+// run keeps the agent connected until ctx is done, reconnecting with exponential backoff.
 func (s *speaker) run(ctx context.Context) {
 	pause, heard, warned := speakAgain, time.Now(), time.Time{}
 	for ctx.Err() == nil {
@@ -70,7 +72,7 @@ func (s *speaker) run(ctx context.Context) {
 		select {
 		case <-time.After(pause):
 			pause = min(2*pause, speakSeldom)
-		case <-changed: // one may be there now
+		case <-changed: // An EDS server may have joined.
 		case <-ctx.Done():
 		}
 	}
@@ -78,8 +80,9 @@ func (s *speaker) run(ctx context.Context) {
 
 var errNoServer = errors.New("there is none in the pool: see --join")
 
-// choose returns an EDS server that is alive, and one that has not failed lately if there is any; nil if there is none. Gossip calls
-// a dead one alive for seconds, and one of an earlier release always.
+// chooseServer returns a random live EDS server, or nil if there is none. It prefers servers that have not failed
+// recently, because gossip reports a crashed server as alive for several seconds, and a server too old to support
+// agents always looks usable.
 func (s *speaker) choose(members []*fleet.Member) *fleet.Member {
 	servers := serversOf(members)
 	if fresh := slices.DeleteFunc(slices.Clone(servers), func(m *fleet.Member) bool { return slices.Contains(s.failed, m.ID) }); len(fresh) > 0 {
@@ -102,28 +105,29 @@ func serversOf(members []*fleet.Member) (servers []*fleet.Member) {
 	return servers
 }
 
-// through is a transport with one connection, which is a tunnel to server.
+// newTunnelTransport returns an HTTP/2 transport that uses a single connection, tunnelled to server's gossip port.
 func through(pool *gossip.Pool, server *fleet.Member) *http.Transport {
 	var opened atomic.Bool
 	t := &http.Transport{
 		Protocols: new(http.Protocols),
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			if opened.Swap(true) {
-				return nil, errors.New("the connection has ended") // the speaker opens the next one
+				return nil, errors.New("the connection has ended") // Reconnecting is the reporter's job.
 			}
 			return pool.Tunnel(ctx, server)
 		},
-		DisableCompression: true, // programs say what they accept
+		DisableCompression: true, // Applications send their own Accept-Encoding.
 		HTTP2: &http.HTTP2Config{
 			SendPingTimeout: serverSilent, PingTimeout: serverGone, StrictMaxConcurrentRequests: true,
-			MaxReceiveBufferPerStream: 64 << 10, // of which a program that reads slowly takes as much
+			MaxReceiveBufferPerStream: 64 << 10, // Limits the memory that a slow reader can tie up.
 		},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true)
 	return t
 }
 
-// speak keeps the table at server, until that is gone or ctx ends.
+// streamToServer sends the table and its updates to server, and applies the server's replies, until the connection
+// fails or ctx is done.
 func (s *speaker) speak(ctx context.Context, server *fleet.Member) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -132,7 +136,8 @@ func (s *speaker) speak(ctx context.Context, server *fleet.Member) (err error) {
 	defer func() { s.relay.unheard(err) }()
 	body, lines := io.Pipe()
 	host := server.Gossip.String()
-	s.session = max(s.session+1, time.Now().UnixNano()) // that of an agent before this one was lower
+	// Using the clock keeps the number above that of any previous agent process.
+	s.session = max(s.session+1, time.Now().UnixNano())
 	about := url.Values{agentproto.ParamEngine: {containers.SocketOf(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+about.Encode(), body)
 	if err != nil {
@@ -164,7 +169,7 @@ func (s *speaker) speak(ctx context.Context, server *fleet.Member) (err error) {
 	return fmt.Errorf("the EDS server at %s has ended the connection: %w", host, cmp.Or(err, io.EOF))
 }
 
-// write sends the table, and then its changes.
+// writeUpdates sends the whole table and then each change.
 func (s *speaker) write(ctx context.Context, to io.Writer) error {
 	out, sent, told := agentproto.Writer{To: to}, make(map[netip.AddrPort]agentproto.Entry), false
 	for {

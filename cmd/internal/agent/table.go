@@ -18,8 +18,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// The agent looks at an endpoint each second, and at 50 in a second: one costs some 0.2 ms of processor time. It sees the end of
-// a process without.
+// Each endpoint is checked once a second. With more than 50 endpoints the interval grows, up to maxCheckInterval, to
+// keep the total at 50 checks per second, because each costs about 0.2 ms of CPU time. Process exits are detected
+// without a check.
 const (
 	often     = time.Second
 	oftenMost = 10 * time.Second
@@ -27,39 +28,41 @@ const (
 	checkSlot = 100 * time.Millisecond
 )
 
-// table has what runs on the machine, and how it is. Any goroutine may call its methods.
+// endpointTable holds this machine's container endpoints with their health and drain state. It is safe for concurrent
+// use.
 type table struct {
-	opts    Options
-	started time.Time // of the agent: EDS servers know when they have heard first of an endpoint
+	opts Options
+	// Start time of the agent. EDS servers track for themselves when they first saw each endpoint.
+	started time.Time
 	changed latest.Signal
-	ctx     context.Context      // of follow, for the watchers
-	begun   chan struct{}        // closed once ctx is set
-	again   chan chan<- struct{} // see containers.Options
+	ctx     context.Context      // The context passed to run. Health checkers derive theirs from it.
+	begun   chan struct{}        // Closed once ctx is set.
+	again   chan chan<- struct{} // Requests a full reread of the containers. See containers.Options.
 
 	mu       sync.Mutex
-	complete bool // the engine has said what runs
+	complete bool // Whether the engine has reported every running container.
 	rows     map[netip.AddrPort]*row
 	refused  map[containers.Refusal]bool
-	drains   map[string]*drain // by instance of the container
+	drains   map[string]*drain // Active drains by container instance.
 	watchers sync.WaitGroup
 }
 
-// row is an endpoint of the machine.
+// localEndpoint is one container endpoint on this machine.
 type row struct {
 	containers.Endpoint
-	health  fleet.Health // by its checks; "": none has passed
+	health  fleet.Health // Result of the local health checks. Empty until one has passed.
 	stop    context.CancelFunc
-	since   time.Time // that it is known
-	served  bool      // as an EDS server said last
+	since   time.Time // When the agent first saw the endpoint.
+	served  bool      // Whether it is in service, according to the EDS server's last report.
 	leaves  bool
-	said    agentproto.Said // how far clients are since then
-	again   int             // how often it came back after it had begun to leave
-	refused string          // why it cannot be announced, as it was logged
+	said    agentproto.Said // The EDS server's latest report on the current drain.
+	again   int             // Number of times the endpoint came back after it began to drain.
+	refused string          // Last logged reason why the endpoint cannot be announced.
 
-	signature string // of its service and address, once it was needed; "" without a key
+	signature string // Cached signature of the service and address. Empty without a service key.
 }
 
-// instance is what EDS servers know this start of the program by.
+// instance returns the ID by which EDS servers know this run of the container. It changes with each generation.
 func (r *row) instance() string {
 	if r.again == 0 {
 		return r.Instance
@@ -71,7 +74,7 @@ func newTable(o Options) *table {
 	return &table{opts: o, started: time.Now(), changed: latest.NewSignal(), begun: make(chan struct{}), again: make(chan chan<- struct{}), rows: make(map[netip.AddrPort]*row), refused: make(map[containers.Refusal]bool), drains: make(map[string]*drain)}
 }
 
-// follow checks the endpoints until ctx ends.
+// run enables health checks, and waits for them to stop once ctx is done.
 func (t *table) follow(ctx context.Context) {
 	t.ctx = ctx
 	close(t.begun)
@@ -79,7 +82,7 @@ func (t *table) follow(ctx context.Context) {
 	t.watchers.Wait()
 }
 
-// containers takes what the engine says.
+// setContainers reconciles the table with the engine's current list of endpoints.
 func (t *table) containers(now []containers.Endpoint, refused []containers.Refusal) {
 	<-t.begun
 	t.mu.Lock()
@@ -112,7 +115,8 @@ func (t *table) containers(now []containers.Endpoint, refused []containers.Refus
 	t.changed.Set()
 }
 
-// follow takes over what EDS servers know of the same start of a program, which is checked at another address from now on.
+// inheritState copies the registration state from old if both describe the same run of a container, and only the way it
+// is checked has changed.
 func (r *row) follow(was *row) {
 	if r.Instance == was.Instance && r.Member.Service == was.Member.Service {
 		leaves := r.leaves
@@ -121,33 +125,33 @@ func (r *row) follow(was *row) {
 	}
 }
 
-// leave notes whether the endpoint is to be taken from clients.
+// setDraining records whether the endpoint should be withdrawn from clients.
 func (r *row) leave(leaves bool) {
 	if r.leaves == leaves {
 		return
 	}
 	if r.leaves, r.said = leaves, (agentproto.Said{}); !leaves {
-		r.again++ // for EDS servers it is another program then
+		r.again++ // EDS servers must see an endpoint that comes back as a new instance.
 	}
 }
 
-// leaves reports whether a container was told to stop, or is about to be. The caller holds mu.
+// shouldDrain reports whether a container has been told to stop or is about to be. The caller must hold mu.
 func (t *table) leaves(e containers.Endpoint) bool {
 	return e.Member.Endpoint.Health == fleet.Draining || t.drains[e.Instance] != nil
 }
 
-// complain says once of each container why it is not served. The caller holds mu.
+// logRefusals logs why containers are not served, once for each reason. The caller must hold mu.
 func (t *table) complain(refused []containers.Refusal) {
 	now := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
-		if now[r] = true; !t.refused[r] && !r.Unread { // of which the log has more already
+		if now[r] = true; !t.refused[r] && !r.Unread { // Unread containers have already been logged in more detail.
 			t.opts.Logger.Warn("container is not served", "container", r.Container, "service", r.Service, "reason", r.Reason)
 		}
 	}
 	t.refused = now
 }
 
-// name adds the tags by which operators find an endpoint.
+// addMachineMetadata adds the machine and container tags by which operators find an endpoint, and the default locality.
 func (t *table) name(e *containers.Endpoint) {
 	tags := maps.Clone(e.Member.Endpoint.Tags)
 	if tags == nil {
@@ -164,7 +168,7 @@ func (t *table) name(e *containers.Endpoint) {
 	}
 }
 
-// watch checks an endpoint from now on. The caller holds mu.
+// startChecks creates the table entry for e and starts checking its health. The caller must hold mu.
 func (t *table) watch(e containers.Endpoint) *row {
 	r := &row{Endpoint: e, since: time.Now(), leaves: t.leaves(e)}
 	ctx, stop := context.WithCancel(t.ctx)
@@ -173,12 +177,13 @@ func (t *table) watch(e containers.Endpoint) *row {
 	if !at.IsValid() {
 		at = e.Member.Endpoint.Addr
 	}
-	if e.Health == containers.HealthImage || e.Health == containers.HealthNone { // others check it, or nobody
+	// Either the engine checks it or checks are disabled.
+	if e.Health == containers.HealthImage || e.Health == containers.HealthNone {
 		r.health = fleet.Healthy
 		return r
 	}
 	check, err := run.ParseHealth(e.Health, at)
-	if err != nil { // the labels were checked
+	if err != nil { // This should not happen, because the labels have been validated.
 		t.opts.Logger.Warn("container is not checked", "container", e.Container, "err", err)
 		r.health = fleet.Healthy
 		return r
@@ -203,8 +208,8 @@ func (t *table) watch(e containers.Endpoint) *row {
 	return r
 }
 
-// untilCheck returns when the next check of an endpoint is due: together with those of some others, since it costs as much again
-// to wake up for it.
+// nextCheckDelay returns the time until an endpoint's next check. Checks are aligned so that several run together,
+// because waking up costs as much as a check.
 func (t *table) untilCheck() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,13 +217,14 @@ func (t *table) untilCheck() time.Duration {
 	return now.Add(every).Round(checkSlot).Sub(now)
 }
 
-// entries are what EDS servers are to know, and whether that is all.
+// entries returns the entries to send to the EDS server, and whether they cover every container.
 func (t *table) entries() (now map[netip.AddrPort]agentproto.Entry, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now = make(map[netip.AddrPort]agentproto.Entry, len(t.rows))
 	for addr, r := range t.rows {
-		if r.health == "" && !r.leaves { // an earlier agent may have registered it
+		// Report it as starting instead of omitting it, because a previous agent may have registered it.
+		if r.health == "" && !r.leaves {
 			now[addr] = agentproto.Entry{Addr: addr, Instance: r.instance(), State: agentproto.Starts}
 			continue
 		}
@@ -235,7 +241,7 @@ func (t *table) entries() (now map[netip.AddrPort]agentproto.Entry, complete boo
 	return now, t.complete
 }
 
-// entryOf is what an EDS server is told of r. The caller holds mu.
+// buildEntry encodes r for the EDS server. The caller must hold mu.
 func (t *table) entryOf(r *row) (agentproto.Entry, error) {
 	m := r.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
@@ -253,7 +259,7 @@ func (t *table) entryOf(r *row) (agentproto.Entry, error) {
 		m.Endpoint.Health = r.health
 	}
 	meta, err := fleet.Encode(m)
-	if err != nil { // its labels may leave no room for the tags that the agent adds
+	if err != nil { // The labels may have left no room for the agent's own tags, so retry without them.
 		m.Endpoint.Tags = maps.Clone(m.Endpoint.Tags)
 		maps.DeleteFunc(m.Endpoint.Tags, func(tag, value string) bool {
 			return tag == agentproto.TagMachine && value == t.opts.Name || tag == agentproto.TagContainer && value == r.Container
@@ -269,7 +275,7 @@ func (t *table) entryOf(r *row) (agentproto.Entry, error) {
 	return e, nil
 }
 
-// changes returns the lines that turn what was sent into what is now, and brings sent up to date.
+// diffEntries returns the entries that turn sent into now, and updates sent to match.
 func changes(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
 	for addr, was := range sent {
 		if _, there := now[addr]; !there {
@@ -286,7 +292,7 @@ func changes(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.
 	return lines
 }
 
-// heard takes what an EDS server says of an endpoint.
+// applyStatus records and logs an EDS server's report about an endpoint.
 func (t *table) heard(s agentproto.Said) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -309,7 +315,7 @@ func (t *table) heard(s agentproto.Said) {
 		log.Info("no client has a request there any more")
 	case s.Behind != "":
 		log.Info("waiting for clients", "behind", s.Behind)
-	case s.Ended && !r.leaves: // an agent before this one had it leave
+	case s.Ended && !r.leaves: // A previous agent drained this instance, so register it as a new one.
 		r.again++
 		t.changed.Set()
 	case s.Cause != "":
