@@ -23,7 +23,7 @@ import (
 )
 
 // shutdownTimeout limits each step of shutting down: closing an HTTP server and leaving the gossip pool.
-const leaveWithin = 5 * time.Second
+const shutdownTimeout = 5 * time.Second
 
 // Options configure an agent. Name, Address and Pool are required.
 type Options struct {
@@ -64,27 +64,27 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	t, r := newTable(o), newRelay(ctx, o.Logger)
-	s := &speaker{pool: pool, table: t, relay: r, logger: o.Logger, others: others{pool: pool, logger: o.Logger}}
+	s := &reporter{pool: pool, table: t, relay: r, logger: o.Logger, compat: compatChecker{pool: pool, logger: o.Logger}}
 	var parts sync.WaitGroup
 	for _, p := range ports {
 		parts.Go(func() { p.serve(ctx, r) })
 	}
 	parts.Go(func() { s.run(ctx) })
-	parts.Go(func() { t.follow(ctx) })
+	parts.Go(func() { t.run(ctx) })
 	if control != nil {
 		parts.Go(func() { t.serveControl(ctx, control) })
 	}
 	if o.Socket == "" {
-		t.containers(nil, nil)
+		t.setContainers(nil, nil)
 	} else {
 		parts.Go(func() {
-			containers.Follow(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Again: t.again}, t.containers)
+			containers.Follow(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Again: t.refresh}, t.setContainers)
 		})
 	}
 	o.Logger.Info("agent runs", "machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
 	<-ctx.Done()
 	parts.Wait()
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
+	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	return errors.Join(pool.Leave(leaving), pool.Close())
 }

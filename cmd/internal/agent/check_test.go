@@ -12,13 +12,13 @@ func TestEachOfManyEndpointsIsCheckedLessOften(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			checked := newTable(Options{})
 			for i := range endpoints {
-				checked.rows[netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(i))] = &row{}
+				checked.endpoints[netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(i))] = &localEndpoint{}
 			}
-			if got := checked.untilCheck(); got != want {
+			if got := checked.nextCheckDelay(); got != want {
 				t.Errorf("each of %d endpoints is checked after %s, want %s", endpoints, got, want)
 			}
-			time.Sleep(checkSlot / 3)
-			if got := checked.untilCheck(); got != want-checkSlot/3 {
+			time.Sleep(checkAlignment / 3)
+			if got := checked.nextCheckDelay(); got != want-checkAlignment/3 {
 				t.Errorf("another one is checked after %s, not together with the first", got)
 			}
 		})

@@ -18,18 +18,18 @@ import (
 
 // Limits and timing of the control socket.
 const (
-	maxConnections = 256
-	quietFor       = time.Second // Progress is only reported after this delay, because most drains finish sooner.
-	writeWait      = 5 * time.Second
+	maxControlConnections = 256
+	progressDelay         = time.Second // Progress is only reported after this delay, because most drains finish sooner.
+	controlIOTimeout      = 5 * time.Second
 )
 
 // MaxDrainDuration is the largest value allowed for either parameter of POST /drain/CONTAINER.
-const MaxTime = 24 * time.Hour
+const MaxDrainDuration = 24 * time.Hour
 
 // The query parameters of POST /drain/CONTAINER.
 const (
-	ParamWait = "wait" // Maximum time to wait for clients.
-	ParamEnds = "ends" // Time that the container then has to exit before it is killed.
+	ParamWait        = "wait" // Maximum time to wait for clients.
+	ParamStopTimeout = "ends" // Time that the container then has to exit before it is killed.
 )
 
 // Progress is one JSON line of the response to POST /drain/CONTAINER, where CONTAINER is a full ID. If the client
@@ -42,71 +42,71 @@ type Progress struct {
 }
 
 // controlHandler serves the requests of rollcall stop. No request here can make the agent change a container.
-type control struct{ table *table }
+type controlHandler struct{ table *endpointTable }
 
 // serveControl serves the control socket until ctx is done.
-func (t *table) serveControl(ctx context.Context, listener net.Listener) {
-	c := control{t}
+func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener) {
+	c := controlHandler{t}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /drain/{container}", c.drain)
-	mux.HandleFunc("DELETE /drain/{container}", c.undrain)
+	mux.HandleFunc("POST /drain/{container}", c.handleDrain)
+	mux.HandleFunc("DELETE /drain/{container}", c.handleUndrain)
 	server := &http.Server{
-		Handler: mux, ReadHeaderTimeout: writeWait, IdleTimeout: writeWait, MaxHeaderBytes: 4 << 10,
+		Handler: mux, ReadHeaderTimeout: controlIOTimeout, IdleTimeout: controlIOTimeout, MaxHeaderBytes: 4 << 10,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	var closing sync.WaitGroup
 	defer closing.Wait()
 	closing.Go(func() {
 		<-ctx.Done()
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
 		_ = server.Shutdown(ending) // Requests are cancelled together with ctx.
 	})
-	if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
+	if err := server.Serve(netutil.LimitListener(listener, maxControlConnections)); !errors.Is(err, http.ErrServerClosed) {
 		t.opts.Logger.Warn("rollcall stop does not reach this agent any more", "err", err)
 	}
 }
 
 // handleDrain drains a container's endpoints and streams progress until no client has a request in flight there.
-func (c control) drain(w http.ResponseWriter, r *http.Request) {
-	wait, err := duration(r, ParamWait)
-	ends, wrong := duration(r, ParamEnds)
-	if err := errors.Join(err, wrong); err != nil {
+func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
+	wait, err := durationParam(r, ParamWait)
+	stopTimeout, stopErr := durationParam(r, ParamStopTimeout)
+	if err := errors.Join(err, stopErr); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	id, end := r.PathValue("container"), time.Now().Add(wait)
-	if err := c.await(r.Context(), id, end); err != nil {
+	id, deadline := r.PathValue("container"), time.Now().Add(wait)
+	if err := c.awaitReplacement(r.Context(), id, deadline); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
-	d := c.table.drain(id)
+	d := c.table.startDrain(id)
 	if d == nil {
 		http.Error(w, "it has no endpoint", http.StatusNotFound)
 		return
 	}
-	if c.follow(r.Context(), d, end, progress{w, http.NewResponseController(w)}) {
-		c.table.keep(d, ends)
+	if c.streamProgress(r.Context(), d, deadline, progressWriter{w, http.NewResponseController(w)}) {
+		c.table.scheduleUndo(d, stopTimeout)
 	} else {
-		c.table.undrain(d)
+		c.table.cancelDrain(d)
 	}
 }
 
 // awaitReplacement waits until no newly started container of the same service is still out of service. It returns an
 // error if that has not happened by the deadline.
-func (c control) await(ctx context.Context, id string, end time.Time) error {
-	if err := c.table.look(ctx); err != nil {
+func (c controlHandler) awaitReplacement(ctx context.Context, id string, deadline time.Time) error {
+	if err := c.table.refreshContainers(ctx); err != nil {
 		return err
 	}
-	look := time.NewTicker(openconns.Every)
-	defer look.Stop()
+	ticker := time.NewTicker(openconns.Every)
+	defer ticker.Stop()
 	for {
-		err := c.table.before(id)
-		if err == nil || time.Now().After(end) {
+		err := c.table.checkReplacementReady(id)
+		if err == nil || time.Now().After(deadline) {
 			return err
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -115,29 +115,29 @@ func (c control) await(ctx context.Context, id string, end time.Time) error {
 
 // streamProgress writes the progress of d until no client has a request in flight or the deadline passes. It reports
 // whether it wrote the final Done line successfully.
-func (c control) follow(ctx context.Context, d *drain, end time.Time, out progress) bool {
+func (c controlHandler) streamProgress(ctx context.Context, d *containerDrain, deadline time.Time, out progressWriter) bool {
 	if out.write(nil) != nil {
 		return false
 	}
-	look := time.NewTicker(openconns.Every)
-	defer look.Stop()
-	began, told := time.Now(), []string(nil)
+	ticker := time.NewTicker(openconns.Every)
+	defer ticker.Stop()
+	began, reported := time.Now(), []string(nil)
 	for ctx.Err() == nil {
-		list, drains := c.table.leaving(d)
-		behind, now := d.waits(list), time.Now()
+		list, active := c.table.drainingEndpoints(d)
+		behind, now := d.blockers(list), time.Now()
 		switch {
-		case !drains:
+		case !active:
 			_ = out.write(Progress{Undone: true})
 			return false
-		case len(behind) == 0, now.After(end):
+		case len(behind) == 0, now.After(deadline):
 			return out.write(Progress{Behind: behind, Done: true}) == nil
-		case now.Sub(began) > quietFor && !slices.Equal(behind, told):
-			if told = behind; out.write(Progress{Behind: behind}) != nil {
+		case now.Sub(began) > progressDelay && !slices.Equal(behind, reported):
+			if reported = behind; out.write(Progress{Behind: behind}) != nil {
 				return false
 			}
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 		}
 	}
@@ -145,34 +145,34 @@ func (c control) follow(ctx context.Context, d *drain, end time.Time, out progre
 }
 
 // handleUndrain puts a container's endpoints back into service when it will not be stopped after all.
-func (c control) undrain(w http.ResponseWriter, r *http.Request) {
-	d := c.table.draining(r.PathValue("container"))
+func (c controlHandler) handleUndrain(w http.ResponseWriter, r *http.Request) {
+	d := c.table.findDrain(r.PathValue("container"))
 	if d == nil {
 		http.Error(w, "it is not drained", http.StatusNotFound)
 		return
 	}
-	c.table.undrain(d)
+	c.table.cancelDrain(d)
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func duration(r *http.Request, name string) (time.Duration, error) {
+func durationParam(r *http.Request, name string) (time.Duration, error) {
 	text := r.URL.Query().Get(name)
 	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 || d > MaxTime {
-		return 0, fmt.Errorf("%s is %.40q: want a duration of at most %s", name, text, MaxTime)
+	if err != nil || d < 0 || d > MaxDrainDuration {
+		return 0, fmt.Errorf("%s is %.40q: want a duration of at most %s", name, text, MaxDrainDuration)
 	}
 	return d, nil
 }
 
 // progressWriter writes JSON lines and flushes each one.
-type progress struct {
+type progressWriter struct {
 	http.ResponseWriter
-	control *http.ResponseController
+	controller *http.ResponseController
 }
 
 // write writes v as one line. If v is nil, it only sends the response headers.
-func (p progress) write(v any) error {
-	if err := p.control.SetWriteDeadline(time.Now().Add(writeWait)); err != nil {
+func (p progressWriter) write(v any) error {
+	if err := p.controller.SetWriteDeadline(time.Now().Add(controlIOTimeout)); err != nil {
 		return err
 	}
 	if v != nil {
@@ -180,5 +180,5 @@ func (p progress) write(v any) error {
 			return err
 		}
 	}
-	return p.control.Flush()
+	return p.controller.Flush()
 }

@@ -33,21 +33,21 @@ const box = "feb06a10c71b"
 var at = netip.MustParseAddrPort("192.0.2.7:32768")
 
 // running is a table with a container that serves shop, which nobody checks.
-func running(t *testing.T, ctx context.Context, log io.Writer) *table {
+func running(t *testing.T, ctx context.Context, log io.Writer) *endpointTable {
 	t.Helper()
 	tab := newTable(Options{Name: "web-1", Socket: "of the engine", Logger: slog.New(slog.NewTextHandler(log, nil))})
-	go tab.follow(ctx)
+	go tab.run(ctx)
 	go func() { // the engine has nothing new
 		for {
 			select {
-			case told := <-tab.again:
+			case told := <-tab.refresh:
 				close(told)
 			case <-ctx.Done():
 				return
 			}
 		}
 	}()
-	tab.containers([]containers.Endpoint{endpoint("1")}, nil)
+	tab.setContainers([]containers.Endpoint{endpoint("1")}, nil)
 	return tab
 }
 
@@ -59,7 +59,7 @@ func endpoint(start string) containers.Endpoint {
 }
 
 // entry is what an EDS server gets of the container.
-func (t *table) entry() string {
+func (t *endpointTable) entry() string {
 	now, _ := t.entries()
 	return fmt.Sprintf("%s%s", now[at].State, strings.TrimPrefix(now[at].Instance, box))
 }
@@ -70,7 +70,7 @@ type asker struct {
 	http *http.Client
 }
 
-func ask(t *testing.T, tab *table) asker {
+func ask(t *testing.T, tab *endpointTable) asker {
 	t.Helper()
 	socket := "@rollcall-test-" + uuid.NewString()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -110,7 +110,7 @@ func (c asker) next(lines *json.Decoder) (p Progress) {
 	return p
 }
 
-func (c asker) becomes(tab *table, want string) {
+func (c asker) becomes(tab *endpointTable, want string) {
 	c.Helper()
 	// The sleep paces a bounded poll.
 	for end := time.Now().Add(10 * time.Second); tab.entry() != want; time.Sleep(time.Millisecond) {
@@ -129,20 +129,20 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 	if got := tab.entry(); got != "leaves 1" {
 		t.Errorf("EDS servers get %q", got)
 	}
-	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
+	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
 	if p := c.next(lines); p.Done || len(p.Behind) != 1 || p.Behind[0] != "shop: envoy-1" {
 		t.Errorf("while a client has a request: %+v", p)
 	}
-	tab.heard(agentproto.Said{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
-	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true})
+	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
+	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true})
 	if p := c.next(lines); !p.Done || len(p.Behind) > 0 {
 		t.Errorf("after its end: %+v", p)
 	}
 	if got := tab.entry(); got != "leaves 1" {
 		t.Errorf("before it is stopped, EDS servers get %q", got)
 	}
-	tab.containers(nil, nil)
-	tab.containers([]containers.Endpoint{endpoint("2")}, nil)
+	tab.setContainers(nil, nil)
+	tab.setContainers([]containers.Endpoint{endpoint("2")}, nil)
 	if got := tab.entry(); got != " 2" {
 		t.Errorf("after it was started again, EDS servers get %q", got)
 	}
@@ -187,14 +187,14 @@ func TestContainerIsServedAgainAfterADrainThatWasInterrupted(t *testing.T) {
 
 func TestLaterDrainTakesOver(t *testing.T) {
 	tab := running(t, t.Context(), io.Discard)
-	first, second := tab.drain(box), tab.drain(box)
-	if tab.undrain(first) || tab.entry() != "leaves 1" {
+	first, second := tab.startDrain(box), tab.startDrain(box)
+	if tab.cancelDrain(first) || tab.entry() != "leaves 1" {
 		t.Error("the end of the first one gives back what the second one has taken")
 	}
-	if !tab.undrain(second) || tab.entry() != " 1+1" {
+	if !tab.cancelDrain(second) || tab.entry() != " 1+1" {
 		t.Error("the end of the second one gives nothing back")
 	}
-	if tab.drain("another") != nil {
+	if tab.startDrain("another") != nil {
 		t.Error("a container without endpoints is drained")
 	}
 }
@@ -205,7 +205,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 		defer cancel()
 		log := new(strings.Builder)
 		tab := running(t, ctx, log)
-		tab.keep(tab.drain(box), 30*time.Second)
+		tab.scheduleUndo(tab.startDrain(box), 30*time.Second)
 		time.Sleep(89 * time.Second)
 		if got := tab.entry(); got != "leaves 1" {
 			t.Errorf("while it may end by itself, EDS servers get %q", got)
@@ -220,21 +220,21 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 
 func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 	tab := running(t, t.Context(), io.Discard)
-	d := tab.drain(box)
-	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
-	list, _ := tab.leaving(d)
-	if behind := d.waits(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
+	d := tab.startDrain(box)
+	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
+	list, _ := tab.drainingEndpoints(d)
+	if behind := d.blockers(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
 		t.Errorf("without its process it waits for %q", behind)
 	}
-	d.open[at] = openconns.New(at) // which has none
-	if behind := d.waits(list); len(behind) > 0 {
+	d.openConns[at] = openconns.New(at) // which has none
+	if behind := d.blockers(list); len(behind) > 0 {
 		t.Errorf("without a connection it waits for %q", behind)
 	}
 }
 
 func TestContainerIsServedAgainAfterAnAgentThatEndedInADrain(t *testing.T) {
 	tab := running(t, t.Context(), io.Discard)
-	tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
+	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)
 	}
@@ -278,24 +278,24 @@ func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
 		tab := running(t, ctx, io.Discard)
 		next := endpoint("1")
 		next.Member.Endpoint.Addr, next.Instance, next.Container = netip.AddrPortFrom(at.Addr(), 32769), "77ab 1", "shop-2"
-		tab.containers([]containers.Endpoint{endpoint("1"), next}, nil)
-		if err := tab.before(box); err != nil {
+		tab.setContainers([]containers.Endpoint{endpoint("1"), next}, nil)
+		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("neither serves: %v", err)
 		}
-		tab.heard(agentproto.Said{Addr: at, Instance: box + " 1", Served: true})
-		if err := tab.before(box); err == nil || !strings.Contains(err.Error(), "container shop-2 has just started") {
+		tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Served: true})
+		if err := tab.checkReplacementReady(box); err == nil || !strings.Contains(err.Error(), "container shop-2 has just started") {
 			t.Errorf("it may be the last one: %v", err)
 		}
-		if err := tab.before("77ab"); err != nil {
+		if err := tab.checkReplacementReady("77ab"); err != nil {
 			t.Errorf("one that does not serve waits: %v", err)
 		}
-		time.Sleep(newFor)
-		if err := tab.before(box); err != nil {
+		time.Sleep(replacementTimeout)
+		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("it waits for one that never serves: %v", err)
 		}
-		tab.rows[next.Member.Endpoint.Addr].since = time.Now()
-		tab.heard(agentproto.Said{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
-		if err := tab.before(box); err != nil {
+		tab.endpoints[next.Member.Endpoint.Addr].firstSeen = time.Now()
+		tab.applyStatus(agentproto.Said{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
+		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("both serve: %v", err)
 		}
 	})

@@ -16,25 +16,25 @@ import (
 
 // containerDrain tracks a container that rollcall stop is about to stop. Its endpoints are withdrawn from clients while
 // the drain exists.
-type drain struct {
+type containerDrain struct {
 	name, instance string // The container's name and instance.
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
-	open map[netip.AddrPort]*openconns.Connections
+	openConns map[netip.AddrPort]*openconns.Connections
 	// Cancels the drain when it fires. Nil while the request is still waiting.
-	end *time.Timer
+	undoTimer *time.Timer
 }
 
 // startDrain withdraws a container's endpoints from clients until cancelDrain is called. It returns nil if the
 // container has no endpoints.
-func (t *table) drain(id string) *drain {
+func (t *endpointTable) startDrain(id string) *containerDrain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range t.rows {
+	for _, r := range t.endpoints {
 		if r.ID() == id {
-			t.drains[r.Instance].forget() // An earlier drain's timer must not undo this one.
-			d := &drain{name: r.Container, instance: r.Instance, open: make(map[netip.AddrPort]*openconns.Connections)}
+			t.drains[r.Instance].cancelUndo() // An earlier drain's timer must not undo this one.
+			d := &containerDrain{name: r.Container, instance: r.Instance, openConns: make(map[netip.AddrPort]*openconns.Connections)}
 			t.drains[r.Instance] = d
-			t.drained()
+			t.applyDrains()
 			return d
 		}
 	}
@@ -42,25 +42,25 @@ func (t *table) drain(id string) *drain {
 }
 
 // cancelDrain ends d unless a newer drain has replaced it. It reports whether any endpoint went back into service.
-func (t *table) undrain(d *drain) bool {
+func (t *endpointTable) cancelDrain(d *containerDrain) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.drains[d.instance] != d {
 		return false
 	}
-	d.forget()
+	d.cancelUndo()
 	delete(t.drains, d.instance)
-	return t.drained()
+	return t.applyDrains()
 }
 
-func (d *drain) forget() {
-	if d != nil && d.end != nil {
-		d.end.Stop()
+func (d *containerDrain) cancelUndo() {
+	if d != nil && d.undoTimer != nil {
+		d.undoTimer.Stop()
 	}
 }
 
 // findDrain returns the active drain of a container, or nil.
-func (t *table) draining(id string) *drain {
+func (t *endpointTable) findDrain(id string) *containerDrain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for instance, d := range t.drains {
@@ -73,59 +73,59 @@ func (t *table) draining(id string) *drain {
 
 // applyDrains updates each endpoint's draining flag from t.drains. It reports whether any endpoint stopped draining.
 // The caller must hold mu.
-func (t *table) drained() (back bool) {
-	for _, r := range t.rows {
-		was := r.leaves
-		r.leave(t.leaves(r.Endpoint))
-		back = back || was && !r.leaves
+func (t *endpointTable) applyDrains() (restored bool) {
+	for _, r := range t.endpoints {
+		old := r.draining
+		r.setDraining(t.shouldDrain(r.Endpoint))
+		restored = restored || old && !r.draining
 	}
 	t.changed.Set()
-	return back
+	return restored
 }
 
 // refreshContainers rereads all containers and waits for the result, because the engine's events may be delayed.
-func (t *table) look(ctx context.Context) error {
+func (t *endpointTable) refreshContainers(ctx context.Context) error {
 	if t.opts.Socket == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	told := make(chan struct{})
+	done := make(chan struct{})
 	select {
-	case t.again <- told:
+	case t.refresh <- done:
 	case <-ctx.Done():
-		return errUnknown
+		return errContainersUnknown
 	}
 	select {
-	case <-told:
+	case <-done:
 		return nil
 	case <-ctx.Done():
-		return errUnknown
+		return errContainersUnknown
 	}
 }
 
-var errUnknown = errors.New("the agent does not know what runs: see its log")
+var errContainersUnknown = errors.New("the agent does not know what runs: see its log")
 
 // refreshTimeout is long enough for a container engine that has many containers or has just started.
-const lookWithin = 10 * time.Second
+const refreshTimeout = 10 * time.Second
 
 // replacementTimeout is how long a new container that is not in service blocks drains of its service's other
 // containers.
-const newFor = time.Minute
+const replacementTimeout = time.Minute
 
 // checkReplacementReady returns an error if another container of the same service has just started and is not in
 // service yet. Until the replacement gets traffic, the container to be drained may be its service's last endpoint.
-func (t *table) before(id string) error {
+func (t *endpointTable) checkReplacementReady(id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	serves := make(map[string]bool)
-	for _, r := range t.rows {
+	for _, r := range t.endpoints {
 		if r.ID() == id && r.served {
 			serves[r.Member.Service] = true
 		}
 	}
-	for _, r := range t.rows {
-		if r.ID() != id && serves[r.Member.Service] && !r.served && !r.leaves && time.Since(r.since) < newFor {
+	for _, r := range t.endpoints {
+		if r.ID() != id && serves[r.Member.Service] && !r.served && !r.draining && time.Since(r.firstSeen) < replacementTimeout {
 			return fmt.Errorf("container %s has just started, and does not serve %s yet: see the log of the agent, or stop that one first", r.Container, r.Member.Service)
 		}
 	}
@@ -133,19 +133,19 @@ func (t *table) before(id string) error {
 }
 
 // drainingEndpoint is an endpoint that is being drained, with the EDS server's latest report on it.
-type leaving struct {
+type drainingEndpoint struct {
 	containers.Endpoint
-	said agentproto.Said
+	status agentproto.Said
 }
 
 // drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was
 // cancelled.
-func (t *table) leaving(d *drain) (list []leaving, drains bool) {
+func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEndpoint, active bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range t.rows {
-		if r.Instance == d.instance && !(r.said.Gone && len(r.said.Unsure) == 0) {
-			list = append(list, leaving{r.Endpoint, r.said})
+	for _, r := range t.endpoints {
+		if r.Instance == d.instance && !(r.drainStatus.Gone && len(r.drainStatus.Unsure) == 0) {
+			list = append(list, drainingEndpoint{r.Endpoint, r.drainStatus})
 		}
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].Member.Endpoint.Addr.Compare(list[j].Member.Endpoint.Addr) < 0 })
@@ -153,16 +153,16 @@ func (t *table) leaving(d *drain) (list []leaving, drains bool) {
 }
 
 // blockers describes what the drain is waiting for. It is empty once no client has a request in flight.
-func (d *drain) waits(list []leaving) (behind []string) {
+func (d *containerDrain) blockers(list []drainingEndpoint) (behind []string) {
 	for _, e := range list {
-		said := []string{e.said.Behind}
+		reasons := []string{e.status.Behind}
 		switch {
-		case e.said.Gone:
-			said = d.connections(e)
-		case e.said.Behind == "":
-			said = []string{"no EDS server has answered yet"}
+		case e.status.Gone:
+			reasons = d.connectionBlockers(e)
+		case e.status.Behind == "":
+			reasons = []string{"no EDS server has answered yet"}
 		}
-		for _, s := range said {
+		for _, s := range reasons {
 			behind = append(behind, e.Member.Service+": "+s)
 		}
 	}
@@ -171,33 +171,33 @@ func (d *drain) waits(list []leaving) (behind []string) {
 
 // connectionBlockers describes the open connections from clients that do not report their requests, and so may still
 // have some in flight.
-func (d *drain) connections(e leaving) []string {
+func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 	addr, inner := e.Member.Endpoint.Addr, e.Inner
-	if d.open[addr] == nil {
+	if d.openConns[addr] == nil {
 		if !e.Seen() {
 			return []string{"requests may be in flight: for the agent to see the container's connections, run it outside of containers, or with --pid host"}
 		}
 		if !inner.IsValid() {
 			inner = addr
 		}
-		d.open[addr] = openconns.Published(addr, e.Process, inner)
+		d.openConns[addr] = openconns.Published(addr, e.Process, inner)
 	}
-	return d.open[addr].Waits(e.said.Unsure)
+	return d.openConns[addr].Waits(e.status.Unsure)
 }
 
 // undoDrainDelay is how long a drained container that keeps running stays out of service beyond its stop timeout.
-const keepOut = time.Minute
+const undoDrainDelay = time.Minute
 
 // scheduleUndo arranges for a drained container to go back into service if it is still running well after its stop
 // timeout.
-func (t *table) keep(d *drain, ends time.Duration) {
+func (t *endpointTable) scheduleUndo(d *containerDrain, stopTimeout time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.drains[d.instance] != d {
 		return
 	}
-	d.end = time.AfterFunc(ends+keepOut, func() {
-		if t.undrain(d) {
+	d.undoTimer = time.AfterFunc(stopTimeout+undoDrainDelay, func() {
+		if t.cancelDrain(d) {
 			t.opts.Logger.Warn("container runs on although it was drained to be stopped: its endpoints are served again", "container", d.name)
 		}
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 // maxPortConnections limits the open connections on each port.
-const connectionsMost = 2000
+const maxPortConnections = 2000
 
 // Ports are the addresses where local applications register, using the same API as on an EDS server. They must be
 // loopback addresses, because requests to them need no token.
@@ -29,7 +29,7 @@ type Ports struct {
 }
 
 // openPort is a listener and the URL paths that it serves.
-type port struct {
+type openPort struct {
 	net.Listener
 	paths []string
 }
@@ -46,7 +46,7 @@ func (p Ports) Check() error {
 }
 
 // open starts listening on the ports. openPort.serve closes them.
-func (p Ports) open() (open []port, err error) {
+func (p Ports) open() (open []openPort, err error) {
 	if err := p.Check(); err != nil {
 		return nil, err
 	}
@@ -69,23 +69,23 @@ func (p Ports) open() (open []port, err error) {
 			}
 			return nil, opterr.Listen(want.name, want.at, err)
 		}
-		open = append(open, port{netutil.LimitListener(lis, connectionsMost), want.paths})
+		open = append(open, openPort{netutil.LimitListener(lis, maxPortConnections), want.paths})
 	}
 	return open, nil
 }
 
 // serve passes requests for the port's paths to r and rejects all others. When ctx is done, it gives requests in flight
 // a short time to finish.
-func (p port) serve(ctx context.Context, r *relay) {
+func (p openPort) serve(ctx context.Context, r *relay) {
 	mux := http.NewServeMux()
 	for _, path := range p.paths {
 		mux.Handle(path, r)
 	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, asked *http.Request) {
-		refuse(w, asked, http.StatusNotFound, "no such path %s: an agent takes %sSERVICE/IP:PORT, and Consul's API with --consul; all else is at an EDS server", asked.URL.Path, regapi.RegisterPath)
+	mux.HandleFunc("/", func(w http.ResponseWriter, req *http.Request) {
+		writeError(w, req, http.StatusNotFound, "no such path %s: an agent takes %sSERVICE/IP:PORT, and Consul's API with --consul; all else is at an EDS server", req.URL.Path, regapi.RegisterPath)
 	})
 	web := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: answerWait, IdleTimeout: 2 * time.Minute,
+		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: responseWriteTimeout, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
 	}
 	r.logger.Info("programs of this machine register here", "address", p.Addr())
@@ -97,7 +97,7 @@ func (p port) serve(ctx context.Context, r *relay) {
 		}
 	})
 	<-ctx.Done()
-	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
+	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if web.Shutdown(short) != nil {
 		_ = web.Close()

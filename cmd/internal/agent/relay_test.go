@@ -84,7 +84,7 @@ func (r *rig) hear() {
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	r.Cleanup(transport.CloseIdleConnections)
-	r.relay.heard(r.eds.Listener.Addr().String(), transport)
+	r.relay.setConnected(r.eds.Listener.Addr().String(), transport)
 }
 
 // ask sends a request as a program, which has the answer read.
@@ -198,14 +198,14 @@ func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
 				t.Errorf("%s: %s %v %s, want %q", path, answer.Status, answer.Header, text, why)
 			}
 		}
-		r.relay.unheard(errors.New("it was restarted"))
+		r.relay.setDisconnected(errors.New("it was restarted"))
 	}
 }
 
 func TestAProgramThatLeavesBetweenTwoEDSServersIsAnswered(t *testing.T) {
 	r := newRig(t, Ports{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"acked":true}`) })
-	r.relay.unheard(errors.New("it was restarted"))
-	time.AfterFunc(serverWait/10, r.hear)
+	r.relay.setDisconnected(errors.New("it was restarted"))
+	time.AfterFunc(failoverTimeout/10, r.hear)
 	if text := r.text(r.ask("DELETE", "/register/shop/127.0.0.1:9000?wait=acked", "")); text != `{"acked":true}` {
 		t.Errorf("the answer is %s", text)
 	}
@@ -254,7 +254,7 @@ func TestAPageInABrowserRegistersNothing(t *testing.T) {
 
 func TestProgramsThatReadLeaveRoomForThoseThatRegister(t *testing.T) {
 	r := newRig(t, Ports{Consul: true}, func(http.ResponseWriter, *http.Request) {})
-	if !r.relay.reading.TryAcquire(readingMost) {
+	if !r.relay.readSlots.TryAcquire(maxConcurrentReads) {
 		t.Fatal("somebody reads")
 	}
 	if answer := r.ask("GET", "/v1/health/service/shop", ""); answer.StatusCode != http.StatusTooManyRequests || answer.Header.Get("Retry-After") != "1" {
@@ -289,7 +289,7 @@ func TestAnAnswerMayComeLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		r := newRelay(ctx, slog.New(slog.DiscardHandler))
-		r.take(&server{transport: new(http.Transport), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.setTarget(&relayTarget{transport: new(http.Transport), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			select {
 			case <-time.After(10 * time.Minute): // as long as Consul's clients wait
 				w.WriteHeader(http.StatusAccepted)
@@ -301,7 +301,7 @@ func TestAnAnswerMayComeLate(t *testing.T) {
 		p.closed, p.close = context.WithCancel(ctx)
 		p.conn <- conn
 		var serving sync.WaitGroup
-		serving.Go(func() { port{p, regapi.ConsulPaths}.serve(ctx, r) })
+		serving.Go(func() { openPort{p, regapi.ConsulPaths}.serve(ctx, r) })
 		fmt.Fprint(program, "GET /v1/health/service/shop?index=7 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		if answer, err := http.ReadResponse(bufio.NewReader(program), nil); err != nil || answer.StatusCode != http.StatusAccepted {
 			t.Errorf("%+v, %v", answer, err)

@@ -17,12 +17,12 @@ import (
 
 // controlSocketPrefix starts the name of each socket on which an agent serves rollcall stop. These are abstract Unix
 // sockets, so they are scoped to a network namespace and, like loopback ports, open to all local users.
-const controlSocket = "@rollcall-agent-"
+const controlSocketPrefix = "@rollcall-agent-"
 
 // ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine
 // prevents a second agent for the same engine, which would undo the first one's work.
 func ControlSocket(engine string) string {
-	return fmt.Sprintf("%s%x", controlSocket, sha256.Sum256([]byte(containers.SocketOf(engine))))[:len(controlSocket)+16]
+	return fmt.Sprintf("%s%x", controlSocketPrefix, sha256.Sum256([]byte(containers.SocketOf(engine))))[:len(controlSocketPrefix)+16]
 }
 
 // ControlSockets returns the control sockets of all agents on this machine. Callers cannot just use ControlSocket,
@@ -34,7 +34,7 @@ func ControlSockets() ([]string, error) {
 	}
 	var sockets []string
 	for line := range strings.Lines(string(b)) { // The last field is the socket's name, if it has one.
-		if fields := strings.Fields(line); len(fields) > 0 && strings.HasPrefix(fields[len(fields)-1], controlSocket) {
+		if fields := strings.Fields(line); len(fields) > 0 && strings.HasPrefix(fields[len(fields)-1], controlSocketPrefix) {
 			sockets = append(sockets, fields[len(fields)-1])
 		}
 	}

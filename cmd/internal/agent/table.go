@@ -22,94 +22,94 @@ import (
 // keep the total at 50 checks per second, because each costs about 0.2 ms of CPU time. Process exits are detected
 // without a check.
 const (
-	often     = time.Second
-	oftenMost = 10 * time.Second
-	eachCheck = 20 * time.Millisecond
-	checkSlot = 100 * time.Millisecond
+	minCheckInterval    = time.Second
+	maxCheckInterval    = 10 * time.Second
+	intervalPerEndpoint = 20 * time.Millisecond
+	checkAlignment      = 100 * time.Millisecond
 )
 
 // endpointTable holds this machine's container endpoints with their health and drain state. It is safe for concurrent
 // use.
-type table struct {
+type endpointTable struct {
 	opts Options
 	// Start time of the agent. EDS servers track for themselves when they first saw each endpoint.
-	started time.Time
-	changed latest.Signal
-	ctx     context.Context      // The context passed to run. Health checkers derive theirs from it.
-	begun   chan struct{}        // Closed once ctx is set.
-	again   chan chan<- struct{} // Requests a full reread of the containers. See containers.Options.
+	started  time.Time
+	changed  latest.Signal
+	ctx      context.Context      // The context passed to run. Health checkers derive theirs from it.
+	ctxReady chan struct{}        // Closed once ctx is set.
+	refresh  chan chan<- struct{} // Requests a full reread of the containers. See containers.Options.
 
-	mu       sync.Mutex
-	complete bool // Whether the engine has reported every running container.
-	rows     map[netip.AddrPort]*row
-	refused  map[containers.Refusal]bool
-	drains   map[string]*drain // Active drains by container instance.
-	watchers sync.WaitGroup
+	mu             sync.Mutex
+	complete       bool // Whether the engine has reported every running container.
+	endpoints      map[netip.AddrPort]*localEndpoint
+	loggedRefusals map[containers.Refusal]bool
+	drains         map[string]*containerDrain // Active drains by container instance.
+	watchers       sync.WaitGroup
 }
 
 // localEndpoint is one container endpoint on this machine.
-type row struct {
+type localEndpoint struct {
 	containers.Endpoint
-	health  fleet.Health // Result of the local health checks. Empty until one has passed.
-	stop    context.CancelFunc
-	since   time.Time // When the agent first saw the endpoint.
-	served  bool      // Whether it is in service, according to the EDS server's last report.
-	leaves  bool
-	said    agentproto.Said // The EDS server's latest report on the current drain.
-	again   int             // Number of times the endpoint came back after it began to drain.
-	refused string          // Last logged reason why the endpoint cannot be announced.
+	health      fleet.Health // Result of the local health checks. Empty until one has passed.
+	stop        context.CancelFunc
+	firstSeen   time.Time // When the agent first saw the endpoint.
+	served      bool      // Whether it is in service, according to the EDS server's last report.
+	draining    bool
+	drainStatus agentproto.Said // The EDS server's latest report on the current drain.
+	generation  int             // Number of times the endpoint came back after it began to drain.
+	loggedError string          // Last logged reason why the endpoint cannot be announced.
 
 	signature string // Cached signature of the service and address. Empty without a service key.
 }
 
 // instance returns the ID by which EDS servers know this run of the container. It changes with each generation.
-func (r *row) instance() string {
-	if r.again == 0 {
+func (r *localEndpoint) instance() string {
+	if r.generation == 0 {
 		return r.Instance
 	}
-	return r.Instance + "+" + strconv.Itoa(r.again)
+	return r.Instance + "+" + strconv.Itoa(r.generation)
 }
 
-func newTable(o Options) *table {
-	return &table{opts: o, started: time.Now(), changed: latest.NewSignal(), begun: make(chan struct{}), again: make(chan chan<- struct{}), rows: make(map[netip.AddrPort]*row), refused: make(map[containers.Refusal]bool), drains: make(map[string]*drain)}
+func newTable(o Options) *endpointTable {
+	return &endpointTable{opts: o, started: time.Now(), changed: latest.NewSignal(), ctxReady: make(chan struct{}), refresh: make(chan chan<- struct{}), endpoints: make(map[netip.AddrPort]*localEndpoint), loggedRefusals: make(map[containers.Refusal]bool), drains: make(map[string]*containerDrain)}
 }
 
 // run enables health checks, and waits for them to stop once ctx is done.
-func (t *table) follow(ctx context.Context) {
+func (t *endpointTable) run(ctx context.Context) {
 	t.ctx = ctx
-	close(t.begun)
+	close(t.ctxReady)
 	<-ctx.Done()
 	t.watchers.Wait()
 }
 
 // setContainers reconciles the table with the engine's current list of endpoints.
-func (t *table) containers(now []containers.Endpoint, refused []containers.Refusal) {
-	<-t.begun
+func (t *endpointTable) setContainers(now []containers.Endpoint, refused []containers.Refusal) {
+	<-t.ctxReady
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.Unread })
-	t.complain(refused)
-	there := make(map[netip.AddrPort]bool, len(now))
+	t.logRefusals(refused)
+	present := make(map[netip.AddrPort]bool, len(now))
 	for _, e := range now {
 		addr := e.Member.Endpoint.Addr
-		there[addr] = true
-		t.name(&e)
-		was := t.rows[addr]
-		if was != nil && was.Instance == e.Instance && was.Health == e.Health && was.Inner == e.Inner && was.Member.Service == e.Member.Service {
-			was.Endpoint = e
-			was.leave(t.leaves(e))
+		present[addr] = true
+		t.addMachineMetadata(&e)
+		old := t.endpoints[addr]
+		if old != nil && old.Instance == e.Instance && old.Health == e.Health && old.Inner == e.Inner && old.Member.Service == e.Member.Service {
+			old.Endpoint = e
+			old.setDraining(t.shouldDrain(e))
 			continue
 		}
-		t.rows[addr] = t.watch(e)
-		if was != nil {
-			was.stop()
-			t.rows[addr].follow(was)
+		t.endpoints[addr] = t.startChecks(e)
+		if old != nil {
+			old.stop()
+			t.endpoints[addr].inheritState(old)
 		}
 	}
-	for addr, r := range t.rows {
-		if !there[addr] {
+	for addr, r := range t.endpoints {
+		if !present[addr] {
 			r.stop()
-			delete(t.rows, addr)
+			delete(t.endpoints, addr)
 		}
 	}
 	t.changed.Set()
@@ -117,48 +117,48 @@ func (t *table) containers(now []containers.Endpoint, refused []containers.Refus
 
 // inheritState copies the registration state from old if both describe the same run of a container, and only the way it
 // is checked has changed.
-func (r *row) follow(was *row) {
-	if r.Instance == was.Instance && r.Member.Service == was.Member.Service {
-		leaves := r.leaves
-		r.since, r.served, r.said, r.again, r.leaves = was.since, was.served, was.said, was.again, was.leaves
-		r.leave(leaves)
+func (r *localEndpoint) inheritState(old *localEndpoint) {
+	if r.Instance == old.Instance && r.Member.Service == old.Member.Service {
+		draining := r.draining
+		r.firstSeen, r.served, r.drainStatus, r.generation, r.draining = old.firstSeen, old.served, old.drainStatus, old.generation, old.draining
+		r.setDraining(draining)
 	}
 }
 
 // setDraining records whether the endpoint should be withdrawn from clients.
-func (r *row) leave(leaves bool) {
-	if r.leaves == leaves {
+func (r *localEndpoint) setDraining(draining bool) {
+	if r.draining == draining {
 		return
 	}
-	if r.leaves, r.said = leaves, (agentproto.Said{}); !leaves {
-		r.again++ // EDS servers must see an endpoint that comes back as a new instance.
+	if r.draining, r.drainStatus = draining, (agentproto.Said{}); !draining {
+		r.generation++ // EDS servers must see an endpoint that comes back as a new instance.
 	}
 }
 
 // shouldDrain reports whether a container has been told to stop or is about to be. The caller must hold mu.
-func (t *table) leaves(e containers.Endpoint) bool {
+func (t *endpointTable) shouldDrain(e containers.Endpoint) bool {
 	return e.Member.Endpoint.Health == fleet.Draining || t.drains[e.Instance] != nil
 }
 
 // logRefusals logs why containers are not served, once for each reason. The caller must hold mu.
-func (t *table) complain(refused []containers.Refusal) {
+func (t *endpointTable) logRefusals(refused []containers.Refusal) {
 	now := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
-		if now[r] = true; !t.refused[r] && !r.Unread { // Unread containers have already been logged in more detail.
+		if now[r] = true; !t.loggedRefusals[r] && !r.Unread { // Unread containers have already been logged in more detail.
 			t.opts.Logger.Warn("container is not served", "container", r.Container, "service", r.Service, "reason", r.Reason)
 		}
 	}
-	t.refused = now
+	t.loggedRefusals = now
 }
 
 // addMachineMetadata adds the machine and container tags by which operators find an endpoint, and the default locality.
-func (t *table) name(e *containers.Endpoint) {
+func (t *endpointTable) addMachineMetadata(e *containers.Endpoint) {
 	tags := maps.Clone(e.Member.Endpoint.Tags)
 	if tags == nil {
 		tags = make(map[string]string)
 	}
 	for tag, value := range map[string]string{agentproto.TagMachine: t.opts.Name, agentproto.TagContainer: e.Container} {
-		if _, own := tags[tag]; !own && len(tags) < fleet.MaxTags {
+		if _, exists := tags[tag]; !exists && len(tags) < fleet.MaxTags {
 			tags[tag] = value
 		}
 	}
@@ -169,8 +169,8 @@ func (t *table) name(e *containers.Endpoint) {
 }
 
 // startChecks creates the table entry for e and starts checking its health. The caller must hold mu.
-func (t *table) watch(e containers.Endpoint) *row {
-	r := &row{Endpoint: e, since: time.Now(), leaves: t.leaves(e)}
+func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
+	r := &localEndpoint{Endpoint: e, firstSeen: time.Now(), draining: t.shouldDrain(e)}
 	ctx, stop := context.WithCancel(t.ctx)
 	r.stop = stop
 	at := e.Inner
@@ -190,7 +190,7 @@ func (t *table) watch(e containers.Endpoint) *row {
 	}
 	logger := t.opts.Logger.With("container", e.Container)
 	t.watchers.Go(func() {
-		run.Watch(ctx, e.Member.Service, at, check, t.untilCheck, logger, func(health fleet.Health, why error) {
+		run.Watch(ctx, e.Member.Service, at, check, t.nextCheckDelay, logger, func(health fleet.Health, why error) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if ctx.Err() != nil {
@@ -210,28 +210,28 @@ func (t *table) watch(e containers.Endpoint) *row {
 
 // nextCheckDelay returns the time until an endpoint's next check. Checks are aligned so that several run together,
 // because waking up costs as much as a check.
-func (t *table) untilCheck() time.Duration {
+func (t *endpointTable) nextCheckDelay() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now, every := time.Now(), min(max(often, time.Duration(len(t.rows))*eachCheck), oftenMost)
-	return now.Add(every).Round(checkSlot).Sub(now)
+	now, every := time.Now(), min(max(minCheckInterval, time.Duration(len(t.endpoints))*intervalPerEndpoint), maxCheckInterval)
+	return now.Add(every).Round(checkAlignment).Sub(now)
 }
 
 // entries returns the entries to send to the EDS server, and whether they cover every container.
-func (t *table) entries() (now map[netip.AddrPort]agentproto.Entry, complete bool) {
+func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now = make(map[netip.AddrPort]agentproto.Entry, len(t.rows))
-	for addr, r := range t.rows {
+	now = make(map[netip.AddrPort]agentproto.Entry, len(t.endpoints))
+	for addr, r := range t.endpoints {
 		// Report it as starting instead of omitting it, because a previous agent may have registered it.
-		if r.health == "" && !r.leaves {
+		if r.health == "" && !r.draining {
 			now[addr] = agentproto.Entry{Addr: addr, Instance: r.instance(), State: agentproto.Starts}
 			continue
 		}
-		e, err := t.entryOf(r)
+		e, err := t.buildEntry(r)
 		if err != nil {
-			if reason := err.Error(); r.refused != reason {
-				r.refused = reason
+			if reason := err.Error(); r.loggedError != reason {
+				r.loggedError = reason
 				t.opts.Logger.Warn("container is not served", "container", r.Container, "service", r.Member.Service, "reason", reason)
 			}
 			continue
@@ -242,16 +242,16 @@ func (t *table) entries() (now map[netip.AddrPort]agentproto.Entry, complete boo
 }
 
 // buildEntry encodes r for the EDS server. The caller must hold mu.
-func (t *table) entryOf(r *row) (agentproto.Entry, error) {
+func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	m := r.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
-	m.Probe.Interval = agentproto.Interval(len(t.rows))
+	m.Probe.Interval = agentproto.Interval(len(t.endpoints))
 	if key := t.opts.Keys[m.Service]; key != nil && r.signature == "" {
 		r.signature = fleet.SignEndpoint(t.opts.Pool.Fleet, m.Service, m.Endpoint.Addr, key)
 	}
 	m.Signature = r.signature
 	switch {
-	case r.leaves:
+	case r.draining:
 		m.Endpoint.Health = fleet.Healthy
 	case !r.Ready:
 		m.Endpoint.Health = fleet.Unhealthy
@@ -269,22 +269,22 @@ func (t *table) entryOf(r *row) (agentproto.Entry, error) {
 		}
 	}
 	e := agentproto.Entry{Addr: m.Endpoint.Addr, Instance: r.instance(), Meta: meta}
-	if r.leaves {
+	if r.draining {
 		e.State = agentproto.Leaves
 	}
 	return e, nil
 }
 
 // diffEntries returns the entries that turn sent into now, and updates sent to match.
-func changes(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
-	for addr, was := range sent {
-		if _, there := now[addr]; !there {
-			lines = append(lines, agentproto.Entry{Addr: addr, State: agentproto.Ended, Instance: was.Instance})
+func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
+	for addr, old := range sent {
+		if _, present := now[addr]; !present {
+			lines = append(lines, agentproto.Entry{Addr: addr, State: agentproto.Ended, Instance: old.Instance})
 			delete(sent, addr)
 		}
 	}
 	for addr, e := range now {
-		if was, known := sent[addr]; !known || !reflect.DeepEqual(was, e) {
+		if old, known := sent[addr]; !known || !reflect.DeepEqual(old, e) {
 			lines = append(lines, e)
 			sent[addr] = e
 		}
@@ -293,15 +293,15 @@ func changes(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.
 }
 
 // applyStatus records and logs an EDS server's report about an endpoint.
-func (t *table) heard(s agentproto.Said) {
+func (t *endpointTable) applyStatus(s agentproto.Said) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := t.rows[s.Addr]
+	r := t.endpoints[s.Addr]
 	if r == nil || s.Instance != r.instance() {
 		return
 	}
 	if s.Gone || s.Behind != "" {
-		r.said = s
+		r.drainStatus = s
 	} else {
 		r.served = s.Served
 	}
@@ -315,8 +315,8 @@ func (t *table) heard(s agentproto.Said) {
 		log.Info("no client has a request there any more")
 	case s.Behind != "":
 		log.Info("waiting for clients", "behind", s.Behind)
-	case s.Ended && !r.leaves: // A previous agent drained this instance, so register it as a new one.
-		r.again++
+	case s.Ended && !r.draining: // A previous agent drained this instance, so register it as a new one.
+		r.generation++
 		t.changed.Set()
 	case s.Cause != "":
 		log.Warn("not served", "reason", fmt.Sprintf("%.500s", s.Cause))

@@ -28,7 +28,7 @@ func TestWhatIsNotCheckedYetIsNotSaidToHaveEnded(t *testing.T) {
 	defer slow.Close()
 	checked := endpoint("1")
 	checked.Health, checked.Inner = "/healthz", netip.MustParseAddrPort(slow.Addr().String())
-	tab.containers([]containers.Endpoint{checked}, nil)
+	tab.setContainers([]containers.Endpoint{checked}, nil)
 	now, complete := tab.entries()
 	if e := now[at]; !complete || e.State != agentproto.Starts || e.Instance != checked.Instance {
 		t.Errorf("EDS servers get %+v, and that this is all: %t", now, complete)
@@ -37,10 +37,10 @@ func TestWhatIsNotCheckedYetIsNotSaidToHaveEnded(t *testing.T) {
 
 func TestTableIsNotAllWhileAContainerIsUnread(t *testing.T) {
 	tab := newTable(Options{Logger: slog.New(slog.DiscardHandler)})
-	go tab.follow(t.Context())
+	go tab.run(t.Context())
 	for unread, want := range map[bool]bool{true: false, false: true} {
 		tab.complete = false
-		tab.containers(nil, []containers.Refusal{{Container: "web", Unread: unread}})
+		tab.setContainers(nil, []containers.Refusal{{Container: "web", Unread: unread}})
 		if _, complete := tab.entries(); complete != want {
 			t.Errorf("with one that cannot be read: %t, the table is said to be all: %t", unread, complete)
 		}
@@ -52,10 +52,10 @@ func TestProgramThatIsCheckedElsewhereIsTheSame(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	tab := running(t, ctx, io.Discard)
-	tab.undrain(tab.drain(box))
+	tab.cancelDrain(tab.startDrain(box))
 	moved := endpoint("1")
 	moved.Inner = netip.MustParseAddrPort("192.0.2.8:8080")
-	tab.containers([]containers.Endpoint{moved}, nil)
+	tab.setContainers([]containers.Endpoint{moved}, nil)
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)
 	}
@@ -67,7 +67,7 @@ func TestContainerWithLongLabelsIsServedWithoutTheTagsOfItsAgent(t *testing.T) {
 	long := endpoint("1")
 	long.Container = strings.Repeat("c", 60)
 	long.Member.Endpoint.Tags = map[string]string{"a": strings.Repeat("a", 120), "b": strings.Repeat("b", 120), "c": strings.Repeat("c", 60)}
-	tab.containers([]containers.Endpoint{long}, nil)
+	tab.setContainers([]containers.Endpoint{long}, nil)
 	now, _ := tab.entries()
 	m, err := fleet.Decode(now[at].Meta)
 	if err != nil || !maps.Equal(m.Endpoint.Tags, long.Member.Endpoint.Tags) {
@@ -99,7 +99,7 @@ func TestEndpointIsSignedOnce(t *testing.T) {
 	}
 	other := endpoint("1")
 	other.Member.Service = "cart"
-	tab.containers([]containers.Endpoint{other}, nil)
+	tab.setContainers([]containers.Endpoint{other}, nil)
 	if !signed("cart") {
 		t.Error("the signature for another service is not its own")
 	}

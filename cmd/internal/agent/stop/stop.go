@@ -72,7 +72,7 @@ func Container(ctx context.Context, o Options, name string) (s Stopped, err erro
 		ends = time.Duration(*o.Ends) * time.Second
 	}
 	if ends < 0 {
-		ends = agent.MaxTime
+		ends = agent.MaxDrainDuration
 	}
 	by, behind, err := o.drain(ctx, c.ID, ends)
 	if s.Served, s.Behind = by != "", behind; err != nil {
@@ -88,10 +88,10 @@ func Container(ctx context.Context, o Options, name string) (s Stopped, err erro
 
 // drain has an agent take the endpoints of a container from clients, and returns its socket; "" if there are none.
 func (o Options) drain(ctx context.Context, id string, ends time.Duration) (by string, behind []string, err error) {
-	o.Drain, ends = min(o.Drain, agent.MaxTime), min(ends, agent.MaxTime)
+	o.Drain, ends = min(o.Drain, agent.MaxDrainDuration), min(ends, agent.MaxDrainDuration)
 	asking, cancel := context.WithTimeout(ctx, o.Drain+answer)
 	defer cancel()
-	query := url.Values{agent.ParamWait: {o.Drain.String()}, agent.ParamEnds: {ends.String()}}
+	query := url.Values{agent.ParamWait: {o.Drain.String()}, agent.ParamStopTimeout: {ends.String()}}
 	by, resp, err := o.ask(asking, "/drain/"+id, query)
 	if err != nil {
 		return "", nil, fmt.Errorf("no agent of rollcall answers on this machine, so it was not drained, and runs on: start rollcall agent, or stop it with the container engine's own command: %w", err)

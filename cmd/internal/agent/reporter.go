@@ -27,51 +27,51 @@ import (
 )
 
 const (
-	speakAgain  = 50 * time.Millisecond // First delay before reconnecting. It doubles up to maxBackoff.
-	speakSeldom = 2 * time.Second
-	unheardFor  = 5 * time.Second      // How long the agent may be disconnected before it logs a warning.
-	together    = 5 * time.Millisecond // Changes within this window are sent together.
+	minBackoff            = 50 * time.Millisecond // First delay before reconnecting. It doubles up to maxBackoff.
+	maxBackoff            = 2 * time.Second
+	disconnectedWarnDelay = 5 * time.Second      // How long the agent may be disconnected before it logs a warning.
+	coalesceWindow        = 5 * time.Millisecond // Changes within this window are sent together.
 
 	// The agent pings an EDS server that has been idle for pingInterval, and disconnects if there is no reply within
 	// pingTimeout.
-	serverSilent, serverGone = time.Second, time.Second
+	pingInterval, pingTimeout = time.Second, time.Second
 )
 
 // reporter streams the endpoint table to one EDS server, and fails over to another when the connection breaks.
-type speaker struct {
+type reporter struct {
 	pool   *gossip.Pool
-	table  *table
+	table  *endpointTable
 	relay  *relay // Shares the reporter's connection.
 	logger *slog.Logger
 
 	session int64       // Number of the latest session. It only ever increases.
 	failed  []uuid.UUID // Servers whose connection failed. They are skipped until all others have been tried.
-	others  others
+	compat  compatChecker
 }
 
 // run keeps the agent connected until ctx is done, reconnecting with exponential backoff.
-func (s *speaker) run(ctx context.Context) {
-	pause, heard, warned := speakAgain, time.Now(), time.Time{}
+func (s *reporter) run(ctx context.Context) {
+	backoff, lastConnected, warned := minBackoff, time.Now(), time.Time{}
 	for ctx.Err() == nil {
-		server, changed := s.choose(s.pool.Members()), s.pool.Changed()
+		server, changed := s.chooseServer(s.pool.Members()), s.pool.Changed()
 		err := errNoServer
 		if server == nil {
-			s.relay.unheard(err)
+			s.relay.setDisconnected(err)
 		} else {
 			began := time.Now()
-			changed, err = nil, s.speak(ctx, server)
-			if time.Since(began) > speakSeldom {
-				pause, heard, s.failed = speakAgain, time.Now(), nil
+			changed, err = nil, s.streamToServer(ctx, server)
+			if time.Since(began) > maxBackoff {
+				backoff, lastConnected, s.failed = minBackoff, time.Now(), nil
 			}
 			s.failed = append(s.failed, server.ID)
 		}
-		if now := time.Now(); ctx.Err() == nil && now.Sub(heard) > unheardFor && now.Sub(warned) > time.Minute {
+		if now := time.Now(); ctx.Err() == nil && now.Sub(lastConnected) > disconnectedWarnDelay && now.Sub(warned) > time.Minute {
 			s.logger.Warn("no EDS server hears this agent: what it has registered is served on, and what starts is not served yet", "err", err)
 			warned = now
 		}
 		select {
-		case <-time.After(pause):
-			pause = min(2*pause, speakSeldom)
+		case <-time.After(backoff):
+			backoff = min(2*backoff, maxBackoff)
 		case <-changed: // An EDS server may have joined.
 		case <-ctx.Done():
 		}
@@ -83,8 +83,8 @@ var errNoServer = errors.New("there is none in the pool: see --join")
 // chooseServer returns a random live EDS server, or nil if there is none. It prefers servers that have not failed
 // recently, because gossip reports a crashed server as alive for several seconds, and a server too old to support
 // agents always looks usable.
-func (s *speaker) choose(members []*fleet.Member) *fleet.Member {
-	servers := serversOf(members)
+func (s *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
+	servers := liveServers(members)
 	if fresh := slices.DeleteFunc(slices.Clone(servers), func(m *fleet.Member) bool { return slices.Contains(s.failed, m.ID) }); len(fresh) > 0 {
 		servers = fresh
 	} else {
@@ -96,7 +96,7 @@ func (s *speaker) choose(members []*fleet.Member) *fleet.Member {
 	return servers[rand.N(len(servers))]
 }
 
-func serversOf(members []*fleet.Member) (servers []*fleet.Member) {
+func liveServers(members []*fleet.Member) (servers []*fleet.Member) {
 	for _, m := range members {
 		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" && m.Endpoint.Health != fleet.Draining {
 			servers = append(servers, m)
@@ -106,7 +106,7 @@ func serversOf(members []*fleet.Member) (servers []*fleet.Member) {
 }
 
 // newTunnelTransport returns an HTTP/2 transport that uses a single connection, tunnelled to server's gossip port.
-func through(pool *gossip.Pool, server *fleet.Member) *http.Transport {
+func newTunnelTransport(pool *gossip.Pool, server *fleet.Member) *http.Transport {
 	var opened atomic.Bool
 	t := &http.Transport{
 		Protocols: new(http.Protocols),
@@ -118,7 +118,7 @@ func through(pool *gossip.Pool, server *fleet.Member) *http.Transport {
 		},
 		DisableCompression: true, // Applications send their own Accept-Encoding.
 		HTTP2: &http.HTTP2Config{
-			SendPingTimeout: serverSilent, PingTimeout: serverGone, StrictMaxConcurrentRequests: true,
+			SendPingTimeout: pingInterval, PingTimeout: pingTimeout, StrictMaxConcurrentRequests: true,
 			MaxReceiveBufferPerStream: 64 << 10, // Limits the memory that a slow reader can tie up.
 		},
 	}
@@ -128,59 +128,59 @@ func through(pool *gossip.Pool, server *fleet.Member) *http.Transport {
 
 // streamToServer sends the table and its updates to server, and applies the server's replies, until the connection
 // fails or ctx is done.
-func (s *speaker) speak(ctx context.Context, server *fleet.Member) (err error) {
+func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	transport := through(s.pool, server)
+	transport := newTunnelTransport(s.pool, server)
 	defer transport.CloseIdleConnections()
-	defer func() { s.relay.unheard(err) }()
+	defer func() { s.relay.setDisconnected(err) }()
 	body, lines := io.Pipe()
 	host := server.Gossip.String()
 	// Using the clock keeps the number above that of any previous agent process.
 	s.session = max(s.session+1, time.Now().UnixNano())
-	about := url.Values{agentproto.ParamEngine: {containers.SocketOf(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+about.Encode(), body)
+	query := url.Values{agentproto.ParamEngine: {containers.SocketOf(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+query.Encode(), body)
 	if err != nil {
 		return err
 	}
-	answer, err := transport.RoundTrip(r)
+	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("the EDS server at %s answers %s", server.Gossip, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("the EDS server at %s answers %s", server.Gossip, resp.Status)
 	}
 	s.logger.Info("an EDS server hears this agent", "server", server.Gossip)
-	s.relay.heard(host, transport)
+	s.relay.setConnected(host, transport)
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer cancel()
 	writing.Go(func() {
 		defer cancel()
-		lines.CloseWithError(s.write(ctx, lines))
+		lines.CloseWithError(s.writeUpdates(ctx, lines))
 	})
-	writing.Go(func() { s.others.try(ctx, server.ID) })
-	err = agentproto.Read(answer.Body, func(said agentproto.Said) error {
-		s.session = max(s.session, said.Session)
-		s.table.heard(said)
+	writing.Go(func() { s.compat.run(ctx, server.ID) })
+	err = agentproto.Read(resp.Body, func(status agentproto.Said) error {
+		s.session = max(s.session, status.Session)
+		s.table.applyStatus(status)
 		return nil
 	})
 	return fmt.Errorf("the EDS server at %s has ended the connection: %w", host, cmp.Or(err, io.EOF))
 }
 
 // writeUpdates sends the whole table and then each change.
-func (s *speaker) write(ctx context.Context, to io.Writer) error {
-	out, sent, told := agentproto.Writer{To: to}, make(map[netip.AddrPort]agentproto.Entry), false
+func (s *reporter) writeUpdates(ctx context.Context, to io.Writer) error {
+	out, sent, sentAll := agentproto.Writer{To: to}, make(map[netip.AddrPort]agentproto.Entry), false
 	for {
 		now, complete := s.table.entries()
-		for _, line := range changes(sent, now) {
+		for _, line := range diffEntries(sent, now) {
 			if err := out.Write(line); err != nil {
 				return err
 			}
 		}
-		if complete && !told {
-			if told = true; out.Write(agentproto.Entry{State: agentproto.All}) != nil {
+		if complete && !sentAll {
+			if sentAll = true; out.Write(agentproto.Entry{State: agentproto.All}) != nil {
 				return io.ErrClosedPipe
 			}
 		}
@@ -190,7 +190,7 @@ func (s *speaker) write(ctx context.Context, to io.Writer) error {
 			return ctx.Err()
 		}
 		select {
-		case <-time.After(together):
+		case <-time.After(coalesceWindow):
 		case <-ctx.Done():
 		}
 	}

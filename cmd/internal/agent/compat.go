@@ -14,53 +14,53 @@ import (
 // A warning is logged after an EDS server has refused maxCompatAttempts tunnels in a row. By then gossip has either
 // told that server about this agent or declared the server dead.
 const (
-	tryEvery = 15 * time.Second
-	tryTimes = 3
+	compatCheckInterval = 15 * time.Second
+	maxCompatAttempts   = 3
 )
 
 // compatChecker warns about EDS servers that do not support agents, because their clients would be missing this
 // machine's endpoints.
-type others struct {
+type compatChecker struct {
 	pool interface {
 		Members() []*fleet.Member
 		Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, error)
 	}
-	logger *slog.Logger
-	tried  map[uuid.UUID]int // Failed attempts by server. maxCompatAttempts means that the check is finished.
+	logger   *slog.Logger
+	attempts map[uuid.UUID]int // Failed attempts by server. maxCompatAttempts means that the check is finished.
 }
 
 // run checks each EDS server by opening a tunnel to it, until ctx is done. It skips the connected server, because a new
 // tunnel would close the one in use.
-func (o *others) try(ctx context.Context, hears uuid.UUID) {
+func (o *compatChecker) run(ctx context.Context, connected uuid.UUID) {
 	for {
 		select {
-		case <-time.After(tryEvery):
+		case <-time.After(compatCheckInterval):
 		case <-ctx.Done():
 			return
 		}
-		tried := map[uuid.UUID]int{hears: tryTimes}
-		for _, server := range serversOf(o.pool.Members()) {
-			if server.ID != hears {
-				tried[server.ID] = o.ask(ctx, server, o.tried[server.ID])
+		tried := map[uuid.UUID]int{connected: maxCompatAttempts}
+		for _, server := range liveServers(o.pool.Members()) {
+			if server.ID != connected {
+				tried[server.ID] = o.checkServer(ctx, server, o.attempts[server.ID])
 			}
 		}
-		o.tried = tried
+		o.attempts = tried
 	}
 }
 
 // checkServer makes one attempt, unless the check is finished, and returns the updated number of attempts.
-func (o *others) ask(ctx context.Context, server *fleet.Member, tried int) int {
-	if tried == tryTimes {
+func (o *compatChecker) checkServer(ctx context.Context, server *fleet.Member, tried int) int {
+	if tried == maxCompatAttempts {
 		return tried
 	}
 	conn, err := o.pool.Tunnel(ctx, server)
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return tryTimes
+		return maxCompatAttempts
 	case ctx.Err() != nil:
 		return tried
-	case tried+1 == tryTimes:
+	case tried+1 == maxCompatAttempts:
 		o.logger.Warn("an EDS server does not hear agents: if it is of an earlier release, its clients lack what runs on this machine; upgrade it", "server", server.Gossip, "err", err)
 	}
 	return tried + 1

@@ -40,23 +40,23 @@ func TestAgentNamesAnEDSServerThatDoesNotHearAgents(t *testing.T) {
 		pool := new(servers)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		(&others{pool: pool, logger: slog.New(slog.NewTextHandler(&logged, nil))}).try(ctx, uuid.UUID{0})
+		(&compatChecker{pool: pool, logger: slog.New(slog.NewTextHandler(&logged, nil))}).run(ctx, uuid.UUID{0})
 		if said := logged.String(); strings.Count(said, "\n") != 1 || !strings.Contains(said, "server=10.0.0.3:7946") {
 			t.Errorf("it logs %q", said)
 		}
-		if want := [3]int{0, 1, tryTimes}; pool.tunnels != want {
+		if want := [3]int{0, 1, maxCompatAttempts}; pool.tunnels != want {
 			t.Errorf("it opens %v tunnels, want %v", pool.tunnels, want)
 		}
 	})
 }
 
 func TestAgentTriesAllEDSServersBeforeOneThatHasFailed(t *testing.T) {
-	var s speaker
+	var s reporter
 	members := new(servers).Members()
 	for range 20 {
 		chosen := make(map[uuid.UUID]bool)
 		for range members {
-			id := s.choose(members).ID
+			id := s.chooseServer(members).ID
 			chosen[id], s.failed = true, append(s.failed, id)
 		}
 		if len(chosen) != len(members) {
