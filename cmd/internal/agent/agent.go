@@ -81,7 +81,7 @@ func Run(ctx context.Context, o Options) error {
 			containers.Follow(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Again: t.refresh}, t.setContainers)
 		})
 	}
-	o.Logger.Info("agent runs", "machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
+	o.Logger.Info("agent started", "machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
 	<-ctx.Done()
 	parts.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)

@@ -61,7 +61,8 @@ func (o *compatChecker) checkServer(ctx context.Context, server *fleet.Member, t
 	case ctx.Err() != nil:
 		return tried
 	case tried+1 == maxCompatAttempts:
-		o.logger.Warn("an EDS server does not hear agents: if it is of an earlier release, its clients lack what runs on this machine; upgrade it", "server", server.Gossip, "err", err)
+		o.logger.Warn("an EDS server does not accept agents; if it runs an older release, upgrade it, because its "+
+			"clients are missing this machine's endpoints", "server", server.Gossip, "err", err)
 	}
 	return tried + 1
 }

@@ -63,7 +63,7 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 		_ = server.Shutdown(ending) // Requests are cancelled together with ctx.
 	})
 	if err := server.Serve(netutil.LimitListener(listener, maxControlConnections)); !errors.Is(err, http.ErrServerClosed) {
-		t.opts.Logger.Warn("rollcall stop does not reach this agent any more", "err", err)
+		t.opts.Logger.Warn("control socket failed; rollcall stop can no longer reach this agent", "err", err)
 	}
 }
 

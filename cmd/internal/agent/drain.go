@@ -104,7 +104,7 @@ func (t *endpointTable) refreshContainers(ctx context.Context) error {
 	}
 }
 
-var errContainersUnknown = errors.New("the agent does not know what runs: see its log")
+var errContainersUnknown = errors.New("the agent could not list the running containers: see its log")
 
 // refreshTimeout is long enough for a container engine that has many containers or has just started.
 const refreshTimeout = 10 * time.Second
@@ -175,7 +175,8 @@ func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 	addr, inner := e.Member.Endpoint.Addr, e.Inner
 	if d.openConns[addr] == nil {
 		if !e.Seen() {
-			return []string{"requests may be in flight: for the agent to see the container's connections, run it outside of containers, or with --pid host"}
+			return []string{"requests may be in flight: to let the agent see the container's connections, run it " +
+				"on the host or with --pid host"}
 		}
 		if !inner.IsValid() {
 			inner = addr
@@ -198,7 +199,7 @@ func (t *endpointTable) scheduleUndo(d *containerDrain, stopTimeout time.Duratio
 	}
 	d.undoTimer = time.AfterFunc(stopTimeout+undoDrainDelay, func() {
 		if t.cancelDrain(d) {
-			t.opts.Logger.Warn("container runs on although it was drained to be stopped: its endpoints are served again", "container", d.name)
+			t.opts.Logger.Warn("drained container was not stopped; its endpoints are back in service", "container", d.name)
 		}
 	})
 }

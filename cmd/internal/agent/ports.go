@@ -40,7 +40,8 @@ func (p Ports) Check() error {
 		if !at.IsValid() || at.Addr().Unmap().IsLoopback() {
 			return nil
 		}
-		return opterr.Errorf("%s %s can be reached from other machines, and who asks there registers endpoints of this one: give a loopback address, such as 127.0.0.1:%d", name, at, at.Port())
+		return opterr.Errorf("%s %s can be reached from other machines, which could then register endpoints for "+
+			"this one: use a loopback address, such as 127.0.0.1:%d", name, at, at.Port())
 	}
 	return errors.Join(check("HTTP", p.HTTP), check("ConsulHTTP", p.ConsulHTTP))
 }
@@ -82,18 +83,20 @@ func (p openPort) serve(ctx context.Context, r *relay) {
 		mux.Handle(path, r)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, req *http.Request) {
-		writeError(w, req, http.StatusNotFound, "no such path %s: an agent takes %sSERVICE/IP:PORT, and Consul's API with --consul; all else is at an EDS server", req.URL.Path, regapi.RegisterPath)
+		writeError(w, req, http.StatusNotFound,
+			"no such path %s: an agent only serves %sSERVICE/IP:PORT and, with --consul, the Consul API; send "+
+				"other requests to an EDS server", req.URL.Path, regapi.RegisterPath)
 	})
 	web := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: responseWriteTimeout, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
 	}
-	r.logger.Info("programs of this machine register here", "address", p.Addr())
+	r.logger.Info("accepting registrations from local applications", "address", p.Addr())
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	serving.Go(func() {
 		if err := web.Serve(p); !errors.Is(err, http.ErrServerClosed) {
-			r.logger.Error("the port at which programs register has ended: start the agent again", "address", p.Addr(), "err", err)
+			r.logger.Error("the registration port has closed; restart the agent", "address", p.Addr(), "err", err)
 		}
 	})
 	<-ctx.Done()

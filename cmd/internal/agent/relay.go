@@ -71,7 +71,7 @@ func (r *relay) setTarget(s *relayTarget) {
 // setDisconnected makes the relay respond with 503, which tells applications to retry.
 func (r *relay) setDisconnected(why error) {
 	r.setTarget(&relayTarget{Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		writeError(w, req, http.StatusServiceUnavailable, "no EDS server hears the agent of this machine: %v", why)
+		writeError(w, req, http.StatusServiceUnavailable, "this machine's agent is not connected to an EDS server: %v", why)
 	})})
 }
 
@@ -97,7 +97,8 @@ func (r *relay) setConnected(host string, transport *http.Transport) {
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, req *http.Request, err error) {
-			writeError(w, req, http.StatusServiceUnavailable, "the EDS server that hears the agent of this machine does not answer: %v", err)
+			writeError(w, req, http.StatusServiceUnavailable,
+				"the EDS server that this machine's agent is connected to does not answer: %v", err)
 		},
 	}})
 }
@@ -118,7 +119,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	if !slots.TryAcquire(1) {
-		writeError(w, req, http.StatusTooManyRequests, "too many requests of this machine are under way: ask again in a second")
+		writeError(w, req, http.StatusTooManyRequests, "too many concurrent requests from this machine: retry in a second")
 		return
 	}
 	defer slots.Release(1)

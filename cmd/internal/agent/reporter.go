@@ -66,7 +66,8 @@ func (s *reporter) run(ctx context.Context) {
 			s.failed = append(s.failed, server.ID)
 		}
 		if now := time.Now(); ctx.Err() == nil && now.Sub(lastConnected) > disconnectedWarnDelay && now.Sub(warned) > time.Minute {
-			s.logger.Warn("no EDS server hears this agent: what it has registered is served on, and what starts is not served yet", "err", err)
+			s.logger.Warn("cannot reach any EDS server; existing endpoints keep receiving traffic, but new "+
+				"containers will not be registered", "err", err)
 			warned = now
 		}
 		select {
@@ -78,7 +79,7 @@ func (s *reporter) run(ctx context.Context) {
 	}
 }
 
-var errNoServer = errors.New("there is none in the pool: see --join")
+var errNoServer = errors.New("the gossip pool has no EDS server: check --join")
 
 // chooseServer returns a random live EDS server, or nil if there is none. It prefers servers that have not failed
 // recently, because gossip reports a crashed server as alive for several seconds, and a server too old to support
@@ -112,7 +113,7 @@ func newTunnelTransport(pool *gossip.Pool, server *fleet.Member) *http.Transport
 		Protocols: new(http.Protocols),
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			if opened.Swap(true) {
-				return nil, errors.New("the connection has ended") // Reconnecting is the reporter's job.
+				return nil, errors.New("the connection is closed") // Reconnecting is the reporter's job.
 			}
 			return pool.Tunnel(ctx, server)
 		},
@@ -151,7 +152,7 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("the EDS server at %s answers %s", server.Gossip, resp.Status)
 	}
-	s.logger.Info("an EDS server hears this agent", "server", server.Gossip)
+	s.logger.Info("connected to an EDS server", "server", server.Gossip)
 	s.relay.setConnected(host, transport)
 	var writing sync.WaitGroup
 	defer writing.Wait()
@@ -166,7 +167,7 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 		s.table.applyStatus(status)
 		return nil
 	})
-	return fmt.Errorf("the EDS server at %s has ended the connection: %w", host, cmp.Or(err, io.EOF))
+	return fmt.Errorf("the EDS server at %s closed the connection: %w", host, cmp.Or(err, io.EOF))
 }
 
 // writeUpdates sends the whole table and then each change.

@@ -53,9 +53,10 @@ func listenControl(socket, engine string, logger *slog.Logger) (net.Listener, er
 	case errors.Is(err, syscall.EADDRINUSE) && engine == "":
 		return nil, errors.New("another agent without a container engine runs on this machine: one is enough")
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("another agent of this machine follows the container engine at %s: stop that one first, or set --containers to the socket of another engine", containers.SocketOf(engine))
+		return nil, fmt.Errorf("another agent on this machine already watches the container engine at %s: stop it "+
+			"first, or set --containers to another engine's socket", containers.SocketOf(engine))
 	case err != nil:
-		logger.Warn("rollcall stop does not reach this agent", "socket", socket, "err", err)
+		logger.Warn("cannot open the control socket; rollcall stop will not reach this agent", "socket", socket, "err", err)
 		return nil, nil
 	}
 	return listener, nil

@@ -310,9 +310,9 @@ func (t *endpointTable) applyStatus(s agentproto.Said) {
 	case s.Served:
 		log.Info("served")
 	case s.Gone && len(s.Unsure) > 0:
-		log.Info("no client reports a request there any more, and some report none")
+		log.Info("no client reports requests in flight, but some clients do not report at all")
 	case s.Gone:
-		log.Info("no client has a request there any more")
+		log.Info("no client has requests in flight")
 	case s.Behind != "":
 		log.Info("waiting for clients", "behind", s.Behind)
 	case s.Ended && !r.draining: // A previous agent drained this instance, so register it as a new one.
