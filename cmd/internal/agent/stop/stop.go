@@ -1,9 +1,10 @@
-// Package stop stops containers of this machine without losing a request: the agent of the machine takes their endpoints from
-// clients, and then the container engine is asked to stop them, with the rights of whoever runs this. It is no part of the agent,
-// which only reads from the engine.
+// Package stop implements rollcall stop, which stops local containers without losing requests. It asks the machine's
+// agent to drain a container's endpoints, and then asks the container engine to stop it, with the permissions of the
+// calling user. It is separate from the agent because the agent only reads from the engine.
 //
-// The agent is at the abstract Unix socket @rollcall-agent. A machine can have one for each engine, and the one that has the
-// container is found. If a stop is interrupted, the container is back in service a minute after its time to stop at the latest.
+// Agents listen on abstract Unix sockets whose names start with @rollcall-agent. A machine can have one agent per
+// engine, so each is tried until one knows the container. If a stop is interrupted, the container is back in service at
+// most a minute after its stop timeout.
 package stop
 
 import (
@@ -25,36 +26,39 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// Options say how to stop a container.
+// Options configure how a container is stopped.
 type Options struct {
-	Engine string           // its socket
-	Agents []string         // likewise: all of this machine, of which one knows the container
-	Drain  time.Duration    // longest time to wait for clients
-	Ends   *int             // seconds that the container has to end by itself; negative: for ever; nil: as it is configured
-	Tell   func(say string) // what clients are waited for
+	Engine string        // Socket of the container engine.
+	Agents []string      // Control sockets of all agents on this machine.
+	Drain  time.Duration // Maximum time to wait for clients.
+	// Seconds that the container has to exit before it is killed. Negative means no limit, and nil uses the container's
+	// setting.
+	Ends *int
+	Tell func(say string) // Receives messages about the clients that the drain is waiting for.
 }
 
-// Stopped says how a container was stopped.
+// Result describes how a container was stopped.
 type Stopped struct {
 	Ran    bool
-	Served bool          // rollcall had endpoints of it
-	Drain  time.Duration // until no client had a request there
-	Took   time.Duration // altogether
-	Behind []string      // who may still have had some
+	Served bool          // Whether the container had registered endpoints.
+	Drain  time.Duration // Time until no client had a request in flight.
+	Took   time.Duration // Time for the drain and the stop together.
+	Behind []string      // Clients that may still have had requests when the drain timed out.
 }
 
-// ErrUnknown is returned for a container that does not exist.
+// ErrNoSuchContainer is returned for a container that does not exist.
 var ErrUnknown = errors.New("the container engine has no container of this name or id")
 
-// ErrNotNow is wrapped by the reason why a container is not stopped now.
+// ErrLeftRunning is wrapped by errors that explain why a container cannot be stopped right now.
 var ErrNotNow = errors.New("it runs on")
 
 const (
-	settle = 5 * time.Second  // for the end of a stop that has failed
-	answer = 15 * time.Second // for the agent, beside the time of the drain
+	settle = 5 * time.Second  // Limits cancelling the drain after a failed stop.
+	answer = 15 * time.Second // Time that the agent gets in addition to the drain timeout.
 )
 
-// Container stops the container that has a name, or whose id begins so. If that fails, its endpoints are served again.
+// Container drains and stops the container with the given name or ID prefix. If stopping fails, its endpoints go back
+// into service.
 func Container(ctx context.Context, o Options, name string) (s Stopped, err error) {
 	began := time.Now()
 	c, known, err := containers.Find(ctx, o.Engine, name)
@@ -86,7 +90,8 @@ func Container(ctx context.Context, o Options, name string) (s Stopped, err erro
 	return s, err
 }
 
-// drain has an agent take the endpoints of a container from clients, and returns its socket; "" if there are none.
+// drain asks the agents to drain a container's endpoints. It returns the socket of the agent that did, or "" if the
+// container has no endpoints.
 func (o Options) drain(ctx context.Context, id string, ends time.Duration) (by string, behind []string, err error) {
 	o.Drain, ends = min(o.Drain, agent.MaxDrainDuration), min(ends, agent.MaxDrainDuration)
 	asking, cancel := context.WithTimeout(ctx, o.Drain+answer)
@@ -124,8 +129,8 @@ func (o Options) drain(ctx context.Context, id string, ends time.Duration) (by s
 	return by, last.Behind, nil
 }
 
-// ask returns the answer of the agent that has endpoints of a container, and its socket. Where none has, it is that of one that
-// refuses to say, if there is any.
+// askAgents sends the request to each agent until one accepts it, and returns that agent's socket and response. If none
+// accepts, it prefers an error response to a 404.
 func (o Options) ask(ctx context.Context, path string, query url.Values) (by string, resp *http.Response, err error) {
 	err = errors.New("no socket of an agent was found")
 	for _, socket := range o.Agents {
@@ -149,7 +154,7 @@ func (o Options) ask(ctx context.Context, path string, query url.Values) (by str
 	return by, resp, err
 }
 
-// undrain has an agent give the endpoints back.
+// undrain asks an agent to put a container's endpoints back into service.
 func undrain(ctx context.Context, socket, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, settle)
 	defer cancel()
@@ -158,10 +163,11 @@ func undrain(ctx context.Context, socket, id string) error {
 		return fmt.Errorf("have its endpoints served again: %w", err)
 	}
 	defer resp.Body.Close()
-	return nil // none is drained if it has ended after all
+	return nil // The status is ignored, because there is no drain to cancel if the container exited after all.
 }
 
-// stop has the engine stop a container, and waits for that. The engine goes on if the request ends before.
+// stop asks the engine to stop a container and waits until it has. The engine continues even if the request is
+// cancelled.
 func (o Options) stop(ctx context.Context, id string) error {
 	query := make(url.Values)
 	if o.Ends != nil {
@@ -173,7 +179,8 @@ func (o Options) stop(ctx context.Context, id string) error {
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
-	case http.StatusNoContent, http.StatusNotModified, http.StatusNotFound: // it has ended, or was removed at its end
+	case http.StatusNoContent, http.StatusNotModified, http.StatusNotFound:
+		// The container has exited, or was removed on exit.
 		return nil
 	default:
 		return fmt.Errorf("the container engine does not stop it: %s", message(resp))
@@ -194,10 +201,10 @@ func send(ctx context.Context, socket, method, path string, query url.Values) (*
 	return transport.RoundTrip(r)
 }
 
-// message is what an answer says that is none of the wanted ones.
+// errorMessage extracts the error text from an unexpected response.
 func message(resp *http.Response) string {
 	const enough = 4 << 10
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, enough)) // what arrived says enough
+	b, _ := io.ReadAll(io.LimitReader(resp.Body, enough)) // A partial body is good enough.
 	var said struct {
 		Message string `json:"message"`
 	}
