@@ -66,11 +66,11 @@ Exit codes:
 	fs.StringVar(&o.Engine, "containers", "",
 		"container engine socket (default: DOCKER_HOST, then Docker's socket, then Podman's)")
 	cli.MarkPathFlag(fs, "containers")
-	fs.DurationVar(&o.Drain, "drain-timeout", upstream.DefaultDrainTimeout,
+	fs.DurationVar(&o.DrainTimeout, "drain-timeout", upstream.DefaultDrainTimeout,
 		"maximum time to wait for requests in flight before stopping the container anyway")
-	fs.VarP(secondsFlag{&o.Ends}, "timeout", "t",
+	fs.VarP(secondsFlag{&o.StopTimeout}, "timeout", "t",
 		"seconds between the stop signal and SIGKILL; -1 for no limit (default: the container's setting)")
-	fs.Var(secondsFlag{&o.Ends}, "time", "alias for --timeout")
+	fs.Var(secondsFlag{&o.StopTimeout}, "time", "alias for --timeout")
 	return c
 }
 
@@ -124,7 +124,7 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 		working.Go(func() {
 			defer func() { <-slots }()
 			opts := o
-			opts.Tell = func(message string) {
+			opts.OnProgress = func(message string) {
 				mu.Lock()
 				defer mu.Unlock()
 				fmt.Fprintf(errOut, "rollcall: %s: %s\n", name, client.Printable(message))
@@ -137,9 +137,9 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 				return
 			}
 			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
-			if len(s.Behind) > 0 {
+			if len(s.PendingClients) > 0 {
 				undrained = append(undrained, fmt.Sprintf(
-					"%s: stopped, although clients may still have had requests in flight after %v: %s", name, o.Drain, client.Printable(strings.Join(s.Behind, "; "))))
+					"%s: stopped, although clients may still have had requests in flight after %v: %s", name, o.DrainTimeout, client.Printable(strings.Join(s.PendingClients, "; "))))
 			}
 		})
 	}
@@ -157,23 +157,23 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 func stopError(name string, err error) error {
 	err = fmt.Errorf("%s: %w", name, err)
 	switch {
-	case errors.Is(err, stop.ErrUnknown):
+	case errors.Is(err, stop.ErrNoSuchContainer):
 		return cli.NotFound(err)
-	case errors.Is(err, stop.ErrNotNow):
+	case errors.Is(err, stop.ErrLeftRunning):
 		return cli.ExitError{Code: cli.ExitConflict, Cause: err}
 	default:
 		return err
 	}
 }
 
-func describeStop(s stop.Stopped) string {
+func describeStop(s stop.Result) string {
 	const precision = 10 * time.Millisecond
 	switch {
-	case !s.Ran:
+	case !s.WasRunning:
 		return "was not running"
-	case !s.Served:
-		return fmt.Sprintf("stopped after %s; rollcall does not serve it", s.Took.Round(precision))
+	case !s.WasServed:
+		return fmt.Sprintf("stopped after %s; rollcall does not serve it", s.TotalTime.Round(precision))
 	default:
-		return fmt.Sprintf("drained after %s, stopped after %s", s.Drain.Round(precision), s.Took.Round(precision))
+		return fmt.Sprintf("drained after %s, stopped after %s", s.DrainTime.Round(precision), s.TotalTime.Round(precision))
 	}
 }

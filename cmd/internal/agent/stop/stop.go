@@ -28,76 +28,76 @@ import (
 
 // Options configure how a container is stopped.
 type Options struct {
-	Engine string        // Socket of the container engine.
-	Agents []string      // Control sockets of all agents on this machine.
-	Drain  time.Duration // Maximum time to wait for clients.
+	Engine       string        // Socket of the container engine.
+	Agents       []string      // Control sockets of all agents on this machine.
+	DrainTimeout time.Duration // Maximum time to wait for clients.
 	// Seconds that the container has to exit before it is killed. Negative means no limit, and nil uses the container's
 	// setting.
-	Ends *int
-	Tell func(say string) // Receives messages about the clients that the drain is waiting for.
+	StopTimeout *int
+	OnProgress  func(say string) // Receives messages about the clients that the drain is waiting for.
 }
 
 // Result describes how a container was stopped.
-type Stopped struct {
-	Ran    bool
-	Served bool          // Whether the container had registered endpoints.
-	Drain  time.Duration // Time until no client had a request in flight.
-	Took   time.Duration // Time for the drain and the stop together.
-	Behind []string      // Clients that may still have had requests when the drain timed out.
+type Result struct {
+	WasRunning     bool
+	WasServed      bool          // Whether the container had registered endpoints.
+	DrainTime      time.Duration // Time until no client had a request in flight.
+	TotalTime      time.Duration // Time for the drain and the stop together.
+	PendingClients []string      // Clients that may still have had requests when the drain timed out.
 }
 
 // ErrNoSuchContainer is returned for a container that does not exist.
-var ErrUnknown = errors.New("the container engine has no container of this name or id")
+var ErrNoSuchContainer = errors.New("the container engine has no container of this name or id")
 
 // ErrLeftRunning is wrapped by errors that explain why a container cannot be stopped right now.
-var ErrNotNow = errors.New("it runs on")
+var ErrLeftRunning = errors.New("it runs on")
 
 const (
-	settle = 5 * time.Second  // Limits cancelling the drain after a failed stop.
-	answer = 15 * time.Second // Time that the agent gets in addition to the drain timeout.
+	undrainTimeout = 5 * time.Second  // Limits cancelling the drain after a failed stop.
+	agentTimeout   = 15 * time.Second // Time that the agent gets in addition to the drain timeout.
 )
 
 // Container drains and stops the container with the given name or ID prefix. If stopping fails, its endpoints go back
 // into service.
-func Container(ctx context.Context, o Options, name string) (s Stopped, err error) {
+func Container(ctx context.Context, o Options, name string) (s Result, err error) {
 	began := time.Now()
 	c, known, err := containers.Find(ctx, o.Engine, name)
 	switch {
 	case err != nil:
 		return s, err
 	case !known:
-		return s, ErrUnknown
+		return s, ErrNoSuchContainer
 	case !c.Runs:
 		return s, nil
 	}
-	s.Ran = true
-	ends := c.Grace
-	if o.Ends != nil {
-		ends = time.Duration(*o.Ends) * time.Second
+	s.WasRunning = true
+	stopTimeout := c.Grace
+	if o.StopTimeout != nil {
+		stopTimeout = time.Duration(*o.StopTimeout) * time.Second
 	}
-	if ends < 0 {
-		ends = agent.MaxDrainDuration
+	if stopTimeout < 0 {
+		stopTimeout = agent.MaxDrainDuration
 	}
-	by, behind, err := o.drain(ctx, c.ID, ends)
-	if s.Served, s.Behind = by != "", behind; err != nil {
+	agentSocket, pending, err := o.drain(ctx, c.ID, stopTimeout)
+	if s.WasServed, s.PendingClients = agentSocket != "", pending; err != nil {
 		return s, err
 	}
-	s.Drain = time.Since(began)
-	if err = o.stop(ctx, c.ID); err != nil && s.Served && ctx.Err() == nil {
-		err = errors.Join(err, undrain(ctx, by, c.ID))
+	s.DrainTime = time.Since(began)
+	if err = o.stop(ctx, c.ID); err != nil && s.WasServed && ctx.Err() == nil {
+		err = errors.Join(err, undrain(ctx, agentSocket, c.ID))
 	}
-	s.Took = time.Since(began)
+	s.TotalTime = time.Since(began)
 	return s, err
 }
 
 // drain asks the agents to drain a container's endpoints. It returns the socket of the agent that did, or "" if the
 // container has no endpoints.
-func (o Options) drain(ctx context.Context, id string, ends time.Duration) (by string, behind []string, err error) {
-	o.Drain, ends = min(o.Drain, agent.MaxDrainDuration), min(ends, agent.MaxDrainDuration)
-	asking, cancel := context.WithTimeout(ctx, o.Drain+answer)
+func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration) (agentSocket string, pending []string, err error) {
+	o.DrainTimeout, stopTimeout = min(o.DrainTimeout, agent.MaxDrainDuration), min(stopTimeout, agent.MaxDrainDuration)
+	asking, cancel := context.WithTimeout(ctx, o.DrainTimeout+agentTimeout)
 	defer cancel()
-	query := url.Values{agent.ParamWait: {o.Drain.String()}, agent.ParamStopTimeout: {ends.String()}}
-	by, resp, err := o.ask(asking, "/drain/"+id, query)
+	query := url.Values{agent.ParamWait: {o.DrainTimeout.String()}, agent.ParamStopTimeout: {stopTimeout.String()}}
+	agentSocket, resp, err := o.askAgents(asking, "/drain/"+id, query)
 	if err != nil {
 		return "", nil, fmt.Errorf("no agent of rollcall answers on this machine, so it was not drained, and runs on: start rollcall agent, or stop it with the container engine's own command: %w", err)
 	}
@@ -107,56 +107,56 @@ func (o Options) drain(ctx context.Context, id string, ends time.Duration) (by s
 	case http.StatusNotFound:
 		return "", nil, nil
 	case http.StatusConflict:
-		return "", nil, fmt.Errorf("%w: %s", ErrNotNow, message(resp))
+		return "", nil, fmt.Errorf("%w: %s", ErrLeftRunning, errorMessage(resp))
 	default:
-		return "", nil, fmt.Errorf("the agent does not drain it: %s", message(resp))
+		return "", nil, fmt.Errorf("the agent does not drain it: %s", errorMessage(resp))
 	}
 	var last agent.Progress
 	err = agentproto.Read(resp.Body, func(p agent.Progress) error {
 		if last = p; !p.Done && !p.Undone {
-			o.Tell("waiting: " + strings.Join(p.Behind, "; "))
+			o.OnProgress("waiting: " + strings.Join(p.Behind, "; "))
 		}
 		return nil
 	})
 	switch {
 	case ctx.Err() != nil:
-		return by, nil, fmt.Errorf("it runs on, and is served again: %w", ctx.Err())
+		return agentSocket, nil, fmt.Errorf("it runs on, and is served again: %w", ctx.Err())
 	case last.Undone:
-		return by, nil, fmt.Errorf("%w: another command has ended its drain", ErrNotNow)
+		return agentSocket, nil, fmt.Errorf("%w: another command has ended its drain", ErrLeftRunning)
 	case !last.Done:
-		return by, nil, fmt.Errorf("it runs on: the agent has not come to the end of its drain: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+		return agentSocket, nil, fmt.Errorf("it runs on: the agent has not come to the end of its drain: %w", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
-	return by, last.Behind, nil
+	return agentSocket, last.Behind, nil
 }
 
 // askAgents sends the request to each agent until one accepts it, and returns that agent's socket and response. If none
 // accepts, it prefers an error response to a 404.
-func (o Options) ask(ctx context.Context, path string, query url.Values) (by string, resp *http.Response, err error) {
+func (o Options) askAgents(ctx context.Context, path string, query url.Values) (agentSocket string, resp *http.Response, err error) {
 	err = errors.New("no socket of an agent was found")
 	for _, socket := range o.Agents {
-		next, failed := send(ctx, socket, http.MethodPost, path, query)
+		next, sendErr := send(ctx, socket, http.MethodPost, path, query)
 		switch {
-		case failed != nil && resp == nil:
-			err = failed
-		case failed != nil:
+		case sendErr != nil && resp == nil:
+			err = sendErr
+		case sendErr != nil:
 		case resp != nil && next.StatusCode == http.StatusNotFound:
 			_ = next.Body.Close()
 		default:
 			if resp != nil {
 				_ = resp.Body.Close()
 			}
-			by, resp, err = socket, next, nil
+			agentSocket, resp, err = socket, next, nil
 		}
 		if resp != nil && resp.StatusCode == http.StatusOK {
 			break
 		}
 	}
-	return by, resp, err
+	return agentSocket, resp, err
 }
 
 // undrain asks an agent to put a container's endpoints back into service.
 func undrain(ctx context.Context, socket, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, settle)
+	ctx, cancel := context.WithTimeout(ctx, undrainTimeout)
 	defer cancel()
 	resp, err := send(ctx, socket, http.MethodDelete, "/drain/"+id, nil)
 	if err != nil {
@@ -170,8 +170,8 @@ func undrain(ctx context.Context, socket, id string) error {
 // cancelled.
 func (o Options) stop(ctx context.Context, id string) error {
 	query := make(url.Values)
-	if o.Ends != nil {
-		query.Set("t", strconv.Itoa(*o.Ends))
+	if o.StopTimeout != nil {
+		query.Set("t", strconv.Itoa(*o.StopTimeout))
 	}
 	resp, err := send(ctx, o.Engine, http.MethodPost, "/containers/"+id+"/stop", query)
 	if err != nil {
@@ -183,7 +183,7 @@ func (o Options) stop(ctx context.Context, id string) error {
 		// The container has exited, or was removed on exit.
 		return nil
 	default:
-		return fmt.Errorf("the container engine does not stop it: %s", message(resp))
+		return fmt.Errorf("the container engine does not stop it: %s", errorMessage(resp))
 	}
 }
 
@@ -202,14 +202,14 @@ func send(ctx context.Context, socket, method, path string, query url.Values) (*
 }
 
 // errorMessage extracts the error text from an unexpected response.
-func message(resp *http.Response) string {
-	const enough = 4 << 10
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, enough)) // A partial body is good enough.
-	var said struct {
+func errorMessage(resp *http.Response) string {
+	const maxBody = 4 << 10
+	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxBody)) // A partial body is good enough.
+	var body struct {
 		Message string `json:"message"`
 	}
-	if json.Unmarshal(b, &said) == nil && said.Message != "" {
-		return said.Message
+	if json.Unmarshal(b, &body) == nil && body.Message != "" {
+		return body.Message
 	}
 	if text := strings.TrimSpace(string(b)); text != "" {
 		return text

@@ -38,7 +38,7 @@ const runs = `200 {"Id":"` + id + `","Name":"/shop-1","State":{"Pid":7},"Config"
 func newMachine(t *testing.T, says answers) *machine {
 	t.Helper()
 	m := &machine{T: t}
-	m.Options = stop.Options{Engine: m.listen("engine", says), Agents: []string{m.listen("agent", says)}, Drain: time.Second, Tell: func(said string) { m.note("tells " + said) }}
+	m.Options = stop.Options{Engine: m.listen("engine", says), Agents: []string{m.listen("agent", says)}, DrainTimeout: time.Second, OnProgress: func(said string) { m.note("tells " + said) }}
 	return m
 }
 
@@ -92,30 +92,30 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 		ends  *int
 		says  answers
 		asked []string
-		want  stop.Stopped
+		want  stop.Result
 		err   string
 	}{
 		{"served", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Stopped{Ran: true, Served: true}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
 		{"with a time to end", &five, answers{inspect: runs, drain: `200 {"done":true}`, end: "304"},
-			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Stopped{Ran: true, Served: true}, ""},
+			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true}, ""},
 		{"not served", nil, answers{inspect: runs, drain: "404", end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Stopped{Ran: true}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true}, ""},
 		{"with a request that does not end", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Stopped{Ran: true, Served: true, Behind: []string{"shop: envoy-1"}}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true, WasServed: true, PendingClients: []string{"shop: envoy-1"}}, ""},
 		{"that the engine does not stop", nil, answers{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Stopped{Ran: true, Served: true}, "the container engine does not stop it: it hangs"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Result{WasRunning: true, WasServed: true}, "the container engine does not stop it: it hangs"},
 		{"whose agent ends", nil, answers{inspect: runs, drain: "200"},
-			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Stopped{Ran: true, Served: true}, "it runs on"},
+			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it runs on"},
 		{"that is drained by another command", nil, answers{inspect: runs, drain: `200 {"undone":true}`},
-			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Stopped{Ran: true, Served: true}, "it runs on"},
-		{"that does not run", nil, answers{inspect: `200 {"Id":"a"}`}, []string{inspect}, stop.Stopped{}, ""},
-		{"that does not exist", nil, answers{inspect: "404"}, []string{inspect}, stop.Stopped{}, stop.ErrUnknown.Error()},
+			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it runs on"},
+		{"that does not run", nil, answers{inspect: `200 {"Id":"a"}`}, []string{inspect}, stop.Result{}, ""},
+		{"that does not exist", nil, answers{inspect: "404"}, []string{inspect}, stop.Result{}, stop.ErrNoSuchContainer.Error()},
 	} {
 		m := newMachine(t, tt.says)
-		m.Ends = tt.ends
+		m.StopTimeout = tt.ends
 		got, err := stop.Container(t.Context(), m.Options, "shop-1")
-		got.Drain, got.Took = 0, 0
+		got.DrainTime, got.TotalTime = 0, 0
 		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !slices.Equal(m.asked, tt.asked) || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 			t.Errorf("a container %s: %+v, %v\nafter %q", tt.what, got, err, m.asked)
 		}
@@ -135,20 +135,20 @@ func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
 	const knows, refuses = `200 {"done":true}`, "409 it does not know what runs"
 	for _, tt := range []struct {
 		first, second string
-		want          stop.Stopped
+		want          stop.Result
 		err           error
 	}{
-		{"404", knows, stop.Stopped{Ran: true, Served: true}, nil},
-		{refuses, knows, stop.Stopped{Ran: true, Served: true}, nil},
-		{"404", "404", stop.Stopped{Ran: true}, nil},
-		{refuses, "404", stop.Stopped{Ran: true}, stop.ErrNotNow},
-		{"404", refuses, stop.Stopped{Ran: true}, stop.ErrNotNow},
+		{"404", knows, stop.Result{WasRunning: true, WasServed: true}, nil},
+		{refuses, knows, stop.Result{WasRunning: true, WasServed: true}, nil},
+		{"404", "404", stop.Result{WasRunning: true}, nil},
+		{refuses, "404", stop.Result{WasRunning: true}, stop.ErrLeftRunning},
+		{"404", refuses, stop.Result{WasRunning: true}, stop.ErrLeftRunning},
 	} {
 		m := newMachine(t, answers{inspect: runs, drain: tt.first, end: "204"})
 		ended := m.TempDir() + "/ended"
 		m.Agents = []string{ended, m.Agents[0], m.listen("second", answers{drain: tt.second}), ended}
 		got, err := stop.Container(t.Context(), m.Options, "shop-1")
-		got.Drain, got.Took = 0, 0
+		got.DrainTime, got.TotalTime = 0, 0
 		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !errors.Is(err, tt.err) {
 			t.Errorf("where the agents say %q and %q: %+v, %v", tt.first, tt.second, got, err)
 		}
@@ -158,7 +158,7 @@ func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
 func TestInterruptedStopLeavesTheContainerRunning(t *testing.T) {
 	m := newMachine(t, answers{inspect: runs, drain: `{"behind":["shop: envoy-1"]}` + "\n"})
 	ctx, cancel := context.WithCancel(t.Context())
-	m.Tell = func(string) { cancel() }
+	m.OnProgress = func(string) { cancel() }
 	if _, err := stop.Container(ctx, m.Options, "shop-1"); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
