@@ -50,7 +50,7 @@ type Result struct {
 var ErrNoSuchContainer = errors.New("the container engine has no container of this name or id")
 
 // ErrLeftRunning is wrapped by errors that explain why a container cannot be stopped right now.
-var ErrLeftRunning = errors.New("it runs on")
+var ErrLeftRunning = errors.New("it is still running")
 
 const (
 	undrainTimeout = 5 * time.Second  // Limits cancelling the drain after a failed stop.
@@ -99,7 +99,8 @@ func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration
 	query := url.Values{agent.ParamWait: {o.DrainTimeout.String()}, agent.ParamStopTimeout: {stopTimeout.String()}}
 	agentSocket, resp, err := o.askAgents(asking, "/drain/"+id, query)
 	if err != nil {
-		return "", nil, fmt.Errorf("no agent of rollcall answers on this machine, so it was not drained, and runs on: start rollcall agent, or stop it with the container engine's own command: %w", err)
+		return "", nil, fmt.Errorf("no rollcall agent responds on this machine, so the container was not drained "+
+			"and is still running: start rollcall agent, or stop the container with the engine's own command: %w", err)
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
@@ -109,7 +110,7 @@ func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration
 	case http.StatusConflict:
 		return "", nil, fmt.Errorf("%w: %s", ErrLeftRunning, errorMessage(resp))
 	default:
-		return "", nil, fmt.Errorf("the agent does not drain it: %s", errorMessage(resp))
+		return "", nil, fmt.Errorf("the agent could not drain it: %s", errorMessage(resp))
 	}
 	var last agent.Progress
 	err = agentproto.Read(resp.Body, func(p agent.Progress) error {
@@ -120,11 +121,11 @@ func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration
 	})
 	switch {
 	case ctx.Err() != nil:
-		return agentSocket, nil, fmt.Errorf("it runs on, and is served again: %w", ctx.Err())
+		return agentSocket, nil, fmt.Errorf("it is still running and is back in service: %w", ctx.Err())
 	case last.Undone:
-		return agentSocket, nil, fmt.Errorf("%w: another command has ended its drain", ErrLeftRunning)
+		return agentSocket, nil, fmt.Errorf("%w: another command cancelled its drain", ErrLeftRunning)
 	case !last.Done:
-		return agentSocket, nil, fmt.Errorf("it runs on: the agent has not come to the end of its drain: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+		return agentSocket, nil, fmt.Errorf("it is still running: the agent did not finish the drain: %w", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	return agentSocket, last.Behind, nil
 }
@@ -160,7 +161,7 @@ func undrain(ctx context.Context, socket, id string) error {
 	defer cancel()
 	resp, err := send(ctx, socket, http.MethodDelete, "/drain/"+id, nil)
 	if err != nil {
-		return fmt.Errorf("have its endpoints served again: %w", err)
+		return fmt.Errorf("put its endpoints back into service: %w", err)
 	}
 	defer resp.Body.Close()
 	return nil // The status is ignored, because there is no drain to cancel if the container exited after all.
@@ -183,7 +184,7 @@ func (o Options) stop(ctx context.Context, id string) error {
 		// The container has exited, or was removed on exit.
 		return nil
 	default:
-		return fmt.Errorf("the container engine does not stop it: %s", errorMessage(resp))
+		return fmt.Errorf("the container engine could not stop it: %s", errorMessage(resp))
 	}
 }
 
