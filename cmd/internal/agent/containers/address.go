@@ -13,16 +13,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// machine is what the addresses of endpoints depend on.
+// hostNetwork describes this machine's network configuration, which determines the addresses of its endpoints.
 type machine struct {
-	addr     netip.Addr     // as others reach it
-	networks []netip.Prefix // of its interfaces, each with the machine's own address there
+	addr     netip.Addr     // Address at which other machines reach this one.
+	networks []netip.Prefix // Networks of the local interfaces, each with this machine's address in it.
 }
 
-// thisMachine reads the networks each time: an engine makes one for each project of Compose.
+// readHostNetwork reads the current interfaces. The result is not cached, because the engine creates a network for each
+// Compose project.
 func thisMachine(addr netip.Addr) machine {
 	m := machine{addr: addr.Unmap()}
-	all, _ := net.InterfaceAddrs() // without them, programs are checked at their endpoints' addresses
+	all, _ := net.InterfaceAddrs() // On failure, containers are checked at their endpoint addresses instead.
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
 			m.networks = append(m.networks, p)
@@ -31,8 +32,9 @@ func thisMachine(addr netip.Addr) machine {
 	return m
 }
 
-// routed reports whether others reach a container at its own address in n, since that is an address of the network in which
-// they reach the machine: macvlan and ipvlan give such ones. In a network of which the machine is the gateway they do not.
+// isRoutable reports whether other machines can reach a container at its own address in n. That is the case when the
+// address is in the same subnet as the machine's, as with macvlan and ipvlan, and the machine is not the network's
+// gateway.
 func (m machine) routed(n network) bool {
 	return !m.isGateway(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(m.addr) && p.Contains(n.addr()) })
 }
@@ -42,14 +44,14 @@ func (m machine) isGateway(n network) bool {
 	return err == nil && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Addr() == gateway })
 }
 
-// reaches reports whether this machine reaches a container at its own address in n. It does not where the container is in a
-// namespace of a user without rights, whose networks no interface has, nor where both share one of its interfaces, between
-// which Linux sends nothing.
+// canReach reports whether this machine can reach a container at its own address in n. It cannot reach a rootless
+// container, whose networks have no interface on the host. Nor can it reach a container that shares a host interface
+// (macvlan, ipvlan), because Linux passes no traffic between the two.
 func (m machine) reaches(n network) bool {
 	return !m.routed(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(n.addr()) })
 }
 
-// addr is not valid if the container has none in n.
+// addr returns the container's address in n, or the zero Addr if it has none.
 func (n network) addr() netip.Addr {
 	for _, text := range []string{n.IPAddress, n.GlobalIPv6Address} {
 		if addr, err := netip.ParseAddr(text); err == nil {
@@ -59,7 +61,9 @@ func (n network) addr() netip.Addr {
 	return netip.Addr{}
 }
 
-// place returns where others reach a port of c, 0 for its only one, and where this machine reaches the program itself.
+// resolveAddrs returns the address at which other machines reach a port of c and, if there is one, the address at which
+// this machine reaches the application directly. Port 0 selects the container's only port. name is the network from the
+// rollcall.network label, if any.
 func (m machine) place(c *container, port uint16, name string) (addr, inner netip.AddrPort, err error) {
 	shared := c.HostConfig.NetworkMode == "host"
 	if name != "" && !(shared && name == "host") {
@@ -91,7 +95,7 @@ func (m machine) place(c *container, port uint16, name string) (addr, inner neti
 	return addr, inner, c.unpublished(port)
 }
 
-// within is place in a network that a label names: others reach it, it says.
+// resolveInNetwork is resolveAddrs for a network given by a label, which asserts that other machines can reach it.
 func (m machine) within(c *container, port uint16, name string) (addr, inner netip.AddrPort, err error) {
 	n, ok := c.NetworkSettings.Networks[name]
 	if !ok {
@@ -116,8 +120,8 @@ func (m machine) within(c *container, port uint16, name string) (addr, inner net
 
 func key(port uint16) string { return strconv.Itoa(int(port)) + "/tcp" }
 
-// port returns the port of the container that is served: the one that a label names, the only one that is published, or,
-// where none is or all are reached, the only one that the image exposes.
+// servicePort returns the container port to serve. That is labelPort if it is set, and otherwise the only published
+// port. If no port is published, or includeUnpublished is set, it is the only exposed port.
 func (c *container) port(named uint16, all bool) (uint16, error) {
 	if named != 0 {
 		return named, nil
@@ -156,11 +160,11 @@ func tcp(text string) (uint16, bool) {
 	return uint16(port), ok && err == nil
 }
 
-// published returns where a published port is at the address of the machine.
+// publishedAddr returns the binding of a published port that is reachable at this machine's address.
 func (m machine) published(port uint16, bindings []binding) (netip.AddrPort, error) {
 	var elsewhere []string
 	for _, b := range bindings {
-		at, err := netip.ParseAddr(b.HostIP) // Podman has none for all addresses
+		at, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
 		number, bad := strconv.ParseUint(b.HostPort, 10, 16)
 		if bad == nil && (err != nil || at == m.addr || at.IsUnspecified() && at.Is4() == m.addr.Is4()) {
 			return netip.AddrPortFrom(m.addr, uint16(number)), nil
@@ -170,7 +174,7 @@ func (m machine) published(port uint16, bindings []binding) (netip.AddrPort, err
 	return netip.AddrPort{}, fmt.Errorf("port %d is published at %s alone, and others reach this machine at %s: publish it there, such as with -p %[1]d", port, strings.Join(elsewhere, " and "), m.addr)
 }
 
-// unpublished says what to do about a port that others do not reach.
+// unpublishedError explains how to fix a port that other machines cannot reach.
 func (c *container) unpublished(port uint16) error {
 	for text, bindings := range c.NetworkSettings.Ports {
 		if slices.ContainsFunc(bindings, func(b binding) bool { return b.HostPort == strconv.Itoa(int(port)) }) {

@@ -10,41 +10,44 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// container is what GET /containers/ID/json says, as far as it matters here. Names are read in any case: Docker writes Id and HostIp.
+// container holds the relevant parts of the response to GET /containers/ID/json. Decoding relies on case-insensitive
+// keys, because Docker writes Id and HostIp.
 type container struct {
 	ID    string `json:"ID"`
-	Name  string `json:"Name"` // begins with a slash
+	Name  string `json:"Name"` // Starts with a slash.
 	State struct {
 		Status    string `json:"Status"`
-		Pid       int    `json:"Pid"` // 0 unless it runs
+		Pid       int    `json:"Pid"` // Zero unless the container is running.
 		Paused    bool   `json:"Paused"`
 		StartedAt string `json:"StartedAt"`
 		Health    struct {
 			Status string `json:"Status"`
-		} `json:"Health"` // of the image's own check; "" or "none" if it has none
+		} `json:"Health"` // Result of the image's HEALTHCHECK. Status is "" or "none" without one.
 	} `json:"State"`
 	Config struct {
 		Labels       map[string]string   `json:"Labels"`
-		ExposedPorts map[string]struct{} `json:"ExposedPorts"` // by "8080/tcp"
-		StopSignal   string              `json:"StopSignal"`   // "SIGQUIT", "QUIT" or "3"; "" for SIGTERM
-		StopTimeout  int                 `json:"StopTimeout"`  // seconds
+		ExposedPorts map[string]struct{} `json:"ExposedPorts"` // Keys look like "8080/tcp".
+		// For example "SIGQUIT", "QUIT" or "3". Empty means SIGTERM.
+		StopSignal  string `json:"StopSignal"`
+		StopTimeout int    `json:"StopTimeout"` // In seconds.
 	} `json:"Config"`
 	HostConfig struct {
 		NetworkMode string `json:"NetworkMode"`
 	} `json:"HostConfig"`
 	NetworkSettings struct {
-		Ports    map[string][]binding `json:"Ports"` // by "8080/tcp"; none for a port that is not published
+		// Keys look like "8080/tcp". An unpublished port has no bindings.
+		Ports    map[string][]binding `json:"Ports"`
 		Networks map[string]network   `json:"Networks"`
 	} `json:"NetworkSettings"`
 }
 
-// binding is an address of the machine at which a port is published.
+// portBinding is a host address on which a container port is published.
 type binding struct {
 	HostIP   string `json:"HostIP"`
 	HostPort string `json:"HostPort"`
 }
 
-// network is what a container has in one.
+// network holds a container's addresses in one network.
 type network struct {
 	IPAddress         string `json:"IPAddress"`
 	GlobalIPv6Address string `json:"GlobalIPv6Address"`
@@ -53,24 +56,24 @@ type network struct {
 
 func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// instance changes with each start of c.
+// instance returns an ID that changes each time c is started.
 func (c *container) instance() string { return c.ID + " " + c.State.StartedAt }
 
-// counts reports whether c runs and has labels to be read.
+// isRelevant reports whether c is running and has rollcall labels.
 func (c *container) counts() bool { return c.State.Pid != 0 && asks(c.Config.Labels) }
 
-// checked reports whether c has a health check that the engine runs.
+// hasHealthCheck reports whether the engine runs a health check for c.
 func (c *container) checked() bool {
 	return c.State.Health.Status != "" && c.State.Health.Status != "none"
 }
 
-// unready returns why c is to have no requests; "" if nothing speaks against them. What the image's own check says counts
-// where no label names another one.
+// notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. The image's HEALTHCHECK only
+// applies if no label selects another check.
 func (c *container) unready(health string) string {
 	switch {
 	case c.State.Paused:
 		return "it is paused"
-	case c.State.Status == "stopping": // Podman's
+	case c.State.Status == "stopping": // Only Podman has this status.
 		return "it stops"
 	case health != HealthImage || c.State.Health.Status == "healthy":
 		return ""
@@ -81,39 +84,39 @@ func (c *container) unready(health string) string {
 	}
 }
 
-// ending are the signals that end a program, or have it end: not SIGHUP, with which most read their configuration again,
-// nor SIGQUIT, of which a JVM prints its threads.
+// terminatingSignals are the signals that normally make a process exit. SIGHUP is not included because most servers
+// reload on it, nor is SIGQUIT because a JVM responds with a thread dump.
 var ending = []string{"TERM", "INT", "KILL"}
 
-// stops reports whether a signal is to end c: that of docker stop is what the image says, such as SIGQUIT for nginx and
-// SIGWINCH for Apache.
+// isStopSignal reports whether signal is meant to stop c. That includes the image's STOPSIGNAL, which docker stop
+// sends, such as SIGQUIT for nginx and SIGWINCH for Apache.
 func (c *container) stops(signal int) bool {
 	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, ending...), func(name string) bool { return number(name) == signal })
 }
 
-// number reads a signal as engines write it; 0 if it is none.
+// signalNumber parses a signal name or number as engines write it. It returns 0 if the signal is unknown.
 func number(signal string) int {
 	if n, err := strconv.Atoi(signal); err == nil {
 		return n
 	}
 	name := strings.TrimPrefix(strings.ToUpper(signal), "SIG")
-	if above, ok := strings.CutPrefix(name, "RTMIN+"); ok { // systemd in a container wants RTMIN+3
-		const first = 34 // as libc counts, and Docker
+	if above, ok := strings.CutPrefix(name, "RTMIN+"); ok { // systemd in a container stops on RTMIN+3.
+		const first = 34 // SIGRTMIN, as libc and Docker number it.
 		n, _ := strconv.Atoi(above)
 		return first + n
 	}
 	return int(unix.SignalNum("SIG" + name))
 }
 
-// survives is how long after its time to stop a container that still runs is taken for one that was not to stop: whoever
-// types docker stop may give it more time than its configuration does.
+// stopMargin is how long a signalled container may outlive its stop timeout before it is assumed not to be stopping
+// after all. The margin exists because docker stop can be given a longer timeout than the configured one.
 const survives = time.Minute
 
-// grace is how long after a signal c counts as stopping.
+// drainPeriod returns how long after a stop signal c is considered to be stopping.
 func (c *container) grace() time.Duration { return c.ends() + survives }
 
-// ends is how long c has to end by itself after a signal.
+// stopTimeout returns how long c has to exit after the stop signal before it is killed.
 func (c *container) ends() time.Duration {
-	const usual = 10 // seconds
+	const usual = 10
 	return time.Duration(cmp.Or(c.Config.StopTimeout, usual)) * time.Second
 }

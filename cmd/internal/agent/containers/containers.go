@@ -1,18 +1,19 @@
-// Package containers follows the containers of this machine, and makes endpoints of those whose labels ask for it. It
-// asks Docker's API, which Podman has, too, over its socket.
+// Package containers watches this machine's containers for the agent, and turns their rollcall labels into endpoints.
+// It uses the Docker API, which Podman also implements, over the engine's Unix socket.
 //
-// Whoever may use that socket is root on the machine. So there are three requests, all of which only read: GET /events,
-// /containers/json and /containers/ID/json. Of the answers it keeps names, labels, state, addresses and ports.
+// Access to that socket is equivalent to root on the machine, so the package only makes three read-only requests: GET
+// /events, /containers/json and /containers/ID/json. It keeps only names, labels, state, addresses and ports.
 //
-// Events say that there is something to look at; what is true is read again each time. Events that come late, twice or in
-// another order do no harm then. Two things are known by no reading: that a container was told to stop, which only an
-// event says, and that its process has ended, which the kernel says before the engine does.
+// The watcher is level-triggered: an event only causes the container to be read again, so late, duplicate or reordered
+// events are harmless. Two facts come from elsewhere. Only an event reveals that a container was told to stop, and the
+// kernel reports a process's exit (through a pidfd) before the engine does.
 //
-// SIGTERM, SIGINT, SIGKILL and the image's STOPSIGNAL count as a stop, and other signals do not. A container that replaces
-// another one of its name is an endpoint of its own; one that is renamed or changes its networks gets the new tag or address.
+// SIGTERM, SIGINT, SIGKILL and the image's STOPSIGNAL are treated as a request to stop. A container that replaces
+// another of the same name is a new endpoint. A container that is renamed or changes networks gets the new tag or
+// address.
 //
-// The socket is DOCKER_HOST if that is a unix:// address, else the first of /var/run/docker.sock, /run/podman/podman.sock and
-// $XDG_RUNTIME_DIR/podman/podman.sock.
+// The default socket is DOCKER_HOST if that is a unix:// address. Otherwise it is the first that exists of
+// /var/run/docker.sock, /run/podman/podman.sock and $XDG_RUNTIME_DIR/podman/podman.sock.
 package containers
 
 import (
@@ -25,58 +26,62 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Options say where the engine is, and which machine this is.
+// Options configure Watch and List.
 type Options struct {
-	Socket  string     // of the engine, or AnySocket
-	Address netip.Addr // of this machine, as others reach it
+	Socket  string     // Path of the engine's socket, or AnySocket.
+	Address netip.Addr // Address at which other machines reach this one.
 	Logger  *slog.Logger
 
-	// Again has Follow read all containers again, for those of which no event has come yet: each channel that it receives is
-	// closed once what it found was told. May be nil.
+	// Refresh makes Watch reread all containers, to pick up changes whose events have not arrived yet. Watch closes
+	// each channel that it receives once it has reported the result. Refresh may be nil.
 	Again <-chan chan<- struct{}
 }
 
-// Endpoint is what the labels of a running container ask for.
+// Endpoint is an endpoint described by the labels of a running container.
 type Endpoint struct {
-	Member    fleet.Member   // what it announces; no id, no times. Its Probe is how EDS servers check it
-	Instance  string         // another one after each start of the container
-	Container string         // its name
-	Inner     netip.AddrPort // where this machine reaches the program itself; not valid where it does not
-	Process   int            // its first one, by its number where the engine runs
+	// Metadata to announce, without ID and timestamps. Member.Probe says how EDS servers check the endpoint.
+	Member    fleet.Member
+	Instance  string         // Changes each time the container starts.
+	Container string         // The container's name.
+	Inner     netip.AddrPort // Address at which this machine reaches the application directly. Zero if it cannot.
+	Process   int            // The container's main process, in the engine's PID namespace.
 
-	// Health is how the program is checked: a path, or one of the names below.
+	// Health selects the health check. It is an HTTP path or one of the Health constants.
 	Health string
 
-	// Ready reports that nothing the engine says speaks against requests; otherwise Why says what does.
+	// Ready is false if the engine reports a reason not to send traffic, which NotReadyReason then describes.
 	Ready bool
 	Why   string
 }
 
-// ID returns the id of the endpoint's container.
+// ID returns the ID of the endpoint's container.
 func (e Endpoint) ID() string {
 	id, _, _ := strings.Cut(e.Instance, " ")
 	return id
 }
 
-// Seen reports whether Process is that of the container here, too: an agent in a container may see others.
+// IsProcessVisible reports whether PID refers to the container's process here too. It may not if the agent runs in its
+// own PID namespace.
 func (e Endpoint) Seen() bool { return belongs(e.Process, e.ID()) }
 
-// The names of health checks.
+// The values of Endpoint.Health other than a path.
 const (
 	HealthTCP   = "tcp"
 	HealthGRPC  = "grpc"
 	HealthNone  = "none"
-	HealthImage = "image" // the engine runs the image's own check, and Ready has the result
+	HealthImage = "image" // The engine runs the image's HEALTHCHECK, and Ready holds the result.
 )
 
-// Refusal is a service of a container whose labels ask for something that cannot be done.
+// Refusal explains why one of a container's services cannot be registered.
 type Refusal struct {
 	Container, Service, Reason string
 
-	Unread bool // the engine says nothing of Container, which is the beginning of an id then: it may be in service
+	// Unread means that the container could not be inspected, so it may still be in service. Container is then an ID
+	// prefix.
+	Unread bool
 }
 
-// List returns what is there now.
+// List returns the current endpoints, and the services that cannot be registered.
 func List(ctx context.Context, o Options) ([]Endpoint, []Refusal, error) {
 	f := newFollower(o)
 	running, err := f.all(ctx)
@@ -91,7 +96,7 @@ func List(ctx context.Context, o Options) ([]Endpoint, []Refusal, error) {
 		if process, err := openProcess(c.State.Pid, c.ID); err != nil {
 			f.unseen(err)
 		} else {
-			_ = process.Close() // nothing was written
+			_ = process.Close() // The descriptor was only opened as a test.
 		}
 	}
 	t.replace(running, f.machine())

@@ -20,18 +20,18 @@ import (
 	"time"
 )
 
-// The bounds of an answer.
+// Limits on the engine's responses.
 const (
-	patience   = 5 * time.Second // for one that ends
-	maxList    = 64 << 20        // bytes, of all containers
-	maxInspect = 4 << 20         // of one container: the output of its health checks is in it
-	maxEvent   = 1 << 20         // of one event, which has the container's labels
+	patience   = 5 * time.Second // Applies to every request except the event stream.
+	maxList    = 64 << 20        // The list of all containers.
+	maxInspect = 4 << 20         // One container, including the output of its health checks.
+	maxEvent   = 1 << 20         // One event, including the container's labels.
 )
 
 const dockerSocket = "/var/run/docker.sock"
 
-// FindSocket returns the socket of the engine of this machine: what DOCKER_HOST says, or the first of the usual ones that
-// exists; "" if there is none.
+// FindSocket returns the local engine's socket: DOCKER_HOST if it is set to one, or else the first standard path that
+// exists. It returns "" if there is none.
 func FindSocket() string {
 	return findSocket(os.Getenv, func(path string) bool {
 		_, err := os.Stat(path)
@@ -55,23 +55,26 @@ func findSocket(env func(string) string, exists func(string) bool) string {
 	return ""
 }
 
-// AnySocket stands for the one that FindSocket returns by the time that the engine is asked: it may start after whoever follows it.
+// AnySocket is a placeholder for whatever FindSocket returns at the time of each request. It allows the engine to start
+// after the agent.
 const AnySocket = "any"
 
-// SocketOf returns the one that a socket of Options stands for at this time, by the path that it has without links: /var/run is one.
+// ResolveSocket returns the current canonical path of Options.Socket. It resolves AnySocket and symbolic links, such as
+// /var/run.
 func SocketOf(socket string) string {
 	if socket == AnySocket {
 		socket = cmp.Or(FindSocket(), dockerSocket)
 	}
-	if path, err := filepath.EvalSymlinks(socket); err == nil && socket != "" { // of which it makes a dot
+	// EvalSymlinks turns an empty path into ".".
+	if path, err := filepath.EvalSymlinks(socket); err == nil && socket != "" {
 		return path
 	}
 	return socket
 }
 
-// engine sends the three requests. Their paths have no version, for which an engine answers as its newest one: no version
-// is known to all of Docker's releases, since 29 refuses those below 1.44, which 24 and earlier do not have. What is read of
-// the answers is the same since 1.22, and in Podman.
+// engineClient calls the container engine's API. Its paths carry no version, which selects the engine's newest one,
+// because no version works with all Docker releases: Docker 29 rejects versions below 1.44, which Docker 24 and earlier
+// do not support. The fields that are read have not changed since version 1.22, and are the same in Podman.
 type engine struct {
 	socket string
 	client *http.Client
@@ -83,14 +86,15 @@ func newEngine(socket string) engine {
 		return d.DialContext(ctx, "unix", SocketOf(socket))
 	}
 	return engine{socket, &http.Client{
-		// On a connection that was used before, Go sends a request again by itself when an engine restarts: a stream of events
-		// would go on without those in between.
-		Transport:     &http.Transport{DialContext: dial, DisableCompression: true, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // to a fourth request
+		// Keep-alives are off because Go silently retries a request on a reused connection when the engine restarts.
+		// The event stream would then continue with a gap.
+		Transport: &http.Transport{DialContext: dial, DisableCompression: true, DisableKeepAlives: true},
+		// A redirect could lead to a request other than the three read-only ones.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
 
-// goneError is returned for a container that does not exist.
+// notFoundError is returned for a container that does not exist.
 type goneError struct{ error }
 
 func gone(err error) bool {
@@ -112,7 +116,7 @@ func (e engine) get(ctx context.Context, path string, query url.Values) (*http.R
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, 300)) // what arrived says enough
+	said, _ := io.ReadAll(io.LimitReader(resp.Body, 300)) // A partial body is good enough.
 	err = fmt.Errorf("the container engine at %s answers GET %s with %s: %q", e.socket, path, resp.Status, said)
 	if resp.StatusCode == http.StatusNotFound {
 		err = goneError{err}
@@ -120,7 +124,7 @@ func (e engine) get(ctx context.Context, path string, query url.Values) (*http.R
 	return nil, err
 }
 
-// explain says what a person can do about an engine that does not answer.
+// explainError adds advice to the error from an engine that does not respond.
 func (e engine) explain(err error) error {
 	remedy := "see whether it is well"
 	switch {
@@ -130,17 +134,17 @@ func (e engine) explain(err error) error {
 		remedy = "run as root, or as a member of the socket's group"
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
-		err = request.Err // without the URL, whose host is none
+		err = request.Err // Drop the URL, whose host is only a placeholder.
 	}
 	return fmt.Errorf("no container engine answers at %q (%s): %w", e.socket, remedy, err)
 }
 
-// away reports whether an error means that no engine runs.
+// isEngineDown reports whether err means that no engine is running.
 func away(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// read decodes an answer that ends.
+// getJSON sends a GET request and decodes a response of at most maxBytes.
 func (e engine) read(ctx context.Context, path string, query url.Values, most int64, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -159,26 +163,27 @@ func (e engine) read(ctx context.Context, path string, query url.Values, most in
 	return nil
 }
 
-// listed is a container in the answer to GET /containers/json.
+// containerSummary is one element of the response to GET /containers/json.
 type listed struct {
 	ID     string            `json:"ID"`
 	State  string            `json:"State"`
 	Labels map[string]string `json:"Labels"`
 }
 
-// list returns all containers: Podman leaves out those that are paused unless asked for all.
+// list returns all containers, including stopped ones, because Podman otherwise omits paused containers.
 func (e engine) list(ctx context.Context) (all []listed, err error) {
 	err = e.read(ctx, "/containers/json", url.Values{"all": {"true"}}, maxList, &all)
 	return all, err
 }
 
-// inspect returns a container, and a goneError if it does not exist.
+// inspect returns a container's details, or a notFoundError if it does not exist.
 func (e engine) inspect(ctx context.Context, id string) (*container, error) {
 	c := new(container)
 	if err := e.read(ctx, "/containers/"+id+"/json", nil, maxInspect, c); err != nil {
 		return nil, err
 	}
-	// Docker says nothing of the network of one that is in another one's; Podman does.
+	// Unlike Podman, Docker reports no network settings for a container that shares another container's network, so
+	// take them from the owner.
 	other, shares := strings.CutPrefix(c.HostConfig.NetworkMode, "container:")
 	if !shares || len(c.NetworkSettings.Networks) > 0 {
 		return c, nil
@@ -191,22 +196,22 @@ func (e engine) inspect(ctx context.Context, id string) (*container, error) {
 	return c, nil
 }
 
-// event says that a container has changed. Docker 29 has no other fields for this; those before it, and Podman, repeat some
-// at the top.
+// event reports a change to a container. Podman and Docker before 29 repeat some of these fields at the top level, but
+// Docker 29 does not.
 type event struct {
 	Type   string `json:"Type"`
 	Action string `json:"Action"`
 	Actor  struct {
 		ID         string `json:"ID"`
 		Attributes struct {
-			Signal    string `json:"Signal"`    // of Docker's kill
-			Container string `json:"Container"` // of Docker's events of networks
+			Signal    string `json:"Signal"`    // Set in Docker's kill events.
+			Container string `json:"Container"` // Set in Docker's network events.
 		} `json:"Attributes"`
 	} `json:"Actor"`
 	TimeNano int64 `json:"TimeNano"`
 }
 
-// container returns the id of the container that e is about.
+// container returns the ID of the container that e refers to.
 func (e event) container() string {
 	if e.Type == "network" && e.Actor.Attributes.Container != "" {
 		return e.Actor.Attributes.Container
@@ -214,11 +219,12 @@ func (e event) container() string {
 	return e.Actor.ID
 }
 
-// told are the events after which a container is another one than before. For its end Docker has "die", and Podman, whose
-// filter wants its own word, "died". What health checks and docker exec do is not among them.
+// eventFilter selects the events that can change a container's endpoints. An exit is "die" in Docker and "died" in
+// Podman's filter. The exec events caused by health checks and docker exec are left out.
 const told = `{"type":["container","network"],"event":["start","die","died","kill","pause","unpause","rename","health_status","connect","disconnect"]}`
 
-// events sends to what happens from since on, until the engine ends the stream.
+// streamEvents sends the engine's events, starting at since, to the channel until the stream ends. It always returns an
+// error.
 func (e engine) events(ctx context.Context, since time.Time, to chan<- event) error {
 	resp, err := e.get(ctx, "/events", url.Values{"filters": {told}, "since": {strconv.FormatInt(since.Unix(), 10)}})
 	if err != nil {

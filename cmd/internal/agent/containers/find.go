@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// Found is a container, with labels or without.
+// Info describes a container, whether or not it has rollcall labels.
 type Found struct {
 	ID, Name string
 	Runs     bool
-	Grace    time.Duration // that it has to end by itself after the signal to stop
+	Grace    time.Duration // How long it has to exit after the stop signal.
 }
 
-// reference is a name that engines allow, or the beginning of an id.
+// validReference matches a valid container name or ID prefix.
 var reference = regexp.MustCompile(`^/?[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 
-// Find returns the container that has a name, or whose id begins so. It reports false if there is none.
+// Find returns the container with the given name or ID prefix. known is false if there is none.
 func Find(ctx context.Context, socket, name string) (f Found, known bool, err error) {
 	if !reference.MatchString(name) {
 		return f, false, nil
@@ -38,7 +38,7 @@ func Find(ctx context.Context, socket, name string) (f Found, known bool, err er
 	return Found{ID: c.ID, Name: c.name(), Runs: c.State.Pid != 0, Grace: c.ends()}, true, nil
 }
 
-// Running returns the names of the containers that run.
+// Running returns the sorted names of the running containers.
 func Running(ctx context.Context, socket string) (names []string, err error) {
 	var all []struct {
 		Names []string `json:"Names"`

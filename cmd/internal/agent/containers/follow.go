@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// The pauses before the engine is followed again, and how long it takes until that counts as a success: an engine, or a
-// filter before it, may answer all but the request for events.
+// Reconnecting to the engine uses exponential backoff. The backoff is only reset once a connection has lasted for
+// stableAfter, because an engine or a socket proxy may serve every request except the event stream.
 const (
 	firstPause = 100 * time.Millisecond
 	lastPause  = 5 * time.Second
 	steady     = time.Second
 )
 
-// readAgain is how often all containers are read again: an engine may be slow to answer about one, and Docker drops events when it has
-// many at once.
+// resyncInterval is how often all containers are read again. This repairs inspections that timed out, and events that
+// Docker drops under load.
 const readAgain = time.Minute
 
-// Follow calls tell with all endpoints, sorted by address, as soon as the engine has said what runs, and after each change,
-// until ctx ends. What tell gets is not changed later; it must not block for long. While the engine does not answer, what is
-// known stays, but for the endpoints of processes that end.
+// Watch calls onChange with all endpoints, sorted by address, after the first successful listing and after each change,
+// until ctx is done. The slices are never modified afterwards. onChange must not block for long. While the engine is
+// unreachable, the last known endpoints are kept, except those whose process exits.
 func Follow(ctx context.Context, o Options, tell func([]Endpoint, []Refusal)) {
 	f := newFollower(o)
 	defer f.group.Wait()
@@ -51,17 +51,17 @@ func Follow(ctx context.Context, o Options, tell func([]Endpoint, []Refusal)) {
 	}
 }
 
-// follower asks the engine, and watches processes. One goroutine uses it; what it finds out it sends to the table's owner,
-// so that an engine that is slow to answer delays no death.
+// watcher queries the engine and watches container processes. It is used by one goroutine, and sends its findings to a
+// second goroutine that owns the table, so that a slow engine cannot delay reporting a process's exit.
 type follower struct {
 	opts    Options
 	engine  engine
 	changes chan func(*table)
-	watched map[string]string // instances whose process is watched, by the container's id
-	unread  map[string]bool   // containers of which the engine did not answer in time
-	blind   bool              // it was said that processes cannot be seen
-	every   time.Duration     // see readAgain
-	group   sync.WaitGroup    // all that send changes
+	watched map[string]string // Instance whose process is being watched, by container ID.
+	unread  map[string]bool   // IDs of containers that could not be inspected.
+	blind   bool              // Whether warnNoProcesses has logged its warning.
+	every   time.Duration     // Normally resyncInterval.
+	group   sync.WaitGroup    // Tracks every goroutine that sends to changes.
 }
 
 func newFollower(o Options) *follower {
@@ -72,7 +72,7 @@ func newFollower(o Options) *follower {
 
 func (f *follower) machine() machine { return thisMachine(f.opts.Address) }
 
-// change has the table's owner make a change.
+// sendChange passes a change to the goroutine that owns the table.
 func (f *follower) change(ctx context.Context, change func(*table)) {
 	select {
 	case f.changes <- change:
@@ -80,7 +80,7 @@ func (f *follower) change(ctx context.Context, change func(*table)) {
 	}
 }
 
-// run follows the engine over its restarts.
+// run watches the engine until ctx is done, reconnecting when it restarts.
 func (f *follower) run(ctx context.Context) {
 	pause, lost := firstPause, false
 	for {
@@ -90,7 +90,7 @@ func (f *follower) run(ctx context.Context) {
 			}
 			pause, lost = firstPause, false
 		})
-		if ctx.Err() == nil && pause > firstPause && !lost { // a short break is no news
+		if ctx.Err() == nil && pause > firstPause && !lost { // A single failure is not worth a warning.
 			f.opts.Logger.Warn("cannot follow the container engine: trying again, and keeping what is known of processes that run", "socket", f.opts.Socket, "err", err)
 			lost = true
 		}
@@ -103,9 +103,9 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// session reads all containers, and then those that events are about. The stream begins before the first are read, so that
-// nothing is missed in between: Docker keeps the events that this takes too long for, and Podman, which may not answer
-// before there is one, sends those since then.
+// watchEvents reads all containers and then handles events until the stream fails. It requests the stream first so that
+// no change is missed: Docker buffers the events that occur during the read, and Podman, which may not respond until
+// there is an event, replays them from the requested time.
 func (f *follower) session(ctx context.Context, succeeds func()) error {
 	stream, ended := make(chan event), make(chan error, 1)
 	var reader sync.WaitGroup
@@ -139,7 +139,7 @@ func (f *follower) session(ctx context.Context, succeeds func()) error {
 	}
 }
 
-// read takes over all containers.
+// resync reads all containers and replaces the table's contents.
 func (f *follower) read(ctx context.Context) error {
 	running, err := f.all(ctx)
 	if err != nil {
@@ -153,7 +153,7 @@ func (f *follower) read(ctx context.Context) error {
 	return nil
 }
 
-// readFor is read for somebody who waits for it, and for all others who do.
+// resyncAndNotify runs one resync for all pending refresh requests, and then closes their channels.
 func (f *follower) readFor(ctx context.Context, waiting ...chan<- struct{}) error {
 	for more := true; more; {
 		select {
@@ -165,7 +165,7 @@ func (f *follower) readFor(ctx context.Context, waiting ...chan<- struct{}) erro
 	}
 	err := f.read(ctx)
 	if err == nil {
-		f.change(ctx, func(*table) { // the table's owner has told of the one before
+		f.change(ctx, func(*table) { // By the time this runs, the table's owner has reported the resync.
 			for _, told := range waiting {
 				close(told)
 			}
@@ -174,7 +174,8 @@ func (f *follower) readFor(ctx context.Context, waiting ...chan<- struct{}) erro
 	return err
 }
 
-// all returns the containers that run and have labels to be read, by id; nil for one of which the engine says nothing.
+// listRunning returns the running containers that have rollcall labels, by ID. The value is nil for a container that
+// could not be inspected.
 func (f *follower) all(ctx context.Context) (map[string]*container, error) {
 	list, err := f.engine.list(ctx)
 	if err != nil {
@@ -193,7 +194,7 @@ func (f *follower) all(ctx context.Context) (map[string]*container, error) {
 	return running, nil
 }
 
-// inspect returns a container, and notes if the engine does not answer.
+// inspect returns a container's details, and records in f.unread whether the request failed.
 func (f *follower) inspect(ctx context.Context, id string) (*container, error) {
 	c, err := f.engine.inspect(ctx, id)
 	delete(f.unread, id)
@@ -206,21 +207,21 @@ func (f *follower) inspect(ctx context.Context, id string) (*container, error) {
 	return c, err
 }
 
-// hear notes what an event alone says, and reads the rest.
+// handleEvent records a signal, which only the event reveals. For any other event it reads the container again.
 func (f *follower) hear(ctx context.Context, e event) {
 	id := e.container()
 	if _, known := f.watched[id]; !known && !f.unread[id] && e.Action != "start" {
-		return // it has no labels to be read, or does not run
+		return // The container has no rollcall labels or is not running.
 	}
 	signal := number(e.Actor.Attributes.Signal)
-	if e.Action != "kill" || signal == 0 { // Podman does not say which signal it was
+	if e.Action != "kill" || signal == 0 { // Podman does not report which signal was sent.
 		f.look(ctx, id)
 		return
 	}
 	f.change(ctx, func(t *table) { t.signalled(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
 }
 
-// look reads one container again.
+// refreshContainer reads one container again.
 func (f *follower) look(ctx context.Context, id string) {
 	c, err := f.inspect(ctx, id)
 	switch {
@@ -232,8 +233,8 @@ func (f *follower) look(ctx context.Context, id string) {
 	}
 }
 
-// take has the table take over what the engine says of containers. From then on the end of their processes takes their
-// endpoints out at once.
+// applyAndWatch applies change to the table and starts watching the containers' processes, so that an exit removes
+// their endpoints immediately.
 func (f *follower) take(ctx context.Context, change func(*table, machine), all ...*container) {
 	processes := make(map[*container]*os.File)
 	for _, c := range all {
@@ -245,7 +246,7 @@ func (f *follower) take(ctx context.Context, change func(*table, machine), all .
 	f.change(ctx, func(t *table) { change(t, m) })
 	for c, p := range processes {
 		f.group.Go(func() {
-			defer context.AfterFunc(ctx, func() { _ = p.Close() })() // which ends the wait
+			defer context.AfterFunc(ctx, func() { _ = p.Close() })() // Closing the descriptor interrupts the wait.
 			if ended(p) {
 				f.change(ctx, func(t *table) { t.end(c.ID, c.instance()) })
 			}
@@ -254,7 +255,8 @@ func (f *follower) take(ctx context.Context, change func(*table, machine), all .
 	}
 }
 
-// open returns the process of a container that is to be watched; nil if that is done already, or cannot be.
+// openUnwatchedProcess returns a descriptor for a container's process. It returns nil if the process is already being
+// watched or cannot be opened.
 func (f *follower) open(ctx context.Context, c *container) *os.File {
 	if c == nil {
 		return nil
@@ -270,7 +272,8 @@ func (f *follower) open(ctx context.Context, c *container) *os.File {
 	f.watched[c.ID] = ""
 	process, err := openProcess(c.State.Pid, c.ID)
 	if err != nil {
-		if now, e := f.engine.inspect(ctx, c.ID); e == nil && now.counts() && now.instance() == instance { // it has not just ended
+		// Only warn if the container has not simply exited.
+		if now, e := f.engine.inspect(ctx, c.ID); e == nil && now.counts() && now.instance() == instance {
 			f.unseen(err)
 		}
 		return nil
@@ -279,7 +282,7 @@ func (f *follower) open(ctx context.Context, c *container) *os.File {
 	return process
 }
 
-// unseen says once that processes cannot be watched.
+// warnNoProcesses logs, once, that container processes cannot be watched.
 func (f *follower) unseen(err error) {
 	if !f.blind {
 		f.opts.Logger.Warn("processes of containers cannot be seen, so that their ends are noticed later, by events: run the agent outside of a container, or with --pid host", "err", err)

@@ -14,23 +14,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// prefix begins the labels that are read. The next word is a field of the container's service:
+// labelPrefix starts every label that rollcall reads. It is followed by a field of the container's main service:
 //
 //	rollcall.service=shop  rollcall.port=8080  rollcall.tag.version=2
 //
-// Any other word before a field names a further service of the container, which the label of its port makes one. All its
-// fields are its own:
+// A section name before the field defines an additional service. Such a service must have a port label, and inherits no
+// fields from the main service:
 //
 //	rollcall.admin.port=9090  rollcall.admin.health=/healthz  rollcall.admin.service=another-name-than-admin
 const prefix = "rollcall."
 
-// fields are what labels may say of a service.
+// labelFields lists the fields that labels can set for a service.
 var fields = []string{"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME"}
 
-// composes are the labels with which Compose names a service.
+// composeServiceLabels are the labels in which Compose stores its own name for a service.
 var composes = []string{"com.docker.compose.service", "io.podman.compose.service"}
 
-// group sorts the labels that are read by the word for their service, "" for the container's own, and by field.
+// groupLabels groups the rollcall labels by section and then by field. The main service has the section "".
 func group(labels map[string]string) map[string]map[string]string {
 	services := make(map[string]map[string]string)
 	for label, value := range labels {
@@ -45,12 +45,12 @@ func group(labels map[string]string) map[string]map[string]string {
 		if services[word] == nil {
 			services[word] = make(map[string]string)
 		}
-		services[word][rest], _ = userinput.Unquote(value) // the file of docker run --label-file keeps quotes
+		services[word][rest], _ = userinput.Unquote(value) // docker run --label-file does not strip quotes.
 	}
 	return services
 }
 
-// asks reports whether any label is to be read.
+// hasRollcallLabel reports whether any label starts with labelPrefix.
 func asks(labels map[string]string) bool {
 	for label := range labels {
 		if strings.HasPrefix(label, prefix) {
@@ -60,16 +60,16 @@ func asks(labels map[string]string) bool {
 	return false
 }
 
-// wish is what the labels of one service ask for.
+// serviceSpec holds the parsed labels of one service.
 type wish struct {
 	fleet.Member
 	health  string
-	port    uint16 // of the container; 0: its only one
+	port    uint16 // Container port. Zero selects the container's only port.
 	network string
 }
 
-// endpoints returns what the labels of a running container ask for, and what of it cannot be done. It depends on nothing
-// but its arguments.
+// endpointsFromLabels returns the endpoints that a running container's labels describe, and the services that cannot be
+// registered. It is a pure function.
 func endpoints(c *container, m machine) (served []Endpoint, refused []Refusal) {
 	services := group(c.Config.Labels)
 	for _, word := range slices.Sorted(maps.Keys(services)) {
@@ -87,7 +87,7 @@ func endpoints(c *container, m machine) (served []Endpoint, refused []Refusal) {
 	return served, refused
 }
 
-// read returns everything that is wrong with the labels, joined.
+// parseServiceLabels parses the labels of one section. The error joins all problems that were found.
 func read(c *container, word string, labels map[string]string) (wish, error) {
 	w := wish{Member: fleet.Member{
 		Version: fleet.FormatVersion, Role: fleet.RoleUpstream, Service: word, Endpoint: fleet.Endpoint{Weight: fleet.DefaultWeight, Health: fleet.Healthy},
@@ -127,11 +127,11 @@ func label(word, field string) string {
 
 var errUnknown = errors.New("unknown")
 
-// unknown says what was meant by a label.
+// unknownLabelError returns the error for an unknown label, with a suggestion if it looks like a typo.
 func unknown(word, field string) error {
 	is := label(word, field)
 	var known []string
-	if word != "" { // such as tags
+	if word != "" { // The section may be a misspelling of "tag", such as "tags".
 		known = append(known, "tag."+field)
 	}
 	for _, f := range fields {
@@ -143,7 +143,7 @@ func unknown(word, field string) error {
 	return fmt.Errorf("label %s is unknown: want %s and one of %s", is, prefix, strings.Join(fields, ", "))
 }
 
-// set reads one label.
+// set parses one label.
 func (w *wish) set(field, value string) (err error) {
 	if name, ok := strings.CutPrefix(field, "tag."); ok {
 		if w.Endpoint.Tags == nil {
@@ -184,7 +184,8 @@ func (w *wish) set(field, value string) (err error) {
 			w.Routes = append(w.Routes, route)
 		}
 	case "protocol":
-		w.Protocol = strings.TrimPrefix(value, "http1") // as the flags call the usual one
+		// The flags call the default protocol http1, but it is announced as "".
+		w.Protocol = strings.TrimPrefix(value, "http1")
 		err = fleet.CheckProtocol(w.Protocol)
 	default:
 		err = errUnknown
@@ -208,7 +209,7 @@ func readWeight(text string) (uint32, error) {
 	return uint32(weight), fleet.CheckWeight(uint32(weight))
 }
 
-// endpoint finds the address of the service, and how it is checked.
+// endpoint resolves the service's address and health check.
 func (w wish) endpoint(c *container, m machine) (Endpoint, error) {
 	e := Endpoint{Member: w.Member, Instance: c.instance(), Container: c.name(), Process: c.State.Pid, Health: w.health}
 	if e.Health == "" {
@@ -217,7 +218,8 @@ func (w wish) endpoint(c *container, m machine) (Endpoint, error) {
 			e.Health = HealthImage
 		}
 	}
-	// EDS servers check no gRPC, and cannot run a command of the image: that the port takes connections is what they can find out.
+	// EDS servers cannot run gRPC checks or the image's HEALTHCHECK, so for those they only check that the port accepts
+	// connections.
 	e.Member.Probe = fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}
 	switch {
 	case e.Health == HealthNone:
@@ -232,7 +234,8 @@ func (w wish) endpoint(c *container, m machine) (Endpoint, error) {
 	e.Why = c.unready(e.Health)
 	e.Ready = e.Why == ""
 	announced := e.Member
-	announced.Started = time.Unix(1, 0) // any will do
+	// Any time will do, because this only tests that the metadata can be encoded.
+	announced.Started = time.Unix(1, 0)
 	_, err = fleet.Encode(announced)
 	return e, err
 }

@@ -10,14 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openProcess returns a descriptor of a container's process, for ended. In another namespace of processes than the engine's
-// its number is that of another process, or of none.
+// openProcess returns a pidfd for a container's process, to pass to waitForExit. It verifies the process, because
+// outside the engine's PID namespace pid refers to another process or to none.
 func openProcess(pid int, container string) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil, fmt.Errorf("no process has the number %d here: %w", pid, err)
 	}
-	if err := unix.SetNonblock(fd, true); err != nil { // so that the runtime waits for it, and no thread does
+	// This lets the runtime's poller wait instead of blocking a thread.
+	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	process := os.NewFile(uintptr(fd), "pidfd")
@@ -27,8 +28,9 @@ func openProcess(pid int, container string) (*os.File, error) {
 	return process, nil
 }
 
-// belongs reports whether a process is of a container. The name of its group has the container's id; without a group of its
-// own (podman run --cgroups=disabled), the files do that the engine mounts for it, such as /etc/hosts.
+// isContainerProcess reports whether a process belongs to a container. The container's ID appears in the process's
+// cgroup name or, without a cgroup (podman run --cgroups=disabled), in the paths of files that the engine mounts for
+// it, such as /etc/hosts.
 func belongs(pid int, container string) bool {
 	for _, name := range []string{"cgroup", "mountinfo"} {
 		if text, err := readSome(fmt.Sprintf("/proc/%d/%s", pid, name)); err == nil && bytes.Contains(text, []byte(container)) {
@@ -48,13 +50,14 @@ func readSome(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, most))
 }
 
-// ended waits until a process has ended, and reports false if its descriptor is closed before.
+// waitForExit blocks until the process exits. It returns false if the descriptor is closed first.
 func ended(process *os.File) bool {
 	conn, err := process.SyscallConn()
 	if err != nil {
 		return false
 	}
-	return conn.Read(func(fd uintptr) bool { // is called again when the descriptor can be read, which is when the process ends
+	// The callback runs again when the pidfd becomes readable, which happens when the process exits.
+	return conn.Read(func(fd uintptr) bool {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 		return n > 0 && err == nil
 	}) == nil

@@ -9,24 +9,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// table is what is known of the containers whose labels ask for endpoints. It has no clock and no I/O; one goroutine owns it.
+// containerTable holds the state of the containers that have rollcall labels. It has no clock and no I/O, and one
+// goroutine owns it.
 type table struct {
-	known  bool // the engine has been asked
+	known  bool // Whether the containers have been listed at least once.
 	rows   map[string]*row
-	unread map[string]bool // those that run of which it has never said more
+	unread map[string]bool // IDs of running containers that have never been inspected successfully.
 }
 
-// row is a running container.
+// containerState is the state of one running container.
 type row struct {
 	*container
-	served   []Endpoint // as its labels ask
+	served   []Endpoint // Endpoints described by its labels.
 	refused  []Refusal
-	ended    bool      // its process has, which the engine may not know yet
-	signal   int       // that was to end it
-	stopping time.Time // until then it counts as stopping; zero: it was not told to
+	ended    bool      // Whether its process has exited, which the engine may not know yet.
+	signal   int       // The stop signal that it received.
+	stopping time.Time // It is considered to be stopping until this time. Zero if it got no stop signal.
 }
 
-// replace takes over all containers that run, by id; of those that are nil it keeps what it has.
+// replace sets the running containers, by ID. A nil value keeps the existing state of that container.
 func (t *table) replace(running map[string]*container, m machine) {
 	t.known, t.unread = true, make(map[string]bool)
 	for id := range t.rows {
@@ -43,7 +44,8 @@ func (t *table) replace(running map[string]*container, m machine) {
 	}
 }
 
-// put takes over what the engine says of one container. What the engine does not say stays for as long as this start of it runs.
+// put stores the result of inspecting one container. The exit and signal state is kept as long as the instance is the
+// same.
 func (t *table) put(c *container, m machine) {
 	delete(t.unread, c.ID)
 	if !c.counts() {
@@ -66,26 +68,26 @@ func (t *table) remove(id string) {
 	delete(t.rows, id)
 }
 
-// signalled notes that a container was sent a signal.
+// recordSignal marks a container as stopping if the signal is one that stops it.
 func (t *table) signalled(id string, signal int, at, now time.Time) {
 	r := t.rows[id]
 	if r == nil || !r.stops(signal) {
 		return
 	}
 	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && at.Before(started) {
-		return // that was the start before
+		return // The signal was sent to a previous run of the container.
 	}
 	r.signal, r.stopping = signal, now.Add(r.grace())
 }
 
-// end notes that the process of an instance has ended.
+// recordExit records that the process of an instance has exited.
 func (t *table) end(id, instance string) {
 	if r := t.rows[id]; r != nil && r.instance() == instance {
 		r.ended = true
 	}
 }
 
-// next returns when the view changes by itself; zero: never.
+// nextExpiry returns the next time at which the snapshot changes without an event, or zero if there is none.
 func (t *table) next(now time.Time) (next time.Time) {
 	for _, r := range t.rows {
 		if r.stopping.After(now) && (next.IsZero() || r.stopping.Before(next)) {
@@ -95,13 +97,13 @@ func (t *table) next(now time.Time) (next time.Time) {
 	return next
 }
 
-// view is what others see of a table: the endpoints by address, the refusals by container and service.
+// snapshot is the table's output: endpoints sorted by address, and refusals sorted by container and service.
 type view struct {
 	served  []Endpoint
 	refused []Refusal
 }
 
-// shortID is how much of an id engines show.
+// shortIDLength is the number of characters of an ID that engines display.
 const shortID = 12
 
 func (t *table) view(now time.Time) (v view) {
@@ -120,7 +122,8 @@ func (t *table) view(now time.Time) (v view) {
 	for id := range t.unread {
 		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortID)], Reason: "the container engine says nothing of it", Unread: true})
 	}
-	sort.Slice(v.served, func(i, j int) bool { // slices.SortFunc would add its whole code for this type to each binary
+	// slices.SortFunc would add a full instantiation for this type to each binary.
+	sort.Slice(v.served, func(i, j int) bool {
 		a, b := &v.served[i], &v.served[j]
 		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
 	})
@@ -133,7 +136,7 @@ func (t *table) view(now time.Time) (v view) {
 	return v
 }
 
-// alone keeps the first endpoint of each address.
+// dropDuplicateAddrs keeps the first endpoint for each address and refuses the others.
 func alone(sorted []Endpoint) (served []Endpoint, refused []Refusal) {
 	for _, e := range sorted {
 		addr := e.Member.Endpoint.Addr
