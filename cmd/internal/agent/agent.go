@@ -78,7 +78,7 @@ func Run(ctx context.Context, o Options) error {
 		t.setContainers(nil, nil)
 	} else {
 		parts.Go(func() {
-			containers.Follow(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Again: t.refresh}, t.setContainers)
+			containers.Watch(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Refresh: t.refresh}, t.setContainers)
 		})
 	}
 	o.Logger.Info("agent started", "machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)

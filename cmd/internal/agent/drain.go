@@ -172,16 +172,16 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (behind []string) {
 // connectionBlockers describes the open connections from clients that do not report their requests, and so may still
 // have some in flight.
 func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
-	addr, inner := e.Member.Endpoint.Addr, e.Inner
+	addr, inner := e.Member.Endpoint.Addr, e.DirectAddr
 	if d.openConns[addr] == nil {
-		if !e.Seen() {
+		if !e.IsProcessVisible() {
 			return []string{"requests may be in flight: to let the agent see the container's connections, run it " +
 				"on the host or with --pid host"}
 		}
 		if !inner.IsValid() {
 			inner = addr
 		}
-		d.openConns[addr] = openconns.Published(addr, e.Process, inner)
+		d.openConns[addr] = openconns.Published(addr, e.PID, inner)
 	}
 	return d.openConns[addr].Waits(e.status.Unsure)
 }

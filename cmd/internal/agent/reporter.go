@@ -139,7 +139,7 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	host := server.Gossip.String()
 	// Using the clock keeps the number above that of any previous agent process.
 	s.session = max(s.session+1, time.Now().UnixNano())
-	query := url.Values{agentproto.ParamEngine: {containers.SocketOf(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
+	query := url.Values{agentproto.ParamEngine: {containers.ResolveSocket(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+query.Encode(), body)
 	if err != nil {
 		return err

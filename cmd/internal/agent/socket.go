@@ -22,7 +22,7 @@ const controlSocketPrefix = "@rollcall-agent-"
 // ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine
 // prevents a second agent for the same engine, which would undo the first one's work.
 func ControlSocket(engine string) string {
-	return fmt.Sprintf("%s%x", controlSocketPrefix, sha256.Sum256([]byte(containers.SocketOf(engine))))[:len(controlSocketPrefix)+16]
+	return fmt.Sprintf("%s%x", controlSocketPrefix, sha256.Sum256([]byte(containers.ResolveSocket(engine))))[:len(controlSocketPrefix)+16]
 }
 
 // ControlSockets returns the control sockets of all agents on this machine. Callers cannot just use ControlSocket,
@@ -54,7 +54,7 @@ func listenControl(socket, engine string, logger *slog.Logger) (net.Listener, er
 		return nil, errors.New("another agent without a container engine runs on this machine: one is enough")
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("another agent on this machine already watches the container engine at %s: stop it "+
-			"first, or set --containers to another engine's socket", containers.SocketOf(engine))
+			"first, or set --containers to another engine's socket", containers.ResolveSocket(engine))
 	case err != nil:
 		logger.Warn("cannot open the control socket; rollcall stop will not reach this agent", "socket", socket, "err", err)
 		return nil, nil

@@ -95,7 +95,7 @@ func (t *endpointTable) setContainers(now []containers.Endpoint, refused []conta
 		present[addr] = true
 		t.addMachineMetadata(&e)
 		old := t.endpoints[addr]
-		if old != nil && old.Instance == e.Instance && old.Health == e.Health && old.Inner == e.Inner && old.Member.Service == e.Member.Service {
+		if old != nil && old.Instance == e.Instance && old.Health == e.Health && old.DirectAddr == e.DirectAddr && old.Member.Service == e.Member.Service {
 			old.Endpoint = e
 			old.setDraining(t.shouldDrain(e))
 			continue
@@ -173,7 +173,7 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 	r := &localEndpoint{Endpoint: e, firstSeen: time.Now(), draining: t.shouldDrain(e)}
 	ctx, stop := context.WithCancel(t.ctx)
 	r.stop = stop
-	at := e.Inner
+	at := e.DirectAddr
 	if !at.IsValid() {
 		at = e.Member.Endpoint.Addr
 	}

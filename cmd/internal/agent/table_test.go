@@ -27,7 +27,7 @@ func TestWhatIsNotCheckedYetIsNotSaidToHaveEnded(t *testing.T) {
 	}
 	defer slow.Close()
 	checked := endpoint("1")
-	checked.Health, checked.Inner = "/healthz", netip.MustParseAddrPort(slow.Addr().String())
+	checked.Health, checked.DirectAddr = "/healthz", netip.MustParseAddrPort(slow.Addr().String())
 	tab.setContainers([]containers.Endpoint{checked}, nil)
 	now, complete := tab.entries()
 	if e := now[at]; !complete || e.State != agentproto.Starts || e.Instance != checked.Instance {
@@ -54,7 +54,7 @@ func TestProgramThatIsCheckedElsewhereIsTheSame(t *testing.T) {
 	tab := running(t, ctx, io.Discard)
 	tab.cancelDrain(tab.startDrain(box))
 	moved := endpoint("1")
-	moved.Inner = netip.MustParseAddrPort("192.0.2.8:8080")
+	moved.DirectAddr = netip.MustParseAddrPort("192.0.2.8:8080")
 	tab.setContainers([]containers.Endpoint{moved}, nil)
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)

@@ -14,15 +14,15 @@ import (
 )
 
 // hostNetwork describes this machine's network configuration, which determines the addresses of its endpoints.
-type machine struct {
+type hostNetwork struct {
 	addr     netip.Addr     // Address at which other machines reach this one.
 	networks []netip.Prefix // Networks of the local interfaces, each with this machine's address in it.
 }
 
 // readHostNetwork reads the current interfaces. The result is not cached, because the engine creates a network for each
 // Compose project.
-func thisMachine(addr netip.Addr) machine {
-	m := machine{addr: addr.Unmap()}
+func readHostNetwork(addr netip.Addr) hostNetwork {
+	m := hostNetwork{addr: addr.Unmap()}
 	all, _ := net.InterfaceAddrs() // On failure, containers are checked at their endpoint addresses instead.
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -35,11 +35,11 @@ func thisMachine(addr netip.Addr) machine {
 // isRoutable reports whether other machines can reach a container at its own address in n. That is the case when the
 // address is in the same subnet as the machine's, as with macvlan and ipvlan, and the machine is not the network's
 // gateway.
-func (m machine) routed(n network) bool {
+func (m hostNetwork) isRoutable(n network) bool {
 	return !m.isGateway(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(m.addr) && p.Contains(n.addr()) })
 }
 
-func (m machine) isGateway(n network) bool {
+func (m hostNetwork) isGateway(n network) bool {
 	gateway, err := netip.ParseAddr(n.Gateway)
 	return err == nil && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Addr() == gateway })
 }
@@ -47,8 +47,8 @@ func (m machine) isGateway(n network) bool {
 // canReach reports whether this machine can reach a container at its own address in n. It cannot reach a rootless
 // container, whose networks have no interface on the host. Nor can it reach a container that shares a host interface
 // (macvlan, ipvlan), because Linux passes no traffic between the two.
-func (m machine) reaches(n network) bool {
-	return !m.routed(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(n.addr()) })
+func (m hostNetwork) canReach(n network) bool {
+	return !m.isRoutable(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(n.addr()) })
 }
 
 // addr returns the container's address in n, or the zero Addr if it has none.
@@ -64,71 +64,71 @@ func (n network) addr() netip.Addr {
 // resolveAddrs returns the address at which other machines reach a port of c and, if there is one, the address at which
 // this machine reaches the application directly. Port 0 selects the container's only port. name is the network from the
 // rollcall.network label, if any.
-func (m machine) place(c *container, port uint16, name string) (addr, inner netip.AddrPort, err error) {
+func (m hostNetwork) resolveAddrs(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
 	shared := c.HostConfig.NetworkMode == "host"
 	if name != "" && !(shared && name == "host") {
-		return m.within(c, port, name)
+		return m.resolveInNetwork(c, port, name)
 	}
-	if port, err = c.port(port, shared); err != nil {
-		return addr, inner, err
+	if port, err = c.servicePort(port, shared); err != nil {
+		return addr, direct, err
 	}
 	if shared {
 		addr = netip.AddrPortFrom(m.addr, port)
 		return addr, addr, nil
 	}
 	networks := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
-	if bindings := c.NetworkSettings.Ports[key(port)]; len(bindings) > 0 {
+	if bindings := c.NetworkSettings.Ports[portKey(port)]; len(bindings) > 0 {
 		for _, name := range networks {
-			if n := c.NetworkSettings.Networks[name]; m.reaches(n) {
-				inner = netip.AddrPortFrom(n.addr(), port)
+			if n := c.NetworkSettings.Networks[name]; m.canReach(n) {
+				direct = netip.AddrPortFrom(n.addr(), port)
 				break
 			}
 		}
-		addr, err = m.published(port, bindings)
-		return addr, inner, err
+		addr, err = m.publishedAddr(port, bindings)
+		return addr, direct, err
 	}
 	for _, name := range networks {
-		if n := c.NetworkSettings.Networks[name]; m.routed(n) {
-			return netip.AddrPortFrom(n.addr(), port), inner, nil
+		if n := c.NetworkSettings.Networks[name]; m.isRoutable(n) {
+			return netip.AddrPortFrom(n.addr(), port), direct, nil
 		}
 	}
-	return addr, inner, c.unpublished(port)
+	return addr, direct, c.unpublishedError(port)
 }
 
 // resolveInNetwork is resolveAddrs for a network given by a label, which asserts that other machines can reach it.
-func (m machine) within(c *container, port uint16, name string) (addr, inner netip.AddrPort, err error) {
+func (m hostNetwork) resolveInNetwork(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
 	n, ok := c.NetworkSettings.Networks[name]
 	if !ok {
 		names := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
-		if meant := spelling.Nearest(name, names); meant != "" {
-			return addr, inner, fmt.Errorf("the container is not in the network %q: did you mean %q?", name, meant)
+		if suggestion := spelling.Nearest(name, names); suggestion != "" {
+			return addr, direct, fmt.Errorf("the container is not in the network %q: did you mean %q?", name, suggestion)
 		}
-		return addr, inner, fmt.Errorf("the container is not in the network %q, but in %q", name, names)
+		return addr, direct, fmt.Errorf("the container is not in the network %q, but in %q", name, names)
 	}
 	if !n.addr().IsValid() {
-		return addr, inner, fmt.Errorf("the container has no address in the network %q", name)
+		return addr, direct, fmt.Errorf("the container has no address in the network %q", name)
 	}
-	if port, err = c.port(port, true); err != nil {
-		return addr, inner, err
+	if port, err = c.servicePort(port, true); err != nil {
+		return addr, direct, err
 	}
 	addr = netip.AddrPortFrom(n.addr(), port)
-	if m.reaches(n) {
-		inner = addr
+	if m.canReach(n) {
+		direct = addr
 	}
-	return addr, inner, nil
+	return addr, direct, nil
 }
 
-func key(port uint16) string { return strconv.Itoa(int(port)) + "/tcp" }
+func portKey(port uint16) string { return strconv.Itoa(int(port)) + "/tcp" }
 
 // servicePort returns the container port to serve. That is labelPort if it is set, and otherwise the only published
 // port. If no port is published, or includeUnpublished is set, it is the only exposed port.
-func (c *container) port(named uint16, all bool) (uint16, error) {
-	if named != 0 {
-		return named, nil
+func (c *container) servicePort(labelPort uint16, includeUnpublished bool) (uint16, error) {
+	if labelPort != 0 {
+		return labelPort, nil
 	}
 	var exposed, published []uint16
 	for text, bindings := range c.NetworkSettings.Ports {
-		if port, ok := tcp(text); ok {
+		if port, ok := parseTCPPort(text); ok {
 			exposed = append(exposed, port)
 			if len(bindings) > 0 {
 				published = append(published, port)
@@ -136,11 +136,11 @@ func (c *container) port(named uint16, all bool) (uint16, error) {
 		}
 	}
 	for text := range c.Config.ExposedPorts {
-		if port, ok := tcp(text); ok && !slices.Contains(exposed, port) {
+		if port, ok := parseTCPPort(text); ok && !slices.Contains(exposed, port) {
 			exposed = append(exposed, port)
 		}
 	}
-	if len(published) > 0 && !all {
+	if len(published) > 0 && !includeUnpublished {
 		exposed = published
 	}
 	slices.Sort(exposed)
@@ -154,14 +154,14 @@ func (c *container) port(named uint16, all bool) (uint16, error) {
 	}
 }
 
-func tcp(text string) (uint16, bool) {
+func parseTCPPort(text string) (uint16, bool) {
 	number, ok := strings.CutSuffix(text, "/tcp")
 	port, err := strconv.ParseUint(number, 10, 16)
 	return uint16(port), ok && err == nil
 }
 
 // publishedAddr returns the binding of a published port that is reachable at this machine's address.
-func (m machine) published(port uint16, bindings []binding) (netip.AddrPort, error) {
+func (m hostNetwork) publishedAddr(port uint16, bindings []portBinding) (netip.AddrPort, error) {
 	var elsewhere []string
 	for _, b := range bindings {
 		at, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
@@ -175,9 +175,9 @@ func (m machine) published(port uint16, bindings []binding) (netip.AddrPort, err
 }
 
 // unpublishedError explains how to fix a port that other machines cannot reach.
-func (c *container) unpublished(port uint16) error {
+func (c *container) unpublishedError(port uint16) error {
 	for text, bindings := range c.NetworkSettings.Ports {
-		if slices.ContainsFunc(bindings, func(b binding) bool { return b.HostPort == strconv.Itoa(int(port)) }) {
+		if slices.ContainsFunc(bindings, func(b portBinding) bool { return b.HostPort == strconv.Itoa(int(port)) }) {
 			inside, _, _ := strings.Cut(text, "/")
 			return fmt.Errorf("port %d is the machine's, at which port %s of the container is published: say that one with the label rollcall.port", port, inside)
 		}

@@ -36,13 +36,13 @@ type container struct {
 	} `json:"HostConfig"`
 	NetworkSettings struct {
 		// Keys look like "8080/tcp". An unpublished port has no bindings.
-		Ports    map[string][]binding `json:"Ports"`
-		Networks map[string]network   `json:"Networks"`
+		Ports    map[string][]portBinding `json:"Ports"`
+		Networks map[string]network       `json:"Networks"`
 	} `json:"NetworkSettings"`
 }
 
 // portBinding is a host address on which a container port is published.
-type binding struct {
+type portBinding struct {
 	HostIP   string `json:"HostIP"`
 	HostPort string `json:"HostPort"`
 }
@@ -60,16 +60,16 @@ func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 func (c *container) instance() string { return c.ID + " " + c.State.StartedAt }
 
 // isRelevant reports whether c is running and has rollcall labels.
-func (c *container) counts() bool { return c.State.Pid != 0 && asks(c.Config.Labels) }
+func (c *container) isRelevant() bool { return c.State.Pid != 0 && hasRollcallLabel(c.Config.Labels) }
 
 // hasHealthCheck reports whether the engine runs a health check for c.
-func (c *container) checked() bool {
+func (c *container) hasHealthCheck() bool {
 	return c.State.Health.Status != "" && c.State.Health.Status != "none"
 }
 
 // notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. The image's HEALTHCHECK only
 // applies if no label selects another check.
-func (c *container) unready(health string) string {
+func (c *container) notReadyReason(health string) string {
 	switch {
 	case c.State.Paused:
 		return "it is paused"
@@ -86,16 +86,16 @@ func (c *container) unready(health string) string {
 
 // terminatingSignals are the signals that normally make a process exit. SIGHUP is not included because most servers
 // reload on it, nor is SIGQUIT because a JVM responds with a thread dump.
-var ending = []string{"TERM", "INT", "KILL"}
+var terminatingSignals = []string{"TERM", "INT", "KILL"}
 
 // isStopSignal reports whether signal is meant to stop c. That includes the image's STOPSIGNAL, which docker stop
 // sends, such as SIGQUIT for nginx and SIGWINCH for Apache.
-func (c *container) stops(signal int) bool {
-	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, ending...), func(name string) bool { return number(name) == signal })
+func (c *container) isStopSignal(signal int) bool {
+	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, terminatingSignals...), func(name string) bool { return signalNumber(name) == signal })
 }
 
 // signalNumber parses a signal name or number as engines write it. It returns 0 if the signal is unknown.
-func number(signal string) int {
+func signalNumber(signal string) int {
 	if n, err := strconv.Atoi(signal); err == nil {
 		return n
 	}
@@ -110,13 +110,13 @@ func number(signal string) int {
 
 // stopMargin is how long a signalled container may outlive its stop timeout before it is assumed not to be stopping
 // after all. The margin exists because docker stop can be given a longer timeout than the configured one.
-const survives = time.Minute
+const stopMargin = time.Minute
 
 // drainPeriod returns how long after a stop signal c is considered to be stopping.
-func (c *container) grace() time.Duration { return c.ends() + survives }
+func (c *container) drainPeriod() time.Duration { return c.stopTimeout() + stopMargin }
 
 // stopTimeout returns how long c has to exit after the stop signal before it is killed.
-func (c *container) ends() time.Duration {
-	const usual = 10
-	return time.Duration(cmp.Or(c.Config.StopTimeout, usual)) * time.Second
+func (c *container) stopTimeout() time.Duration {
+	const defaultSeconds = 10
+	return time.Duration(cmp.Or(c.Config.StopTimeout, defaultSeconds)) * time.Second
 }

@@ -34,24 +34,24 @@ type Options struct {
 
 	// Refresh makes Watch reread all containers, to pick up changes whose events have not arrived yet. Watch closes
 	// each channel that it receives once it has reported the result. Refresh may be nil.
-	Again <-chan chan<- struct{}
+	Refresh <-chan chan<- struct{}
 }
 
 // Endpoint is an endpoint described by the labels of a running container.
 type Endpoint struct {
 	// Metadata to announce, without ID and timestamps. Member.Probe says how EDS servers check the endpoint.
-	Member    fleet.Member
-	Instance  string         // Changes each time the container starts.
-	Container string         // The container's name.
-	Inner     netip.AddrPort // Address at which this machine reaches the application directly. Zero if it cannot.
-	Process   int            // The container's main process, in the engine's PID namespace.
+	Member     fleet.Member
+	Instance   string         // Changes each time the container starts.
+	Container  string         // The container's name.
+	DirectAddr netip.AddrPort // Address at which this machine reaches the application directly. Zero if it cannot.
+	PID        int            // The container's main process, in the engine's PID namespace.
 
 	// Health selects the health check. It is an HTTP path or one of the Health constants.
 	Health string
 
 	// Ready is false if the engine reports a reason not to send traffic, which NotReadyReason then describes.
-	Ready bool
-	Why   string
+	Ready          bool
+	NotReadyReason string
 }
 
 // ID returns the ID of the endpoint's container.
@@ -62,7 +62,7 @@ func (e Endpoint) ID() string {
 
 // IsProcessVisible reports whether PID refers to the container's process here too. It may not if the agent runs in its
 // own PID namespace.
-func (e Endpoint) Seen() bool { return belongs(e.Process, e.ID()) }
+func (e Endpoint) IsProcessVisible() bool { return isContainerProcess(e.PID, e.ID()) }
 
 // The values of Endpoint.Health other than a path.
 const (
@@ -83,23 +83,23 @@ type Refusal struct {
 
 // List returns the current endpoints, and the services that cannot be registered.
 func List(ctx context.Context, o Options) ([]Endpoint, []Refusal, error) {
-	f := newFollower(o)
-	running, err := f.all(ctx)
+	f := newWatcher(o)
+	running, err := f.listRunning(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	var t table
+	var t containerTable
 	for _, c := range running {
-		if c == nil || !c.counts() {
+		if c == nil || !c.isRelevant() {
 			continue
 		}
 		if process, err := openProcess(c.State.Pid, c.ID); err != nil {
-			f.unseen(err)
+			f.warnNoProcesses(err)
 		} else {
 			_ = process.Close() // The descriptor was only opened as a test.
 		}
 	}
-	t.replace(running, f.machine())
-	now := t.view(time.Now())
+	t.replace(running, f.hostNetwork())
+	now := t.snapshot(time.Now())
 	return now.served, now.refused, nil
 }

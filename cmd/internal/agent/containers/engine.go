@@ -22,10 +22,10 @@ import (
 
 // Limits on the engine's responses.
 const (
-	patience   = 5 * time.Second // Applies to every request except the event stream.
-	maxList    = 64 << 20        // The list of all containers.
-	maxInspect = 4 << 20         // One container, including the output of its health checks.
-	maxEvent   = 1 << 20         // One event, including the container's labels.
+	requestTimeout  = 5 * time.Second // Applies to every request except the event stream.
+	maxListBytes    = 64 << 20        // The list of all containers.
+	maxInspectBytes = 4 << 20         // One container, including the output of its health checks.
+	maxEventBytes   = 1 << 20         // One event, including the container's labels.
 )
 
 const dockerSocket = "/var/run/docker.sock"
@@ -61,7 +61,7 @@ const AnySocket = "any"
 
 // ResolveSocket returns the current canonical path of Options.Socket. It resolves AnySocket and symbolic links, such as
 // /var/run.
-func SocketOf(socket string) string {
+func ResolveSocket(socket string) string {
 	if socket == AnySocket {
 		socket = cmp.Or(FindSocket(), dockerSocket)
 	}
@@ -75,17 +75,17 @@ func SocketOf(socket string) string {
 // engineClient calls the container engine's API. Its paths carry no version, which selects the engine's newest one,
 // because no version works with all Docker releases: Docker 29 rejects versions below 1.44, which Docker 24 and earlier
 // do not support. The fields that are read have not changed since version 1.22, and are the same in Podman.
-type engine struct {
+type engineClient struct {
 	socket string
 	client *http.Client
 }
 
-func newEngine(socket string) engine {
+func newEngineClient(socket string) engineClient {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
-		return d.DialContext(ctx, "unix", SocketOf(socket))
+		return d.DialContext(ctx, "unix", ResolveSocket(socket))
 	}
-	return engine{socket, &http.Client{
+	return engineClient{socket, &http.Client{
 		// Keep-alives are off because Go silently retries a request on a reused connection when the engine restarts.
 		// The event stream would then continue with a gap.
 		Transport: &http.Transport{DialContext: dial, DisableCompression: true, DisableKeepAlives: true},
@@ -95,14 +95,14 @@ func newEngine(socket string) engine {
 }
 
 // notFoundError is returned for a container that does not exist.
-type goneError struct{ error }
+type notFoundError struct{ error }
 
-func gone(err error) bool {
-	_, ok := errors.AsType[goneError](err)
+func isNotFound(err error) bool {
+	_, ok := errors.AsType[notFoundError](err)
 	return ok
 }
 
-func (e engine) get(ctx context.Context, path string, query url.Values) (*http.Response, error) {
+func (e engineClient) get(ctx context.Context, path string, query url.Values) (*http.Response, error) {
 	u := url.URL{Scheme: "http", Host: "engine", Path: path, RawQuery: query.Encode()}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
@@ -110,25 +110,25 @@ func (e engine) get(ctx context.Context, path string, query url.Values) (*http.R
 	}
 	resp, err := e.client.Do(r)
 	if err != nil {
-		return nil, e.explain(err)
+		return nil, e.explainError(err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, 300)) // A partial body is good enough.
-	err = fmt.Errorf("the container engine at %s answers GET %s with %s: %q", e.socket, path, resp.Status, said)
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 300)) // A partial body is good enough.
+	err = fmt.Errorf("the container engine at %s answers GET %s with %s: %q", e.socket, path, resp.Status, body)
 	if resp.StatusCode == http.StatusNotFound {
-		err = goneError{err}
+		err = notFoundError{err}
 	}
 	return nil, err
 }
 
 // explainError adds advice to the error from an engine that does not respond.
-func (e engine) explain(err error) error {
+func (e engineClient) explainError(err error) error {
 	remedy := "see whether it is well"
 	switch {
-	case away(err):
+	case isEngineDown(err):
 		remedy = "start it, or name its socket"
 	case errors.Is(err, fs.ErrPermission):
 		remedy = "run as root, or as a member of the socket's group"
@@ -140,23 +140,23 @@ func (e engine) explain(err error) error {
 }
 
 // isEngineDown reports whether err means that no engine is running.
-func away(err error) bool {
+func isEngineDown(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // getJSON sends a GET request and decodes a response of at most maxBytes.
-func (e engine) read(ctx context.Context, path string, query url.Values, most int64, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (e engineClient) getJSON(ctx context.Context, path string, query url.Values, maxBytes int64, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	resp, err := e.get(ctx, path, query)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	body := &io.LimitedReader{R: resp.Body, N: most}
+	body := &io.LimitedReader{R: resp.Body, N: maxBytes}
 	if err := json.NewDecoder(body).Decode(into); err != nil {
 		if body.N == 0 {
-			err = fmt.Errorf("it is longer than %d bytes", most)
+			err = fmt.Errorf("it is longer than %d bytes", maxBytes)
 		}
 		return fmt.Errorf("read what the container engine answers to GET %s: %w", path, err)
 	}
@@ -164,22 +164,22 @@ func (e engine) read(ctx context.Context, path string, query url.Values, most in
 }
 
 // containerSummary is one element of the response to GET /containers/json.
-type listed struct {
+type containerSummary struct {
 	ID     string            `json:"ID"`
 	State  string            `json:"State"`
 	Labels map[string]string `json:"Labels"`
 }
 
 // list returns all containers, including stopped ones, because Podman otherwise omits paused containers.
-func (e engine) list(ctx context.Context) (all []listed, err error) {
-	err = e.read(ctx, "/containers/json", url.Values{"all": {"true"}}, maxList, &all)
+func (e engineClient) list(ctx context.Context) (all []containerSummary, err error) {
+	err = e.getJSON(ctx, "/containers/json", url.Values{"all": {"true"}}, maxListBytes, &all)
 	return all, err
 }
 
 // inspect returns a container's details, or a notFoundError if it does not exist.
-func (e engine) inspect(ctx context.Context, id string) (*container, error) {
+func (e engineClient) inspect(ctx context.Context, id string) (*container, error) {
 	c := new(container)
-	if err := e.read(ctx, "/containers/"+id+"/json", nil, maxInspect, c); err != nil {
+	if err := e.getJSON(ctx, "/containers/"+id+"/json", nil, maxInspectBytes, c); err != nil {
 		return nil, err
 	}
 	// Unlike Podman, Docker reports no network settings for a container that shares another container's network, so
@@ -189,7 +189,7 @@ func (e engine) inspect(ctx context.Context, id string) (*container, error) {
 		return c, nil
 	}
 	var owner container
-	if err := e.read(ctx, "/containers/"+other+"/json", nil, maxInspect, &owner); err != nil && !gone(err) {
+	if err := e.getJSON(ctx, "/containers/"+other+"/json", nil, maxInspectBytes, &owner); err != nil && !isNotFound(err) {
 		return nil, err
 	}
 	c.NetworkSettings, c.HostConfig = owner.NetworkSettings, owner.HostConfig
@@ -221,25 +221,25 @@ func (e event) container() string {
 
 // eventFilter selects the events that can change a container's endpoints. An exit is "die" in Docker and "died" in
 // Podman's filter. The exec events caused by health checks and docker exec are left out.
-const told = `{"type":["container","network"],"event":["start","die","died","kill","pause","unpause","rename","health_status","connect","disconnect"]}`
+const eventFilter = `{"type":["container","network"],"event":["start","die","died","kill","pause","unpause","rename","health_status","connect","disconnect"]}`
 
 // streamEvents sends the engine's events, starting at since, to the channel until the stream ends. It always returns an
 // error.
-func (e engine) events(ctx context.Context, since time.Time, to chan<- event) error {
-	resp, err := e.get(ctx, "/events", url.Values{"filters": {told}, "since": {strconv.FormatInt(since.Unix(), 10)}})
+func (e engineClient) streamEvents(ctx context.Context, since time.Time, to chan<- event) error {
+	resp, err := e.get(ctx, "/events", url.Values{"filters": {eventFilter}, "since": {strconv.FormatInt(since.Unix(), 10)}})
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, maxEvent)
+	lines.Buffer(nil, maxEventBytes)
 	for lines.Scan() {
-		var happened event
-		if err := json.Unmarshal(lines.Bytes(), &happened); err != nil {
+		var ev event
+		if err := json.Unmarshal(lines.Bytes(), &ev); err != nil {
 			return fmt.Errorf("read an event of the container engine: %w", err)
 		}
 		select {
-		case to <- happened:
+		case to <- ev:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -37,7 +37,7 @@ func TestSocketIsKnownByThePathWithoutLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	for socket, want := range map[string]string{dir + "/link": dir, "/run/is/not/there": "/run/is/not/there", "": ""} {
-		if got := SocketOf(socket); got != want {
+		if got := ResolveSocket(socket); got != want {
 			t.Errorf("that of %q is %q, want %q", socket, got, want)
 		}
 	}
@@ -46,14 +46,14 @@ func TestSocketIsKnownByThePathWithoutLinks(t *testing.T) {
 func TestAnEngineMayStartLater(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engine.sock")
 	t.Setenv("DOCKER_HOST", "unix://"+path+".other")
-	e := newEngine(AnySocket)
+	e := newEngineClient(AnySocket)
 	var text string
-	if err := e.read(t.Context(), "/", nil, 1000, &text); !away(err) {
+	if err := e.getJSON(t.Context(), "/", nil, 1000, &text); !isEngineDown(err) {
 		t.Errorf("without an engine: %v", err)
 	}
 	t.Setenv("DOCKER_HOST", "unix://"+path)
 	answering(t, path, `"well"`)
-	if err := e.read(t.Context(), "/", nil, 1000, &text); err != nil || text != "well" {
+	if err := e.getJSON(t.Context(), "/", nil, 1000, &text); err != nil || text != "well" {
 		t.Errorf("%q, %v", text, err)
 	}
 }
@@ -78,12 +78,12 @@ func answer(t *testing.T, path string, h http.HandlerFunc) {
 func TestAnAnswerHasABound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engine.sock")
 	answering(t, path, `"`+strings.Repeat("a", 1000)+`"`)
-	e := newEngine(path)
+	e := newEngineClient(path)
 	var text string
-	if err := e.read(t.Context(), "/", nil, 1002, &text); err != nil || len(text) != 1000 {
+	if err := e.getJSON(t.Context(), "/", nil, 1002, &text); err != nil || len(text) != 1000 {
 		t.Errorf("%d bytes, %v", len(text), err)
 	}
-	if err := e.read(t.Context(), "/", nil, 1001, &text); err == nil || !strings.Contains(err.Error(), "longer than 1001 bytes") {
+	if err := e.getJSON(t.Context(), "/", nil, 1001, &text); err == nil || !strings.Contains(err.Error(), "longer than 1001 bytes") {
 		t.Errorf("one byte more than allowed: %v", err)
 	}
 }
@@ -104,13 +104,13 @@ func TestStartOfWhichNoEventComesIsNoticed(t *testing.T) {
 			_, _ = w.Write([]byte(`{"Id":"web","State":{"Pid":1},"Config":{"Labels":{"rollcall.service":"shop"}}}`))
 		}
 	})
-	f := newFollower(Options{Socket: path, Address: home.addr, Logger: slog.New(slog.DiscardHandler)})
-	f.every = 10 * time.Millisecond
+	f := newWatcher(Options{Socket: path, Address: home.addr, Logger: slog.New(slog.DiscardHandler)})
+	f.resyncEvery = 10 * time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer f.group.Wait()
 	defer cancel()
 	f.group.Go(func() { f.run(ctx) })
-	var table table
+	var table containerTable
 	for len(table.rows) == 0 {
 		select {
 		case change := <-f.changes:

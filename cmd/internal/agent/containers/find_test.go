@@ -16,7 +16,7 @@ func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
 	f.run(here, "web", os.Getpid())
 	f.set(here, map[string]any{"Config.StopTimeout": 30})
 	c, known, err := containers.Find(t.Context(), f.socket, here)
-	if want := (containers.Found{ID: here, Name: "web", Runs: true, Grace: 30 * time.Second}); c != want || !known || err != nil {
+	if want := (containers.Info{ID: here, Name: "web", Running: true, StopTimeout: 30 * time.Second}); c != want || !known || err != nil {
 		t.Errorf("it is %+v, %v, %v", c, known, err)
 	}
 	for _, name := range []string{"other", "", "../json", "a/b", "-a"} {
@@ -34,11 +34,11 @@ func TestContainerIsFoundBeforeItsEvent(t *testing.T) {
 	f := newFake(t)
 	again, known := make(chan chan<- struct{}), make(chan int, 10)
 	o := f.options(io.Discard)
-	o.Again = again
+	o.Refresh = again
 	ctx, cancel := context.WithCancel(t.Context())
 	var following sync.WaitGroup
 	following.Go(func() {
-		containers.Follow(ctx, o, func(e []containers.Endpoint, _ []containers.Refusal) { known <- len(e) })
+		containers.Watch(ctx, o, func(e []containers.Endpoint, _ []containers.Refusal) { known <- len(e) })
 	})
 	defer following.Wait()
 	defer cancel()

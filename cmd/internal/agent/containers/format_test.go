@@ -8,5 +8,5 @@ import (
 
 // The field names must match those of the container engine's API.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, container{}, binding{}, network{}, listed{}, event{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, container{}, portBinding{}, network{}, containerSummary{}, event{})
 }

@@ -22,38 +22,38 @@ import (
 // fields from the main service:
 //
 //	rollcall.admin.port=9090  rollcall.admin.health=/healthz  rollcall.admin.service=another-name-than-admin
-const prefix = "rollcall."
+const labelPrefix = "rollcall."
 
 // labelFields lists the fields that labels can set for a service.
-var fields = []string{"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME"}
+var labelFields = []string{"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME"}
 
 // composeServiceLabels are the labels in which Compose stores its own name for a service.
-var composes = []string{"com.docker.compose.service", "io.podman.compose.service"}
+var composeServiceLabels = []string{"com.docker.compose.service", "io.podman.compose.service"}
 
 // groupLabels groups the rollcall labels by section and then by field. The main service has the section "".
-func group(labels map[string]string) map[string]map[string]string {
+func groupLabels(labels map[string]string) map[string]map[string]string {
 	services := make(map[string]map[string]string)
 	for label, value := range labels {
-		field, ok := strings.CutPrefix(label, prefix)
+		field, ok := strings.CutPrefix(label, labelPrefix)
 		if !ok {
 			continue
 		}
-		word, rest, _ := strings.Cut(field, ".")
-		if rest == "" || word == "tag" {
-			word, rest = "", field
+		section, rest, _ := strings.Cut(field, ".")
+		if rest == "" || section == "tag" {
+			section, rest = "", field
 		}
-		if services[word] == nil {
-			services[word] = make(map[string]string)
+		if services[section] == nil {
+			services[section] = make(map[string]string)
 		}
-		services[word][rest], _ = userinput.Unquote(value) // docker run --label-file does not strip quotes.
+		services[section][rest], _ = userinput.Unquote(value) // docker run --label-file does not strip quotes.
 	}
 	return services
 }
 
 // hasRollcallLabel reports whether any label starts with labelPrefix.
-func asks(labels map[string]string) bool {
+func hasRollcallLabel(labels map[string]string) bool {
 	for label := range labels {
-		if strings.HasPrefix(label, prefix) {
+		if strings.HasPrefix(label, labelPrefix) {
 			return true
 		}
 	}
@@ -61,7 +61,7 @@ func asks(labels map[string]string) bool {
 }
 
 // serviceSpec holds the parsed labels of one service.
-type wish struct {
+type serviceSpec struct {
 	fleet.Member
 	health  string
 	port    uint16 // Container port. Zero selects the container's only port.
@@ -70,10 +70,10 @@ type wish struct {
 
 // endpointsFromLabels returns the endpoints that a running container's labels describe, and the services that cannot be
 // registered. It is a pure function.
-func endpoints(c *container, m machine) (served []Endpoint, refused []Refusal) {
-	services := group(c.Config.Labels)
-	for _, word := range slices.Sorted(maps.Keys(services)) {
-		w, err := read(c, word, services[word])
+func endpointsFromLabels(c *container, m hostNetwork) (served []Endpoint, refused []Refusal) {
+	services := groupLabels(c.Config.Labels)
+	for _, section := range slices.Sorted(maps.Keys(services)) {
+		w, err := parseServiceLabels(c, section, services[section])
 		var e Endpoint
 		if err == nil {
 			e, err = w.endpoint(c, m)
@@ -88,63 +88,63 @@ func endpoints(c *container, m machine) (served []Endpoint, refused []Refusal) {
 }
 
 // parseServiceLabels parses the labels of one section. The error joins all problems that were found.
-func read(c *container, word string, labels map[string]string) (wish, error) {
-	w := wish{Member: fleet.Member{
-		Version: fleet.FormatVersion, Role: fleet.RoleUpstream, Service: word, Endpoint: fleet.Endpoint{Weight: fleet.DefaultWeight, Health: fleet.Healthy},
+func parseServiceLabels(c *container, section string, labels map[string]string) (serviceSpec, error) {
+	w := serviceSpec{Member: fleet.Member{
+		Version: fleet.FormatVersion, Role: fleet.RoleUpstream, Service: section, Endpoint: fleet.Endpoint{Weight: fleet.DefaultWeight, Health: fleet.Healthy},
 	}}
 	var errs []error
 	for _, field := range slices.Sorted(maps.Keys(labels)) {
-		if err := w.set(field, labels[field]); errors.Is(err, errUnknown) {
-			errs = append(errs, unknown(word, field))
+		if err := w.set(field, labels[field]); errors.Is(err, errUnknownField) {
+			errs = append(errs, unknownLabelError(section, field))
 		} else if err != nil {
-			errs = append(errs, fmt.Errorf("label %s: %w", label(word, field), err))
+			errs = append(errs, fmt.Errorf("label %s: %w", labelName(section, field), err))
 		}
 	}
 	_, named := labels["service"]
 	switch {
-	case word != "" && w.port == 0 && len(errs) == 0:
-		errs = append(errs, fmt.Errorf("label %s is missing, which makes %q a further service of the container", label(word, "port"), word))
-	case word == "" && !named && len(errs) == 0:
+	case section != "" && w.port == 0 && len(errs) == 0:
+		errs = append(errs, fmt.Errorf("label %s is missing, which makes %q a further service of the container", labelName(section, "port"), section))
+	case section == "" && !named && len(errs) == 0:
 		errs = append(errs, errors.New("label rollcall.service is missing, which names the service"))
 	case named && w.Service == "":
-		for _, label := range composes {
+		for _, label := range composeServiceLabels {
 			w.Service = c.Config.Labels[label]
 			if w.Service != "" {
 				return w, errors.Join(errs...)
 			}
 		}
-		errs = append(errs, fmt.Errorf("label %s is empty, and Compose has not named the service: give it a name", label(word, "service")))
+		errs = append(errs, fmt.Errorf("label %s is empty, and Compose has not named the service: give it a name", labelName(section, "service")))
 	}
 	return w, errors.Join(errs...)
 }
 
-func label(word, field string) string {
-	if word == "" {
-		return prefix + field
+func labelName(section, field string) string {
+	if section == "" {
+		return labelPrefix + field
 	}
-	return prefix + word + "." + field
+	return labelPrefix + section + "." + field
 }
 
-var errUnknown = errors.New("unknown")
+var errUnknownField = errors.New("unknown")
 
 // unknownLabelError returns the error for an unknown label, with a suggestion if it looks like a typo.
-func unknown(word, field string) error {
-	is := label(word, field)
+func unknownLabelError(section, field string) error {
+	name := labelName(section, field)
 	var known []string
-	if word != "" { // The section may be a misspelling of "tag", such as "tags".
+	if section != "" { // The section may be a misspelling of "tag", such as "tags".
 		known = append(known, "tag."+field)
 	}
-	for _, f := range fields {
-		known = append(known, f, strings.TrimPrefix(label(word, f), prefix))
+	for _, f := range labelFields {
+		known = append(known, f, strings.TrimPrefix(labelName(section, f), labelPrefix))
 	}
-	if meant := spelling.Nearest(strings.TrimPrefix(is, prefix), known); meant != "" {
-		return fmt.Errorf("label %s is unknown: did you mean %s?", is, prefix+meant)
+	if suggestion := spelling.Nearest(strings.TrimPrefix(name, labelPrefix), known); suggestion != "" {
+		return fmt.Errorf("label %s is unknown: did you mean %s?", name, labelPrefix+suggestion)
 	}
-	return fmt.Errorf("label %s is unknown: want %s and one of %s", is, prefix, strings.Join(fields, ", "))
+	return fmt.Errorf("label %s is unknown: want %s and one of %s", name, labelPrefix, strings.Join(labelFields, ", "))
 }
 
 // set parses one label.
-func (w *wish) set(field, value string) (err error) {
+func (w *serviceSpec) set(field, value string) (err error) {
 	if name, ok := strings.CutPrefix(field, "tag."); ok {
 		if w.Endpoint.Tags == nil {
 			w.Endpoint.Tags = make(map[string]string)
@@ -156,7 +156,7 @@ func (w *wish) set(field, value string) (err error) {
 	case "service":
 		w.Service = value
 	case "port":
-		w.port, err = readPort(value)
+		w.port, err = parsePort(value)
 	case "health":
 		w.health = value
 		if !strings.HasPrefix(value, "/") && !slices.Contains([]string{HealthTCP, HealthGRPC, HealthNone}, value) {
@@ -165,7 +165,7 @@ func (w *wish) set(field, value string) (err error) {
 	case "network":
 		w.network = value
 	case "weight":
-		w.Endpoint.Weight, err = readWeight(value)
+		w.Endpoint.Weight, err = parseWeight(value)
 	case "zone":
 		w.Endpoint.Locality.Zone = value
 	case "region":
@@ -188,12 +188,12 @@ func (w *wish) set(field, value string) (err error) {
 		w.Protocol = strings.TrimPrefix(value, "http1")
 		err = fleet.CheckProtocol(w.Protocol)
 	default:
-		err = errUnknown
+		err = errUnknownField
 	}
 	return err
 }
 
-func readPort(text string) (uint16, error) {
+func parsePort(text string) (uint16, error) {
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || port == 0 {
 		return 0, fmt.Errorf("%.60q is no port: want the one at which the program listens in the container, 1 to 65535", text)
@@ -201,7 +201,7 @@ func readPort(text string) (uint16, error) {
 	return uint16(port), nil
 }
 
-func readWeight(text string) (uint32, error) {
+func parseWeight(text string) (uint32, error) {
 	weight, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
 		return 0, fmt.Errorf("%.60q is no weight: want 1 to %d", text, fleet.MaxWeight)
@@ -210,11 +210,11 @@ func readWeight(text string) (uint32, error) {
 }
 
 // endpoint resolves the service's address and health check.
-func (w wish) endpoint(c *container, m machine) (Endpoint, error) {
-	e := Endpoint{Member: w.Member, Instance: c.instance(), Container: c.name(), Process: c.State.Pid, Health: w.health}
+func (w serviceSpec) endpoint(c *container, m hostNetwork) (Endpoint, error) {
+	e := Endpoint{Member: w.Member, Instance: c.instance(), Container: c.name(), PID: c.State.Pid, Health: w.health}
 	if e.Health == "" {
 		e.Health = HealthTCP
-		if c.checked() {
+		if c.hasHealthCheck() {
 			e.Health = HealthImage
 		}
 	}
@@ -228,11 +228,11 @@ func (w wish) endpoint(c *container, m machine) (Endpoint, error) {
 		e.Member.Probe.Kind, e.Member.Probe.Path = fleet.ProbeHTTP, e.Health
 	}
 	var err error
-	if e.Member.Endpoint.Addr, e.Inner, err = m.place(c, w.port, w.network); err != nil {
+	if e.Member.Endpoint.Addr, e.DirectAddr, err = m.resolveAddrs(c, w.port, w.network); err != nil {
 		return e, err
 	}
-	e.Why = c.unready(e.Health)
-	e.Ready = e.Why == ""
+	e.NotReadyReason = c.notReadyReason(e.Health)
+	e.Ready = e.NotReadyReason == ""
 	announced := e.Member
 	// Any time will do, because this only tests that the metadata can be encoded.
 	announced.Started = time.Unix(1, 0)

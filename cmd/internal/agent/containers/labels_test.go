@@ -37,7 +37,7 @@ func recorded(t *testing.T, name string, labels ...string) *container {
 }
 
 // home is a machine with an engine's network and one that others are in.
-var home = machine{
+var home = hostNetwork{
 	addr:     netip.MustParseAddr("10.1.0.7"),
 	networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("10.1.0.7/24"), netip.MustParsePrefix("10.88.0.1/16")},
 }
@@ -46,7 +46,7 @@ var home = machine{
 func shown(served []Endpoint, refused []Refusal) string {
 	var lines []string
 	for _, e := range served {
-		line := fmt.Sprintf("%s at %s, inside %s, checked by %s", e.Member.Service, e.Member.Endpoint.Addr, e.Inner, e.Health)
+		line := fmt.Sprintf("%s at %s, inside %s, checked by %s", e.Member.Service, e.Member.Endpoint.Addr, e.DirectAddr, e.Health)
 		lines = append(lines, strings.ReplaceAll(line, "invalid AddrPort", "nowhere"))
 	}
 	for _, r := range refused {
@@ -90,7 +90,7 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.service=shop rollcall.admin.port=no", "shop" + at + "tcp\n" + `admin refused: label rollcall.admin.port: "no" is no port: want the one at which the program listens in the container, 1 to 65535`},
 		{"rollcall.service=shop rollcall.admin.port=8080 rollcall.admin.prot=1", "shop" + at + "tcp\nadmin refused: label rollcall.admin.prot is unknown: did you mean rollcall.admin.port?"},
 	} {
-		if got := shown(endpoints(recorded(t, "published", strings.Fields(tt.labels)...), home)); got != tt.want {
+		if got := shown(endpointsFromLabels(recorded(t, "published", strings.Fields(tt.labels)...), home)); got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.labels, got, tt.want)
 		}
 	}
@@ -99,7 +99,7 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 func TestLabelsDescribeTheEndpoint(t *testing.T) {
 	c := recorded(t, "published", "rollcall.service=shop", "rollcall.weight=5", "rollcall.zone=a", "rollcall.region=eu", "rollcall.canary=true",
 		"rollcall.route=shop.example.org/api, example.org", "rollcall.protocol=h2", "rollcall.tag.version=2", "rollcall.tag.built.by=ci", "rollcall.health=/healthz")
-	served, refused := endpoints(c, home)
+	served, refused := endpointsFromLabels(c, home)
 	if len(served) != 1 || len(refused) > 0 {
 		t.Fatalf("%+v, %+v", served, refused)
 	}
@@ -127,8 +127,8 @@ func TestTheImagesOwnCheckCountsWhereNothingElseIsSaid(t *testing.T) {
 	} {
 		c := recorded(t, "checked", "rollcall.service=shop", "rollcall.admin.port=8080", "rollcall.admin.health=/live")
 		c.State.Health.Status = status
-		served, _ := endpoints(c, home)
-		if got := fmt.Sprint(served[0].Health, " ", served[0].Ready, " ", served[0].Why); got != want {
+		served, _ := endpointsFromLabels(c, home)
+		if got := fmt.Sprint(served[0].Health, " ", served[0].Ready, " ", served[0].NotReadyReason); got != want {
 			t.Errorf("%q: got %s, want %s", status, got, want)
 		}
 		if other := served[1]; other.Health != "/live" || !other.Ready {
@@ -138,11 +138,11 @@ func TestTheImagesOwnCheckCountsWhereNothingElseIsSaid(t *testing.T) {
 }
 
 func TestWhereOthersReachAContainer(t *testing.T) {
-	local := machine{addr: netip.MustParseAddr("127.0.0.1"), networks: home.networks}
-	rootless := machine{addr: home.addr, networks: home.networks[:2]}
+	local := hostNetwork{addr: netip.MustParseAddr("127.0.0.1"), networks: home.networks}
+	rootless := hostNetwork{addr: home.addr, networks: home.networks[:2]}
 	for _, tt := range []struct {
 		name, labels string
-		machine
+		hostNetwork
 		want string
 	}{
 		{"published", "", home, "shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp"},
@@ -166,14 +166,14 @@ func TestWhereOthersReachAContainer(t *testing.T) {
 		{"joins", "", home, "shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp"},
 	} {
 		c := recorded(t, tt.name, append(strings.Fields(tt.labels), "rollcall.service=shop")...)
-		if got := shown(endpoints(c, tt.machine)); got != tt.want {
-			t.Errorf("%s %s, machine %s:\n got %s\nwant %s", tt.name, tt.labels, tt.machine.addr, got, tt.want)
+		if got := shown(endpointsFromLabels(c, tt.hostNetwork)); got != tt.want {
+			t.Errorf("%s %s, machine %s:\n got %s\nwant %s", tt.name, tt.labels, tt.hostNetwork.addr, got, tt.want)
 		}
 	}
 }
 
 func TestAPublishedPortOfEachFamily(t *testing.T) {
-	v6 := machine{addr: netip.MustParseAddr("fd00::7")}
+	v6 := hostNetwork{addr: netip.MustParseAddr("fd00::7")}
 	c := recorded(t, "published", "rollcall.service=shop")
 	for text, want := range map[string]string{ // as Docker has them
 		"0.0.0.0:1 [::]:2":    "10.1.0.7:1 [fd00::7]:2",
@@ -181,14 +181,14 @@ func TestAPublishedPortOfEachFamily(t *testing.T) {
 		"10.1.0.7:3":          "10.1.0.7:3 invalid AddrPort",
 		"[fd00::7]:4 [::1]:5": "invalid AddrPort [fd00::7]:4",
 	} {
-		var bindings []binding
+		var bindings []portBinding
 		for at := range strings.FieldsSeq(text) {
 			p := netip.MustParseAddrPort(at)
-			bindings = append(bindings, binding{p.Addr().String(), fmt.Sprint(p.Port())})
+			bindings = append(bindings, portBinding{p.Addr().String(), fmt.Sprint(p.Port())})
 		}
-		c.NetworkSettings.Ports = map[string][]binding{"8080/tcp": bindings, "53/udp": bindings}
-		four, _, _ := home.place(c, 0, "")
-		six, _, _ := v6.place(c, 0, "")
+		c.NetworkSettings.Ports = map[string][]portBinding{"8080/tcp": bindings, "53/udp": bindings}
+		four, _, _ := home.resolveAddrs(c, 0, "")
+		six, _, _ := v6.resolveAddrs(c, 0, "")
 		if got := fmt.Sprint(four, " ", six); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
@@ -203,7 +203,7 @@ func TestServicesOfAContainerStandAlone(t *testing.T) {
 	}
 	c := recorded(t, "published")
 	c.Config.Labels = labels
-	if served, refused := endpoints(c, home); len(served) != 5 || len(refused) != 1 || refused[0].Service != "s0" {
+	if served, refused := endpointsFromLabels(c, home); len(served) != 5 || len(refused) != 1 || refused[0].Service != "s0" {
 		t.Errorf("%d are served, refused is %v", len(served), refused)
 	}
 }

@@ -80,24 +80,24 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 	return strings.TrimSpace(string(out))
 }
 
-// engine is a real Podman.
-type engine struct {
+// engineClient is a real Podman.
+type engineClient struct {
 	*testing.T
 	dir string
 }
 
-func (e engine) command(args ...string) *exec.Cmd {
+func (e engineClient) command(args ...string) *exec.Cmd {
 	own := []string{"--root", filepath.Join(e.dir, "root"), "--runroot", "/run/podman-test", "--storage-driver", "vfs", "--cgroup-manager", "cgroupfs"}
 	return exec.CommandContext(e.Context(), "podman", append(own, args...)...)
 }
 
-func (e engine) podman(args ...string) string {
+func (e engineClient) podman(args ...string) string {
 	e.Helper()
 	return run(e.T, e.command(args...))
 }
 
 func testPodman(t *testing.T, dir string) {
-	e := engine{t, dir}
+	e := engineClient{t, dir}
 	recipe := filepath.Join(dir, "Containerfile")
 	if err := os.WriteFile(recipe, []byte("FROM scratch\nCOPY program /program\nEXPOSE 8080\nENTRYPOINT [\"/program\"]\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -113,15 +113,15 @@ func testPodman(t *testing.T, dir string) {
 		_ = service.Wait()
 	}()
 	filter, refused := filtered(t, socket)
-	views := make(chan view, 100)
+	views := make(chan snapshot, 100)
 	logged := new(strings.Builder)
 	options := containers.Options{Socket: filter, Address: netip.MustParseAddr("192.0.2.7"), Logger: slog.New(slog.NewTextHandler(logged, nil))}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		containers.Follow(ctx, options, func(endpoints []containers.Endpoint, refusals []containers.Refusal) {
-			views <- view{endpoints, refusals, time.Now()}
+		containers.Watch(ctx, options, func(endpoints []containers.Endpoint, refusals []containers.Refusal) {
+			views <- snapshot{endpoints, refusals, time.Now()}
 		})
 	}()
 	defer func() {
@@ -134,19 +134,19 @@ func testPodman(t *testing.T, dir string) {
 			t.Log(logged)
 		}
 	}()
-	await(t, views, "nothing at first", func(v view) bool { return len(v.endpoints) == 0 })
-	named := func(names string) func(view) bool { return func(v view) bool { return v.String() == names } }
+	await(t, views, "nothing at first", func(v snapshot) bool { return len(v.endpoints) == 0 })
+	named := func(names string) func(snapshot) bool { return func(v snapshot) bool { return v.String() == names } }
 
 	start := time.Now()
 	e.podman("run", "--detach", "--name", "web", "--publish", "8080", "--label", "rollcall.service=shop", "program")
 	up := await(t, views, "the endpoint", named("web"))
 	t.Log("known", up.at.Sub(start), "after podman run was typed")
 	first := up.endpoints[0]
-	for _, addr := range []netip.AddrPort{first.Member.Endpoint.Addr, first.Inner} {
+	for _, addr := range []netip.AddrPort{first.Member.Endpoint.Addr, first.DirectAddr} {
 		answers(t, addr)
 	}
 	e.podman("run", "--detach", "--name", "local", "--publish", "127.0.0.1::8080", "--label", "rollcall.service=shop", "program")
-	if v := await(t, views, "a refusal", func(v view) bool { return len(v.refusals) == 1 }); !strings.Contains(v.refusals[0].Reason, "port 8080 is published at 127.0.0.1:") {
+	if v := await(t, views, "a refusal", func(v snapshot) bool { return len(v.refusals) == 1 }); !strings.Contains(v.refusals[0].Reason, "port 8080 is published at 127.0.0.1:") {
 		t.Errorf("refused is %+v", v.refusals)
 	}
 
@@ -166,7 +166,7 @@ func testPodman(t *testing.T, dir string) {
 	}
 	e.podman("kill", "--signal", "HUP", "web")
 	e.podman("run", "--detach", "--name", "other", "--publish", "8080", "--label", "rollcall.service=shop", "program")
-	both := await(t, views, "another one", func(v view) bool { return len(v.endpoints) > 1 })
+	both := await(t, views, "another one", func(v snapshot) bool { return len(v.endpoints) > 1 })
 	if e := both.endpoints; !e[0].Ready || !e[1].Ready {
 		t.Errorf("after SIGHUP there is %s", both)
 	}

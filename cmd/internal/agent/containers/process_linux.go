@@ -22,7 +22,7 @@ func openProcess(pid int, container string) (*os.File, error) {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	process := os.NewFile(uintptr(fd), "pidfd")
-	if !belongs(pid, container) {
+	if !isContainerProcess(pid, container) {
 		return nil, errors.Join(fmt.Errorf("process %d is not the container's here", pid), process.Close())
 	}
 	return process, nil
@@ -31,27 +31,27 @@ func openProcess(pid int, container string) (*os.File, error) {
 // isContainerProcess reports whether a process belongs to a container. The container's ID appears in the process's
 // cgroup name or, without a cgroup (podman run --cgroups=disabled), in the paths of files that the engine mounts for
 // it, such as /etc/hosts.
-func belongs(pid int, container string) bool {
+func isContainerProcess(pid int, container string) bool {
 	for _, name := range []string{"cgroup", "mountinfo"} {
-		if text, err := readSome(fmt.Sprintf("/proc/%d/%s", pid, name)); err == nil && bytes.Contains(text, []byte(container)) {
+		if text, err := readFileLimited(fmt.Sprintf("/proc/%d/%s", pid, name)); err == nil && bytes.Contains(text, []byte(container)) {
 			return true
 		}
 	}
 	return false
 }
 
-func readSome(path string) ([]byte, error) {
+func readFileLimited(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	const most = 1 << 20
-	return io.ReadAll(io.LimitReader(f, most))
+	const maxBytes = 1 << 20
+	return io.ReadAll(io.LimitReader(f, maxBytes))
 }
 
 // waitForExit blocks until the process exits. It returns false if the descriptor is closed first.
-func ended(process *os.File) bool {
+func waitForExit(process *os.File) bool {
 	conn, err := process.SyscallConn()
 	if err != nil {
 		return false

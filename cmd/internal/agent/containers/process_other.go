@@ -11,6 +11,6 @@ func openProcess(int, string) (*os.File, error) {
 	return nil, errors.New("only Linux has the processes of containers")
 }
 
-func belongs(int, string) bool { return false }
+func isContainerProcess(int, string) bool { return false }
 
-func ended(*os.File) bool { return false }
+func waitForExit(*os.File) bool { return false }

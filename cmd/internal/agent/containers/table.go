@@ -11,25 +11,25 @@ import (
 
 // containerTable holds the state of the containers that have rollcall labels. It has no clock and no I/O, and one
 // goroutine owns it.
-type table struct {
-	known  bool // Whether the containers have been listed at least once.
-	rows   map[string]*row
+type containerTable struct {
+	loaded bool // Whether the containers have been listed at least once.
+	rows   map[string]*containerState
 	unread map[string]bool // IDs of running containers that have never been inspected successfully.
 }
 
 // containerState is the state of one running container.
-type row struct {
+type containerState struct {
 	*container
-	served   []Endpoint // Endpoints described by its labels.
-	refused  []Refusal
-	ended    bool      // Whether its process has exited, which the engine may not know yet.
-	signal   int       // The stop signal that it received.
-	stopping time.Time // It is considered to be stopping until this time. Zero if it got no stop signal.
+	served        []Endpoint // Endpoints described by its labels.
+	refused       []Refusal
+	exited        bool      // Whether its process has exited, which the engine may not know yet.
+	signal        int       // The stop signal that it received.
+	stoppingUntil time.Time // It is considered to be stopping until this time. Zero if it got no stop signal.
 }
 
 // replace sets the running containers, by ID. A nil value keeps the existing state of that container.
-func (t *table) replace(running map[string]*container, m machine) {
-	t.known, t.unread = true, make(map[string]bool)
+func (t *containerTable) replace(running map[string]*container, m hostNetwork) {
+	t.loaded, t.unread = true, make(map[string]bool)
 	for id := range t.rows {
 		if _, runs := running[id]; !runs {
 			delete(t.rows, id)
@@ -46,88 +46,88 @@ func (t *table) replace(running map[string]*container, m machine) {
 
 // put stores the result of inspecting one container. The exit and signal state is kept as long as the instance is the
 // same.
-func (t *table) put(c *container, m machine) {
+func (t *containerTable) put(c *container, m hostNetwork) {
 	delete(t.unread, c.ID)
-	if !c.counts() {
+	if !c.isRelevant() {
 		delete(t.rows, c.ID)
 		return
 	}
-	now := &row{container: c}
-	now.served, now.refused = endpoints(c, m)
-	if was := t.rows[c.ID]; was != nil && was.instance() == c.instance() {
-		now.ended, now.signal, now.stopping = was.ended, was.signal, was.stopping
+	now := &containerState{container: c}
+	now.served, now.refused = endpointsFromLabels(c, m)
+	if old := t.rows[c.ID]; old != nil && old.instance() == c.instance() {
+		now.exited, now.signal, now.stoppingUntil = old.exited, old.signal, old.stoppingUntil
 	}
 	if t.rows == nil {
-		t.rows = make(map[string]*row)
+		t.rows = make(map[string]*containerState)
 	}
 	t.rows[c.ID] = now
 }
 
-func (t *table) remove(id string) {
+func (t *containerTable) remove(id string) {
 	delete(t.unread, id)
 	delete(t.rows, id)
 }
 
 // recordSignal marks a container as stopping if the signal is one that stops it.
-func (t *table) signalled(id string, signal int, at, now time.Time) {
+func (t *containerTable) recordSignal(id string, signal int, at, now time.Time) {
 	r := t.rows[id]
-	if r == nil || !r.stops(signal) {
+	if r == nil || !r.isStopSignal(signal) {
 		return
 	}
 	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && at.Before(started) {
 		return // The signal was sent to a previous run of the container.
 	}
-	r.signal, r.stopping = signal, now.Add(r.grace())
+	r.signal, r.stoppingUntil = signal, now.Add(r.drainPeriod())
 }
 
 // recordExit records that the process of an instance has exited.
-func (t *table) end(id, instance string) {
+func (t *containerTable) recordExit(id, instance string) {
 	if r := t.rows[id]; r != nil && r.instance() == instance {
-		r.ended = true
+		r.exited = true
 	}
 }
 
 // nextExpiry returns the next time at which the snapshot changes without an event, or zero if there is none.
-func (t *table) next(now time.Time) (next time.Time) {
+func (t *containerTable) nextExpiry(now time.Time) (next time.Time) {
 	for _, r := range t.rows {
-		if r.stopping.After(now) && (next.IsZero() || r.stopping.Before(next)) {
-			next = r.stopping
+		if r.stoppingUntil.After(now) && (next.IsZero() || r.stoppingUntil.Before(next)) {
+			next = r.stoppingUntil
 		}
 	}
 	return next
 }
 
 // snapshot is the table's output: endpoints sorted by address, and refusals sorted by container and service.
-type view struct {
+type snapshot struct {
 	served  []Endpoint
 	refused []Refusal
 }
 
 // shortIDLength is the number of characters of an ID that engines display.
-const shortID = 12
+const shortIDLength = 12
 
-func (t *table) view(now time.Time) (v view) {
+func (t *containerTable) snapshot(now time.Time) (v snapshot) {
 	for _, r := range t.rows {
-		if r.ended {
+		if r.exited {
 			continue
 		}
 		for _, e := range r.served {
-			if r.stopping.After(now) {
-				e.Member.Endpoint.Health, e.Ready, e.Why = fleet.Draining, false, fmt.Sprintf("it was told to stop (signal %d)", r.signal)
+			if r.stoppingUntil.After(now) {
+				e.Member.Endpoint.Health, e.Ready, e.NotReadyReason = fleet.Draining, false, fmt.Sprintf("it was told to stop (signal %d)", r.signal)
 			}
 			v.served = append(v.served, e)
 		}
 		v.refused = append(v.refused, r.refused...)
 	}
 	for id := range t.unread {
-		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortID)], Reason: "the container engine says nothing of it", Unread: true})
+		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortIDLength)], Reason: "the container engine says nothing of it", Unread: true})
 	}
 	// slices.SortFunc would add a full instantiation for this type to each binary.
 	sort.Slice(v.served, func(i, j int) bool {
 		a, b := &v.served[i], &v.served[j]
 		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
 	})
-	served, taken := alone(v.served)
+	served, taken := dropDuplicateAddrs(v.served)
 	v.served, v.refused = served, append(v.refused, taken...)
 	sort.Slice(v.refused, func(i, j int) bool {
 		a, b := &v.refused[i], &v.refused[j]
@@ -137,7 +137,7 @@ func (t *table) view(now time.Time) (v view) {
 }
 
 // dropDuplicateAddrs keeps the first endpoint for each address and refuses the others.
-func alone(sorted []Endpoint) (served []Endpoint, refused []Refusal) {
+func dropDuplicateAddrs(sorted []Endpoint) (served []Endpoint, refused []Refusal) {
 	for _, e := range sorted {
 		addr := e.Member.Endpoint.Addr
 		if n := len(served); n > 0 && served[n-1].Member.Endpoint.Addr == addr {

@@ -34,10 +34,10 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 	} {
 		c := recorded(t, "published")
 		c.Config.StopSignal = tt.image
-		var table table
+		var table containerTable
 		table.put(c, home)
-		table.signalled(c.ID, int(tt.signal), now, now)
-		served := table.view(now).served
+		table.recordSignal(c.ID, int(tt.signal), now, now)
+		served := table.snapshot(now).served
 		if out := !served[0].Ready; out != tt.out || out != (served[0].Member.Endpoint.Health == "draining") {
 			t.Errorf("%s to a container with STOPSIGNAL %q: out of service is %v, want %v", tt.signal, tt.image, out, tt.out)
 		}
@@ -47,20 +47,20 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 	c := recorded(t, "published")
 	c.Config.StopTimeout = 30
-	var table table
+	var table containerTable
 	table.put(c, home)
 	now := time.Now()
-	if next := table.next(now); !next.IsZero() {
+	if next := table.nextExpiry(now); !next.IsZero() {
 		t.Errorf("something happens by itself at %s", next)
 	}
-	table.signalled(c.ID, int(syscall.SIGTERM), now, now)
-	back := table.next(now)
+	table.recordSignal(c.ID, int(syscall.SIGTERM), now, now)
+	back := table.nextExpiry(now)
 	if after := back.Sub(now); after != 90*time.Second {
 		t.Errorf("it is back after %s, want its time to stop and a minute", after)
 	}
 	table.put(recorded(t, "published"), home) // an event comes, and the engine knows nothing of signals
 	for at, ready := range map[time.Time]bool{now: false, back.Add(-time.Millisecond): false, back: true} {
-		if served := table.view(at).served; served[0].Ready != ready {
+		if served := table.snapshot(at).served; served[0].Ready != ready {
 			t.Errorf("after %s it is ready: %v, want %v", at.Sub(now), served[0].Ready, ready)
 		}
 	}
@@ -69,31 +69,31 @@ func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 func TestWhatCameToAnInstanceDoesNotCountForTheNext(t *testing.T) {
 	old, next := recorded(t, "published"), recorded(t, "published")
 	next.State.StartedAt = time.Now().Format(time.RFC3339Nano)
-	var table table
+	var table containerTable
 	table.put(old, home)
-	table.signalled(old.ID, int(syscall.SIGKILL), time.Now(), time.Now())
-	table.end(old.ID, old.instance())
-	if served := table.view(time.Now()).served; len(served) != 0 {
+	table.recordSignal(old.ID, int(syscall.SIGKILL), time.Now(), time.Now())
+	table.recordExit(old.ID, old.instance())
+	if served := table.snapshot(time.Now()).served; len(served) != 0 {
 		t.Errorf("its process has ended, and it is served: %+v", served)
 	}
 	table.put(old, home) // the engine does not know yet
-	if served := table.view(time.Now()).served; len(served) != 0 {
+	if served := table.snapshot(time.Now()).served; len(served) != 0 {
 		t.Errorf("the engine brings it back: %+v", served)
 	}
 	table.put(next, home)
-	table.end(old.ID, old.instance())                                                       // late
-	table.signalled(old.ID, int(syscall.SIGKILL), time.Now().Add(-time.Minute), time.Now()) // an event of before
-	if served := table.view(time.Now()).served; len(served) != 1 || !served[0].Ready || served[0].Instance == old.instance() {
+	table.recordExit(old.ID, old.instance())                                                   // late
+	table.recordSignal(old.ID, int(syscall.SIGKILL), time.Now().Add(-time.Minute), time.Now()) // an event of before
+	if served := table.snapshot(time.Now()).served; len(served) != 1 || !served[0].Ready || served[0].Instance == old.instance() {
 		t.Errorf("after its start there is %+v", served)
 	}
 }
 
 func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
 	c, joins := recorded(t, "published", "rollcall.service=shop", "rollcall.admin.port=8080"), recorded(t, "joins")
-	var table table
+	var table containerTable
 	table.put(joins, home)
 	table.put(c, home)
-	v := table.view(time.Now())
+	v := table.snapshot(time.Now())
 	const also = "10.1.0.7:33593 is also the address of service %q of container %s: give each a port of its own"
 	want := []string{
 		"shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp",
@@ -107,10 +107,10 @@ func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
 // An engine may be slow to answer about a container that an earlier agent has registered.
 func TestContainerThatCannotBeReadIsNotForgotten(t *testing.T) {
 	c := recorded(t, "published")
-	var table table
+	var table containerTable
 	unread := func() int {
 		n := 0
-		for _, r := range table.view(time.Now()).refused {
+		for _, r := range table.snapshot(time.Now()).refused {
 			if r.Unread {
 				n++
 			}
@@ -123,7 +123,7 @@ func TestContainerThatCannotBeReadIsNotForgotten(t *testing.T) {
 	}
 	table.put(c, home)
 	table.replace(map[string]*container{c.ID: nil}, home)
-	if v := table.view(time.Now()); unread() != 0 || len(v.served) != 1 {
+	if v := table.snapshot(time.Now()); unread() != 0 || len(v.served) != 1 {
 		t.Errorf("what was read before does not count: %+v", v)
 	}
 	table.replace(map[string]*container{c.ID: nil, "another": nil}, home)

@@ -67,11 +67,11 @@ func Container(ctx context.Context, o Options, name string) (s Result, err error
 		return s, err
 	case !known:
 		return s, ErrNoSuchContainer
-	case !c.Runs:
+	case !c.Running:
 		return s, nil
 	}
 	s.WasRunning = true
-	stopTimeout := c.Grace
+	stopTimeout := c.StopTimeout
 	if o.StopTimeout != nil {
 		stopTimeout = time.Duration(*o.StopTimeout) * time.Second
 	}

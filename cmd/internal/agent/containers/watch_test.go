@@ -171,13 +171,13 @@ func (l lines) Write(line []byte) (int, error) {
 }
 
 // follow returns what Follow tells, and what it logs until end, which ends it.
-func (f *fake) follow() (_ <-chan view, log lines, end func()) {
-	views, log := make(chan view, 100), make(lines, 100)
+func (f *fake) follow() (_ <-chan snapshot, log lines, end func()) {
+	views, log := make(chan snapshot, 100), make(lines, 100)
 	ctx, cancel := context.WithCancel(f.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		containers.Follow(ctx, f.options(log), func(e []containers.Endpoint, r []containers.Refusal) { views <- view{e, r, time.Now()} })
+		containers.Watch(ctx, f.options(log), func(e []containers.Endpoint, r []containers.Refusal) { views <- snapshot{e, r, time.Now()} })
 	}()
 	end = func() {
 		cancel()
@@ -194,17 +194,17 @@ func (f *fake) options(log io.Writer) containers.Options {
 // here is in the mounts of each process, as the id of a container is in those of its own.
 const here = "proc"
 
-// view is what Follow tells.
-type view struct {
+// snapshot is what Follow tells.
+type snapshot struct {
 	endpoints []containers.Endpoint
 	refusals  []containers.Refusal
 	at        time.Time
 }
 
 // await returns the next view that is as wanted.
-func await(t *testing.T, views <-chan view, what string, wanted func(view) bool) view {
+func await(t *testing.T, views <-chan snapshot, what string, wanted func(snapshot) bool) snapshot {
 	t.Helper()
-	var last view
+	var last snapshot
 	for timeout := time.After(20 * time.Second); ; {
 		select {
 		case last = <-views:
@@ -218,10 +218,10 @@ func await(t *testing.T, views <-chan view, what string, wanted func(view) bool)
 }
 
 // String says of each endpoint whose it is, and why it is not ready.
-func (v view) String() string {
+func (v snapshot) String() string {
 	var all []string
 	for _, e := range v.endpoints {
-		all = append(all, strings.TrimSpace(e.Container+" "+e.Why))
+		all = append(all, strings.TrimSpace(e.Container+" "+e.NotReadyReason))
 	}
 	return strings.Join(all, ", ")
 }
@@ -231,7 +231,7 @@ func TestWhatBecomesOfAContainer(t *testing.T) {
 	f := newFake(t)
 	f.run(here, "web", os.Getpid())
 	views, _, _ := f.follow()
-	is := func(want string) func(view) bool { return func(v view) bool { return v.String() == want } }
+	is := func(want string) func(snapshot) bool { return func(v snapshot) bool { return v.String() == want } }
 	await(t, views, "the container", is("web"))
 	for _, tt := range []struct {
 		what       string
@@ -264,15 +264,15 @@ func TestAnotherImageUnderTheSameNameIsAnotherInstance(t *testing.T) {
 	f := newFake(t)
 	f.run("old", "web", os.Getpid())
 	views, _, _ := f.follow()
-	old := await(t, views, "the container", func(v view) bool { return v.String() == "web" }).endpoints[0]
+	old := await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]
 	f.mu.Lock()
 	delete(f.boxes, "old")
 	f.mu.Unlock()
 	f.say("old", "die", nil)
-	await(t, views, "no container", func(v view) bool { return v.String() == "" })
+	await(t, views, "no container", func(v snapshot) bool { return v.String() == "" })
 	f.run("new", "web", os.Getpid())
 	f.say("new", "start", nil)
-	if next := await(t, views, "the next", func(v view) bool { return v.String() == "web" }).endpoints[0]; next.Instance == old.Instance {
+	if next := await(t, views, "the next", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]; next.Instance == old.Instance {
 		t.Errorf("both are %s", next.Instance)
 	}
 }
@@ -285,13 +285,13 @@ func TestTheEndOfAProcessNeedsNoEngine(t *testing.T) {
 	}
 	f.run(here, "web", process.Process.Pid)
 	views, log, end := f.follow()
-	await(t, views, "the container", func(v view) bool { return v.String() == "web" })
+	await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" })
 	f.stop()
 	if err := process.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	gone := await(t, views, "no container", func(v view) bool { return v.String() == "" })
+	gone := await(t, views, "no container", func(v snapshot) bool { return v.String() == "" })
 	t.Log("noticed after", gone.at.Sub(killed))
 	_ = process.Wait()
 	end()
@@ -321,7 +321,7 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 		t.Errorf("without an engine it tells %q", <-views)
 	}
 	f.start()
-	await(t, views, "both", func(v view) bool { return v.String() == "ends, stays" })
+	await(t, views, "both", func(v snapshot) bool { return v.String() == "ends, stays" })
 	logs("processes of containers cannot be seen") // what runs is this test
 	logs("following the container engine again")
 	f.stop()
@@ -329,9 +329,9 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	delete(f.boxes, ends)
 	f.mu.Unlock()
 	f.start()
-	await(t, views, "the one that stays", func(v view) bool { return v.String() == "stays" })
+	await(t, views, "the one that stays", func(v snapshot) bool { return v.String() == "stays" })
 	f.say(stays, "kill", map[string]string{"signal": "15"})
-	await(t, views, "its end", func(v view) bool { return v.String() == "stays it was told to stop (signal 15)" })
+	await(t, views, "its end", func(v snapshot) bool { return v.String() == "stays it was told to stop (signal 15)" })
 	end()
 	for len(log) > 0 {
 		if line := <-log; strings.Contains(line, "cannot be seen") {
@@ -344,9 +344,9 @@ func TestWithoutEventsTheEngineIsAskedAgain(t *testing.T) {
 	f := newFake(t)
 	f.filtered = true
 	views, log, _ := f.follow()
-	await(t, views, "nothing", func(v view) bool { return v.String() == "" })
+	await(t, views, "nothing", func(v snapshot) bool { return v.String() == "" })
 	f.run(here, "web", os.Getpid())
-	await(t, views, "the container", func(v view) bool { return v.String() == "web" })
+	await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" })
 	if line := <-log; !strings.Contains(line, "level=WARN") || !strings.Contains(line, "answers GET /events with 403 Forbidden") {
 		t.Errorf("it logs %s", line)
 	}

@@ -13,28 +13,28 @@ import (
 // Reconnecting to the engine uses exponential backoff. The backoff is only reset once a connection has lasted for
 // stableAfter, because an engine or a socket proxy may serve every request except the event stream.
 const (
-	firstPause = 100 * time.Millisecond
-	lastPause  = 5 * time.Second
-	steady     = time.Second
+	minBackoff  = 100 * time.Millisecond
+	maxBackoff  = 5 * time.Second
+	stableAfter = time.Second
 )
 
 // resyncInterval is how often all containers are read again. This repairs inspections that timed out, and events that
 // Docker drops under load.
-const readAgain = time.Minute
+const resyncInterval = time.Minute
 
 // Watch calls onChange with all endpoints, sorted by address, after the first successful listing and after each change,
 // until ctx is done. The slices are never modified afterwards. onChange must not block for long. While the engine is
 // unreachable, the last known endpoints are kept, except those whose process exits.
-func Follow(ctx context.Context, o Options, tell func([]Endpoint, []Refusal)) {
-	f := newFollower(o)
+func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal)) {
+	f := newWatcher(o)
 	defer f.group.Wait()
 	f.group.Go(func() { f.run(ctx) })
 
-	var t table
-	var last *view
+	var t containerTable
+	var last *snapshot
 	for {
 		var wake <-chan time.Time
-		if next := t.next(time.Now()); !next.IsZero() {
+		if next := t.nextExpiry(time.Now()); !next.IsZero() {
 			wake = time.After(time.Until(next))
 		}
 		select {
@@ -44,36 +44,36 @@ func Follow(ctx context.Context, o Options, tell func([]Endpoint, []Refusal)) {
 		case <-ctx.Done():
 			return
 		}
-		if now := t.view(time.Now()); t.known && (last == nil || !reflect.DeepEqual(now, *last)) {
+		if now := t.snapshot(time.Now()); t.loaded && (last == nil || !reflect.DeepEqual(now, *last)) {
 			last = &now
-			tell(now.served, now.refused)
+			onChange(now.served, now.refused)
 		}
 	}
 }
 
 // watcher queries the engine and watches container processes. It is used by one goroutine, and sends its findings to a
 // second goroutine that owns the table, so that a slow engine cannot delay reporting a process's exit.
-type follower struct {
-	opts    Options
-	engine  engine
-	changes chan func(*table)
-	watched map[string]string // Instance whose process is being watched, by container ID.
-	unread  map[string]bool   // IDs of containers that could not be inspected.
-	blind   bool              // Whether warnNoProcesses has logged its warning.
-	every   time.Duration     // Normally resyncInterval.
-	group   sync.WaitGroup    // Tracks every goroutine that sends to changes.
+type watcher struct {
+	opts              Options
+	engine            engineClient
+	changes           chan func(*containerTable)
+	watched           map[string]string // Instance whose process is being watched, by container ID.
+	unread            map[string]bool   // IDs of containers that could not be inspected.
+	warnedNoProcesses bool              // Whether warnNoProcesses has logged its warning.
+	resyncEvery       time.Duration     // Normally resyncInterval.
+	group             sync.WaitGroup    // Tracks every goroutine that sends to changes.
 }
 
-func newFollower(o Options) *follower {
-	return &follower{
-		opts: o, engine: newEngine(o.Socket), changes: make(chan func(*table)), watched: make(map[string]string), unread: make(map[string]bool), every: readAgain,
+func newWatcher(o Options) *watcher {
+	return &watcher{
+		opts: o, engine: newEngineClient(o.Socket), changes: make(chan func(*containerTable)), watched: make(map[string]string), unread: make(map[string]bool), resyncEvery: resyncInterval,
 	}
 }
 
-func (f *follower) machine() machine { return thisMachine(f.opts.Address) }
+func (f *watcher) hostNetwork() hostNetwork { return readHostNetwork(f.opts.Address) }
 
 // sendChange passes a change to the goroutine that owns the table.
-func (f *follower) change(ctx context.Context, change func(*table)) {
+func (f *watcher) sendChange(ctx context.Context, change func(*containerTable)) {
 	select {
 	case f.changes <- change:
 	case <-ctx.Done():
@@ -81,22 +81,22 @@ func (f *follower) change(ctx context.Context, change func(*table)) {
 }
 
 // run watches the engine until ctx is done, reconnecting when it restarts.
-func (f *follower) run(ctx context.Context) {
-	pause, lost := firstPause, false
+func (f *watcher) run(ctx context.Context) {
+	pause, lost := minBackoff, false
 	for {
-		err := f.session(ctx, func() {
+		err := f.watchEvents(ctx, func() {
 			if lost {
 				f.opts.Logger.Info("following the container engine again", "socket", f.opts.Socket)
 			}
-			pause, lost = firstPause, false
+			pause, lost = minBackoff, false
 		})
-		if ctx.Err() == nil && pause > firstPause && !lost { // A single failure is not worth a warning.
+		if ctx.Err() == nil && pause > minBackoff && !lost { // A single failure is not worth a warning.
 			f.opts.Logger.Warn("cannot follow the container engine: trying again, and keeping what is known of processes that run", "socket", f.opts.Socket, "err", err)
 			lost = true
 		}
 		select {
 		case <-time.After(pause):
-			pause = min(2*pause, lastPause)
+			pause = min(2*pause, maxBackoff)
 		case <-ctx.Done():
 			return
 		}
@@ -106,31 +106,31 @@ func (f *follower) run(ctx context.Context) {
 // watchEvents reads all containers and then handles events until the stream fails. It requests the stream first so that
 // no change is missed: Docker buffers the events that occur during the read, and Podman, which may not respond until
 // there is an event, replays them from the requested time.
-func (f *follower) session(ctx context.Context, succeeds func()) error {
+func (f *watcher) watchEvents(ctx context.Context, onStable func()) error {
 	stream, ended := make(chan event), make(chan error, 1)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	reader.Go(func() { ended <- f.engine.events(reading, time.Now(), stream) })
+	reader.Go(func() { ended <- f.engine.streamEvents(reading, time.Now(), stream) })
 
-	if err := f.read(ctx); err != nil {
+	if err := f.resync(ctx); err != nil {
 		return err
 	}
-	lasts, again := time.After(steady), time.NewTicker(f.every)
-	defer again.Stop()
+	stable, resync := time.After(stableAfter), time.NewTicker(f.resyncEvery)
+	defer resync.Stop()
 	for {
 		select {
-		case <-lasts:
-			succeeds()
-		case happened := <-stream:
-			f.hear(ctx, happened)
-		case <-again.C:
-			if err := f.read(ctx); err != nil {
+		case <-stable:
+			onStable()
+		case ev := <-stream:
+			f.handleEvent(ctx, ev)
+		case <-resync.C:
+			if err := f.resync(ctx); err != nil {
 				return err
 			}
-		case told := <-f.opts.Again:
-			if err := f.readFor(ctx, told); err != nil {
+		case done := <-f.opts.Refresh:
+			if err := f.resyncAndNotify(ctx, done); err != nil {
 				return err
 			}
 		case err := <-ended:
@@ -140,8 +140,8 @@ func (f *follower) session(ctx context.Context, succeeds func()) error {
 }
 
 // resync reads all containers and replaces the table's contents.
-func (f *follower) read(ctx context.Context) error {
-	running, err := f.all(ctx)
+func (f *watcher) resync(ctx context.Context) error {
+	running, err := f.listRunning(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,25 +149,25 @@ func (f *follower) read(ctx context.Context) error {
 		_, runs := running[id]
 		return !runs
 	})
-	f.take(ctx, func(t *table, m machine) { t.replace(running, m) }, slices.Collect(maps.Values(running))...)
+	f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) { t.replace(running, m) }, slices.Collect(maps.Values(running))...)
 	return nil
 }
 
 // resyncAndNotify runs one resync for all pending refresh requests, and then closes their channels.
-func (f *follower) readFor(ctx context.Context, waiting ...chan<- struct{}) error {
+func (f *watcher) resyncAndNotify(ctx context.Context, waiting ...chan<- struct{}) error {
 	for more := true; more; {
 		select {
-		case told := <-f.opts.Again:
-			waiting = append(waiting, told)
+		case done := <-f.opts.Refresh:
+			waiting = append(waiting, done)
 		default:
 			more = false
 		}
 	}
-	err := f.read(ctx)
+	err := f.resync(ctx)
 	if err == nil {
-		f.change(ctx, func(*table) { // By the time this runs, the table's owner has reported the resync.
-			for _, told := range waiting {
-				close(told)
+		f.sendChange(ctx, func(*containerTable) { // By the time this runs, the table's owner has reported the resync.
+			for _, done := range waiting {
+				close(done)
 			}
 		})
 	}
@@ -176,7 +176,7 @@ func (f *follower) readFor(ctx context.Context, waiting ...chan<- struct{}) erro
 
 // listRunning returns the running containers that have rollcall labels, by ID. The value is nil for a container that
 // could not be inspected.
-func (f *follower) all(ctx context.Context) (map[string]*container, error) {
+func (f *watcher) listRunning(ctx context.Context) (map[string]*container, error) {
 	list, err := f.engine.list(ctx)
 	if err != nil {
 		return nil, err
@@ -184,10 +184,10 @@ func (f *follower) all(ctx context.Context) (map[string]*container, error) {
 	running := make(map[string]*container)
 	clear(f.unread)
 	for _, l := range list {
-		if !asks(l.Labels) || l.State == "exited" || l.State == "created" {
+		if !hasRollcallLabel(l.Labels) || l.State == "exited" || l.State == "created" {
 			continue
 		}
-		if c, err := f.inspect(ctx, l.ID); !gone(err) {
+		if c, err := f.inspect(ctx, l.ID); !isNotFound(err) {
 			running[l.ID] = c
 		}
 	}
@@ -195,60 +195,60 @@ func (f *follower) all(ctx context.Context) (map[string]*container, error) {
 }
 
 // inspect returns a container's details, and records in f.unread whether the request failed.
-func (f *follower) inspect(ctx context.Context, id string) (*container, error) {
+func (f *watcher) inspect(ctx context.Context, id string) (*container, error) {
 	c, err := f.engine.inspect(ctx, id)
 	delete(f.unread, id)
-	if err != nil && !gone(err) {
+	if err != nil && !isNotFound(err) {
 		f.unread[id] = true
-		if !away(err) && ctx.Err() == nil {
-			f.opts.Logger.Warn("container engine says nothing of a container: it stays as it is known", "container", id, "again_after", f.every, "err", err)
+		if !isEngineDown(err) && ctx.Err() == nil {
+			f.opts.Logger.Warn("container engine says nothing of a container: it stays as it is known", "container", id, "again_after", f.resyncEvery, "err", err)
 		}
 	}
 	return c, err
 }
 
 // handleEvent records a signal, which only the event reveals. For any other event it reads the container again.
-func (f *follower) hear(ctx context.Context, e event) {
+func (f *watcher) handleEvent(ctx context.Context, e event) {
 	id := e.container()
 	if _, known := f.watched[id]; !known && !f.unread[id] && e.Action != "start" {
 		return // The container has no rollcall labels or is not running.
 	}
-	signal := number(e.Actor.Attributes.Signal)
+	signal := signalNumber(e.Actor.Attributes.Signal)
 	if e.Action != "kill" || signal == 0 { // Podman does not report which signal was sent.
-		f.look(ctx, id)
+		f.refreshContainer(ctx, id)
 		return
 	}
-	f.change(ctx, func(t *table) { t.signalled(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
+	f.sendChange(ctx, func(t *containerTable) { t.recordSignal(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
 }
 
 // refreshContainer reads one container again.
-func (f *follower) look(ctx context.Context, id string) {
+func (f *watcher) refreshContainer(ctx context.Context, id string) {
 	c, err := f.inspect(ctx, id)
 	switch {
-	case gone(err):
+	case isNotFound(err):
 		delete(f.watched, id)
-		f.change(ctx, func(t *table) { t.remove(id) })
+		f.sendChange(ctx, func(t *containerTable) { t.remove(id) })
 	case err == nil:
-		f.take(ctx, func(t *table, m machine) { t.put(c, m) }, c)
+		f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) { t.put(c, m) }, c)
 	}
 }
 
 // applyAndWatch applies change to the table and starts watching the containers' processes, so that an exit removes
 // their endpoints immediately.
-func (f *follower) take(ctx context.Context, change func(*table, machine), all ...*container) {
+func (f *watcher) applyAndWatch(ctx context.Context, change func(*containerTable, hostNetwork), all ...*container) {
 	processes := make(map[*container]*os.File)
 	for _, c := range all {
-		if p := f.open(ctx, c); p != nil {
+		if p := f.openUnwatchedProcess(ctx, c); p != nil {
 			processes[c] = p
 		}
 	}
-	m := f.machine()
-	f.change(ctx, func(t *table) { change(t, m) })
+	m := f.hostNetwork()
+	f.sendChange(ctx, func(t *containerTable) { change(t, m) })
 	for c, p := range processes {
 		f.group.Go(func() {
 			defer context.AfterFunc(ctx, func() { _ = p.Close() })() // Closing the descriptor interrupts the wait.
-			if ended(p) {
-				f.change(ctx, func(t *table) { t.end(c.ID, c.instance()) })
+			if waitForExit(p) {
+				f.sendChange(ctx, func(t *containerTable) { t.recordExit(c.ID, c.instance()) })
 			}
 			_ = p.Close()
 		})
@@ -257,13 +257,13 @@ func (f *follower) take(ctx context.Context, change func(*table, machine), all .
 
 // openUnwatchedProcess returns a descriptor for a container's process. It returns nil if the process is already being
 // watched or cannot be opened.
-func (f *follower) open(ctx context.Context, c *container) *os.File {
+func (f *watcher) openUnwatchedProcess(ctx context.Context, c *container) *os.File {
 	if c == nil {
 		return nil
 	}
 	instance := c.instance()
 	switch {
-	case !c.counts():
+	case !c.isRelevant():
 		delete(f.watched, c.ID)
 		return nil
 	case f.watched[c.ID] == instance:
@@ -273,8 +273,8 @@ func (f *follower) open(ctx context.Context, c *container) *os.File {
 	process, err := openProcess(c.State.Pid, c.ID)
 	if err != nil {
 		// Only warn if the container has not simply exited.
-		if now, e := f.engine.inspect(ctx, c.ID); e == nil && now.counts() && now.instance() == instance {
-			f.unseen(err)
+		if now, e := f.engine.inspect(ctx, c.ID); e == nil && now.isRelevant() && now.instance() == instance {
+			f.warnNoProcesses(err)
 		}
 		return nil
 	}
@@ -283,9 +283,9 @@ func (f *follower) open(ctx context.Context, c *container) *os.File {
 }
 
 // warnNoProcesses logs, once, that container processes cannot be watched.
-func (f *follower) unseen(err error) {
-	if !f.blind {
+func (f *watcher) warnNoProcesses(err error) {
+	if !f.warnedNoProcesses {
 		f.opts.Logger.Warn("processes of containers cannot be seen, so that their ends are noticed later, by events: run the agent outside of a container, or with --pid host", "err", err)
 	}
-	f.blind = true
+	f.warnedNoProcesses = true
 }
