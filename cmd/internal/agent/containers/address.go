@@ -148,9 +148,10 @@ func (c *container) servicePort(labelPort uint16, includeUnpublished bool) (uint
 	case 1:
 		return exposed[0], nil
 	case 0:
-		return 0, errors.New("the engine knows no port of the container: say with the label rollcall.port at which one its program listens")
+		return 0, errors.New("the container exposes no port: set the label rollcall.port to the port that its " +
+			"application listens on")
 	default:
-		return 0, fmt.Errorf("the container has the ports %s: say with the label rollcall.port which one is meant", strings.Trim(fmt.Sprint(exposed), "[]"))
+		return 0, fmt.Errorf("the container has the ports %s: choose one with the label rollcall.port", strings.Trim(fmt.Sprint(exposed), "[]"))
 	}
 }
 
@@ -171,7 +172,8 @@ func (m hostNetwork) publishedAddr(port uint16, bindings []portBinding) (netip.A
 		}
 		elsewhere = append(elsewhere, net.JoinHostPort(b.HostIP, b.HostPort))
 	}
-	return netip.AddrPort{}, fmt.Errorf("port %d is published at %s alone, and others reach this machine at %s: publish it there, such as with -p %[1]d", port, strings.Join(elsewhere, " and "), m.addr)
+	return netip.AddrPort{}, fmt.Errorf("port %d is published only at %s, but other machines reach this one at %s: "+
+		"publish it there, for example with -p %[1]d", port, strings.Join(elsewhere, " and "), m.addr)
 }
 
 // unpublishedError explains how to fix a port that other machines cannot reach.
@@ -179,8 +181,10 @@ func (c *container) unpublishedError(port uint16) error {
 	for text, bindings := range c.NetworkSettings.Ports {
 		if slices.ContainsFunc(bindings, func(b portBinding) bool { return b.HostPort == strconv.Itoa(int(port)) }) {
 			inside, _, _ := strings.Cut(text, "/")
-			return fmt.Errorf("port %d is the machine's, at which port %s of the container is published: say that one with the label rollcall.port", port, inside)
+			return fmt.Errorf("port %d is the host port that container port %s is published on: set the label "+
+				"rollcall.port to the container port", port, inside)
 		}
 	}
-	return fmt.Errorf("port %d of the container is not published: add -p %[1]d, or name a network whose addresses others reach with the label rollcall.network", port)
+	return fmt.Errorf("port %d of the container is not published: add -p %[1]d, or set the label rollcall.network "+
+		"to a network that other machines can reach", port)
 }

@@ -74,7 +74,7 @@ func (c *container) notReadyReason(health string) string {
 	case c.State.Paused:
 		return "it is paused"
 	case c.State.Status == "stopping": // Only Podman has this status.
-		return "it stops"
+		return "it is stopping"
 	case health != HealthImage || c.State.Health.Status == "healthy":
 		return ""
 	case c.State.Health.Status == "starting":

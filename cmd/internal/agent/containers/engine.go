@@ -126,7 +126,7 @@ func (e engineClient) get(ctx context.Context, path string, query url.Values) (*
 
 // explainError adds advice to the error from an engine that does not respond.
 func (e engineClient) explainError(err error) error {
-	remedy := "see whether it is well"
+	remedy := "check that it is healthy"
 	switch {
 	case isEngineDown(err):
 		remedy = "start it, or name its socket"
@@ -158,7 +158,7 @@ func (e engineClient) getJSON(ctx context.Context, path string, query url.Values
 		if body.N == 0 {
 			err = fmt.Errorf("it is longer than %d bytes", maxBytes)
 		}
-		return fmt.Errorf("read what the container engine answers to GET %s: %w", path, err)
+		return fmt.Errorf("read the container engine's response to GET %s: %w", path, err)
 	}
 	return nil
 }
@@ -247,5 +247,5 @@ func (e engineClient) streamEvents(ctx context.Context, since time.Time, to chan
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("read the events of the container engine: %w", err)
 	}
-	return errors.New("the container engine has ended the stream of events")
+	return errors.New("the container engine closed the event stream")
 }

@@ -33,7 +33,7 @@ func Find(ctx context.Context, socket, name string) (f Info, known bool, err err
 	case err != nil:
 		return f, false, err
 	case c.ID == "":
-		return f, false, fmt.Errorf("the container engine at %s says nothing of container %s", socket, name)
+		return f, false, fmt.Errorf("the container engine at %s returned no details for container %s", socket, name)
 	}
 	return Info{ID: c.ID, Name: c.name(), Running: c.State.Pid != 0, StopTimeout: c.stopTimeout()}, true, nil
 }

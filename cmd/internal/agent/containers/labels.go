@@ -103,9 +103,10 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 	_, named := labels["service"]
 	switch {
 	case section != "" && w.port == 0 && len(errs) == 0:
-		errs = append(errs, fmt.Errorf("label %s is missing, which makes %q a further service of the container", labelName(section, "port"), section))
+		errs = append(errs, fmt.Errorf("label %s is missing: it is required to make %q an additional service of "+
+			"the container", labelName(section, "port"), section))
 	case section == "" && !named && len(errs) == 0:
-		errs = append(errs, errors.New("label rollcall.service is missing, which names the service"))
+		errs = append(errs, errors.New("label rollcall.service is missing: set it to the service's name"))
 	case named && w.Service == "":
 		for _, label := range composeServiceLabels {
 			w.Service = c.Config.Labels[label]
@@ -160,7 +161,7 @@ func (w *serviceSpec) set(field, value string) (err error) {
 	case "health":
 		w.health = value
 		if !strings.HasPrefix(value, "/") && !slices.Contains([]string{HealthTCP, HealthGRPC, HealthNone}, value) {
-			err = fmt.Errorf("%.60q is no health check: want a path such as /healthz, tcp, grpc or none", value)
+			err = fmt.Errorf("%.60q is not a health check: want a path such as /healthz, tcp, grpc or none", value)
 		}
 	case "network":
 		w.network = value
@@ -196,7 +197,7 @@ func (w *serviceSpec) set(field, value string) (err error) {
 func parsePort(text string) (uint16, error) {
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || port == 0 {
-		return 0, fmt.Errorf("%.60q is no port: want the one at which the program listens in the container, 1 to 65535", text)
+		return 0, fmt.Errorf("%.60q is not a port: want the container port that the application listens on, 1 to 65535", text)
 	}
 	return uint16(port), nil
 }
@@ -204,7 +205,7 @@ func parsePort(text string) (uint16, error) {
 func parseWeight(text string) (uint32, error) {
 	weight, err := strconv.ParseUint(text, 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("%.60q is no weight: want 1 to %d", text, fleet.MaxWeight)
+		return 0, fmt.Errorf("%.60q is not a weight: want 1 to %d", text, fleet.MaxWeight)
 	}
 	return uint32(weight), fleet.CheckWeight(uint32(weight))
 }

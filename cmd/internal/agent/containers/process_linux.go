@@ -15,7 +15,7 @@ import (
 func openProcess(pid int, container string) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
-		return nil, fmt.Errorf("no process has the number %d here: %w", pid, err)
+		return nil, fmt.Errorf("process %d is not visible here: %w", pid, err)
 	}
 	// This lets the runtime's poller wait instead of blocking a thread.
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -23,7 +23,7 @@ func openProcess(pid int, container string) (*os.File, error) {
 	}
 	process := os.NewFile(uintptr(fd), "pidfd")
 	if !isContainerProcess(pid, container) {
-		return nil, errors.Join(fmt.Errorf("process %d is not the container's here", pid), process.Close())
+		return nil, errors.Join(fmt.Errorf("process %d does not belong to the container in this PID namespace", pid), process.Close())
 	}
 	return process, nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func openProcess(int, string) (*os.File, error) {
-	return nil, errors.New("only Linux has the processes of containers")
+	return nil, errors.New("container processes can only be watched on Linux")
 }
 
 func isContainerProcess(int, string) bool { return false }

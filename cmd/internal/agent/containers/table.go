@@ -120,7 +120,7 @@ func (t *containerTable) snapshot(now time.Time) (v snapshot) {
 		v.refused = append(v.refused, r.refused...)
 	}
 	for id := range t.unread {
-		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortIDLength)], Reason: "the container engine says nothing of it", Unread: true})
+		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortIDLength)], Reason: "the container engine did not return its details", Unread: true})
 	}
 	// slices.SortFunc would add a full instantiation for this type to each binary.
 	sort.Slice(v.served, func(i, j int) bool {

@@ -86,12 +86,13 @@ func (f *watcher) run(ctx context.Context) {
 	for {
 		err := f.watchEvents(ctx, func() {
 			if lost {
-				f.opts.Logger.Info("following the container engine again", "socket", f.opts.Socket)
+				f.opts.Logger.Info("reconnected to the container engine", "socket", f.opts.Socket)
 			}
 			pause, lost = minBackoff, false
 		})
 		if ctx.Err() == nil && pause > minBackoff && !lost { // A single failure is not worth a warning.
-			f.opts.Logger.Warn("cannot follow the container engine: trying again, and keeping what is known of processes that run", "socket", f.opts.Socket, "err", err)
+			f.opts.Logger.Warn("cannot watch the container engine; retrying, and keeping the endpoints of running "+
+				"processes", "socket", f.opts.Socket, "err", err)
 			lost = true
 		}
 		select {
@@ -201,7 +202,7 @@ func (f *watcher) inspect(ctx context.Context, id string) (*container, error) {
 	if err != nil && !isNotFound(err) {
 		f.unread[id] = true
 		if !isEngineDown(err) && ctx.Err() == nil {
-			f.opts.Logger.Warn("container engine says nothing of a container: it stays as it is known", "container", id, "again_after", f.resyncEvery, "err", err)
+			f.opts.Logger.Warn("cannot inspect a container; keeping its last known state", "container", id, "again_after", f.resyncEvery, "err", err)
 		}
 	}
 	return c, err
@@ -285,7 +286,8 @@ func (f *watcher) openUnwatchedProcess(ctx context.Context, c *container) *os.Fi
 // warnNoProcesses logs, once, that container processes cannot be watched.
 func (f *watcher) warnNoProcesses(err error) {
 	if !f.warnedNoProcesses {
-		f.opts.Logger.Warn("processes of containers cannot be seen, so that their ends are noticed later, by events: run the agent outside of a container, or with --pid host", "err", err)
+		f.opts.Logger.Warn("cannot see container processes, so exits will be detected later, through events; run "+
+			"the agent on the host or with --pid host", "err", err)
 	}
 	f.warnedNoProcesses = true
 }
