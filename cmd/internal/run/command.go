@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// maxOutput is how many bytes of a failed check's output are kept, from its end.
+	// maxOutput is how many trailing bytes of a failed check's output are kept.
 	maxOutput = 200
 
-	// outputWait bounds reading the rest of the output after the command has ended: a process
-	// that has left its process group may keep the pipe open.
+	// outputTimeout limits reading the remaining output after the command has exited, because a process that left the
+	// process group may keep the pipe open.
 	outputWait = 100 * time.Millisecond
 )
 
-// checkExec runs the command in a shell, in its own process group, which is killed when the
-// command or ctx ends.
+// checkExec returns a check that runs command in a shell. The shell gets its own process group, which is killed when
+// the command exits or ctx is done.
 func checkExec(command string, env []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		output, err := runCommand(ctx, command, env)
@@ -48,7 +48,7 @@ func runCommand(ctx context.Context, command string, env []string) (output tail,
 	defer r.Close()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Env = env
-	cmd.Stdout, cmd.Stderr = w, w // files: Wait waits for the shell alone
+	cmd.Stdout, cmd.Stderr = w, w // With an *os.File, Wait only waits for the shell and not for the pipe to close.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	endGroup := func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.Cancel = endGroup
@@ -60,17 +60,17 @@ func runCommand(ctx context.Context, command string, env []string) (output tail,
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		_, _ = io.Copy(&output, r) // until the deadline
+		_, _ = io.Copy(&output, r) // Returns at EOF or at the read deadline.
 	}()
 	err = subprocess.Wait(cmd)
-	_ = endGroup() // kills what the command left running
+	_ = endGroup() // Kill anything that the command left running.
 	_ = r.SetReadDeadline(time.Now().Add(outputWait))
 	<-read
 	output.rest(r)
 	return output, err
 }
 
-// tail keeps the last maxOutput bytes that are written to it.
+// tailBuffer keeps the last maxOutput bytes written to it.
 type tail []byte
 
 func (w *tail) Write(p []byte) (int, error) {
@@ -79,8 +79,8 @@ func (w *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// rest takes what is in the pipe r, and waits for nothing. On a busy machine the deadline of r can be
-// over before anything was read.
+// readRemaining reads what is already in the pipe r without blocking. On a busy machine, the read deadline can pass
+// before anything has been read.
 func (w *tail) rest(r *os.File) {
 	_ = r.SetReadDeadline(time.Time{})
 	conn, err := r.SyscallConn()
@@ -88,7 +88,7 @@ func (w *tail) rest(r *os.File) {
 		return
 	}
 	_ = conn.Read(func(fd uintptr) bool {
-		all := make([]byte, 64<<10) // the size of a pipe
+		all := make([]byte, 64<<10) // The capacity of a pipe.
 		n, _ := syscall.Read(int(fd), all)
 		_, _ = w.Write(all[:max(n, 0)])
 		return true

@@ -11,11 +11,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// Watch checks the program of a service at addr until ctx ends, and calls tell with each change of its health: at first once a
-// check has passed. From then on the next check is due after every(), which may change.
+// Watch checks the health of the service at addr until ctx is done, and calls onChange with each change. The first call
+// happens once a check has passed. After that, interval is called before each pause, so its result may vary.
 func Watch(ctx context.Context, service string, addr netip.AddrPort, h Health, every func() time.Duration, logger *slog.Logger, tell func(fleet.Health, error)) {
 	e := Endpoint{Address: addr, Service: upstream.Service{Name: service}, Health: h, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout, Logger: logger}
-	alone := func() int { // is called before each pause
+	alone := func() int { // No EDS server shares these checks. The callback only serves to update the interval.
 		e.HealthInterval = every()
 		return 0
 	}

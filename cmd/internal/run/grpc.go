@@ -14,22 +14,22 @@ import (
 const (
 	healthMethod = "/grpc.health.v1.Health/Check"
 
-	// maxHealthResponse is far above the 7 bytes of a HealthCheckResponse with its prefix.
+	// maxHealthResponse is far more than the 7 bytes of a length-prefixed HealthCheckResponse.
 	maxHealthResponse = 1 << 10
 )
 
-// servingStatus has the names of grpc.health.v1's ServingStatus by its numbers.
+// servingStatusNames holds the names of the grpc.health.v1 ServingStatus values, indexed by number.
 var servingStatus = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"}
 
-// checkGRPC asks grpc.health.v1 about the whole server. One unary call is an HTTP/2 request with
-// five bytes, for which the gRPC library would add 4 MB to every process that run wraps. It uses a
-// new connection each time, as checkHTTP does.
+// checkGRPC returns a check that queries grpc.health.v1 for the whole server. The call is a five-byte HTTP/2 request
+// written by hand, because the gRPC library would add 4 MB to every rollcall run process. Like checkHTTP, it uses a new
+// connection each time.
 func checkGRPC(addr netip.AddrPort) func(context.Context) error {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true}}
 	return func(ctx context.Context) error {
-		const emptyRequest = "\x00\x00\x00\x00\x00" // not compressed, 0 bytes long
+		const emptyRequest = "\x00\x00\x00\x00\x00" // Uncompressed, with a length of 0.
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr.String()+healthMethod, bytes.NewReader([]byte(emptyRequest)))
 		if err != nil {
 			return err
@@ -53,8 +53,8 @@ func checkGRPC(addr netip.AddrPort) func(context.Context) error {
 	}
 }
 
-// healthStatus returns the status in a response. A call that fails has its code in the trailers, or
-// in the headers if there is no body.
+// healthStatus returns the serving status in a response. The gRPC status code is in the trailers, or in the headers if
+// there is no body.
 func healthStatus(resp *http.Response, body []byte) (string, error) {
 	if resp.StatusCode != http.StatusOK {
 		return "", fmt.Errorf("%s answers %s, which is not gRPC", healthMethod, resp.Status)
@@ -73,9 +73,9 @@ func healthStatus(resp *http.Response, body []byte) (string, error) {
 	return parseServing(body)
 }
 
-// parseServing reads a HealthCheckResponse, whose only field is the status: number 1, a varint.
+// parseServingStatus decodes a HealthCheckResponse, whose only field is the status (field 1, a varint).
 func parseServing(body []byte) (string, error) {
-	if len(body) == 5 { // proto3 leaves out a zero
+	if len(body) == 5 { // proto3 omits zero values.
 		return servingStatus[0], nil
 	}
 	if len(body) != 7 || body[0] != 0 || body[5] != 1<<3 || int(body[6]) >= len(servingStatus) {

@@ -19,26 +19,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// Health is how an endpoint is checked: Check by this process, Probe by EDS servers.
+// Health describes how an endpoint is checked. This process runs Check, and EDS servers run Probe.
 type Health struct {
-	// Check returns nil if the endpoint is healthy. Where the program may still be writing its answer,
-	// rest is not nil, and reads on until ctx ends.
+	// Check returns a nil error if the endpoint is healthy. If the program may still be writing its response, Check
+	// also returns a function that reads the remainder, until ctx is done at the latest.
 	Check func(ctx context.Context) (rest func(), err error)
 	Probe fleet.Probe
 
-	command string // that Check runs; Endpoint gives it the environment of a program
+	// Shell command of an exec check. Endpoint.prepare rebuilds Check with the program's environment.
+	command string
 }
 
-// ParseHealth reads how the endpoint at addr is checked:
+// ParseHealth parses the health check for the endpoint at addr:
 //
-//	/path          GET /path at addr answers 2xx
-//	http(s)://...  GET of the URL answers 2xx
+//	/path          GET /path at addr returns 2xx
+//	http(s)://...  GET of the URL returns 2xx
 //	tcp            addr accepts a connection
 //	grpc           grpc.health.v1 at addr reports that the server is SERVING
-//	exec:COMMAND   the shell command ends with code 0
+//	exec:COMMAND   the shell command exits with code 0
 //
-// EDS servers check a path or tcp themselves too if Register registered the endpoint, but not
-// a program of Run. Redirects are not followed.
+// With Register, EDS servers also run path and tcp checks themselves. With Run they do not. Redirects are not followed.
 func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	noProbe := fleet.Probe{Kind: fleet.ProbeNone}
 	command, isExec := strings.CutPrefix(s, "exec:")
@@ -67,13 +67,13 @@ func (h Health) probe() upstream.Option {
 	return upstream.WithProbe(h.Probe.Kind)
 }
 
-// whole is for a check that leaves nothing unread.
+// withoutBody adapts a check that leaves no response body to read to the signature of Health.Check.
 func whole(check func(context.Context) error) func(context.Context) (func(), error) {
 	return func(ctx context.Context) (func(), error) { return nil, check(ctx) }
 }
 
-// checkHTTP uses a new connection for each request, since an open connection does not prove
-// that the program accepts another.
+// checkHTTP returns a check that requests url. It uses a new connection each time, because an open connection does not
+// prove that the program accepts new ones.
 func checkHTTP(url string) func(context.Context) (func(), error) {
 	client := &http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
@@ -107,19 +107,19 @@ func checkTCP(addr netip.AddrPort) func(context.Context) error {
 }
 
 const (
-	// Until a check has passed, the pause between two grows from firstCheck to soonEvery.
+	// Until the first check passes, the interval grows from minStartupInterval to maxStartupInterval.
 	firstCheck = 10 * time.Millisecond
 	soonEvery  = 100 * time.Millisecond
 
-	// remindEvery is the interval at which it is logged that no check has passed yet.
+	// reminderInterval is how often to log that no check has passed yet.
 	remindEvery = 10 * time.Second
 
-	// unhealthyAfter is the number of consecutive failures that make a program unhealthy.
+	// unhealthyThreshold is the number of consecutive failures that make a program unhealthy.
 	unhealthyAfter = 2
 )
 
-// watch runs checks until ctx ends and sends each result. servers returns the number of EDS
-// servers that check the endpoint too.
+// runChecks runs health checks until ctx is done and sends each result. servers returns the number of EDS servers that
+// also check the endpoint.
 func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func() int) {
 	var reminded time.Time
 	start := time.Now()
@@ -135,7 +135,7 @@ func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func
 			case <-ctx.Done():
 			}
 		})
-		// In proportion to the time that the program takes: it is seen soon after it serves.
+		// Scale the interval with the time since the start, so that a program is noticed soon after it is ready.
 		pause := min(max(firstCheck, time.Since(start)/4, took), soonEvery, e.HealthInterval)
 		if passed {
 			pause = e.pause(time.Now(), err, took, servers())
@@ -147,8 +147,8 @@ func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func
 	}
 }
 
-// remind logs why the endpoint is not in service yet. The first time is no warning: most
-// programs take a moment to start.
+// logWaiting logs why the endpoint is not in service yet. The first message is not a warning, because most programs
+// need a moment to start.
 func (e *Endpoint) remind(err error, first bool) {
 	level := slog.LevelWarn
 	if first {
@@ -157,8 +157,8 @@ func (e *Endpoint) remind(err error, first bool) {
 	e.Logger.Log(context.Background(), level, "waiting for the health check to pass", "service", e.Service.Name, "address", e.Address, "err", err)
 }
 
-// pause is the time from the end of a check, with err, to the next one. This process and the
-// EDS servers take turns; after a failure each of them checks, as in eds/internal/probe.
+// nextCheckDelay returns the time from the end of a check, whose result was err, to the next one. This process and the
+// EDS servers take turns while checks pass. After a failure they all check, as in eds/internal/probe.
 func (e *Endpoint) pause(now time.Time, err error, took time.Duration, servers int) time.Duration {
 	switch {
 	case servers == 0:
@@ -171,8 +171,8 @@ func (e *Endpoint) pause(now time.Time, err error, took time.Duration, servers i
 	}
 }
 
-// check passes on the result of a health check as soon as it is known. It returns it too, with how
-// long the program was busy with the check.
+// checkOnce runs one health check and calls onResult as soon as the result is known, before reading the rest of the
+// response. It returns the result and how long the check kept the program busy.
 func (e *Endpoint) check(ctx context.Context, tell func(error)) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, e.HealthTimeout)
 	defer cancel()
@@ -180,9 +180,10 @@ func (e *Endpoint) check(ctx context.Context, tell func(error)) (took time.Durat
 	rest, err := e.Health.Check(ctx)
 	switch end, _ := ctx.Deadline(); {
 	case err == nil:
-	case e.here && !localaddr.Has(e.Address.Addr()): // whose checks are refused at times, and late at others
+	case e.here && !localaddr.Has(e.Address.Addr()):
+		// Checks of a lost address are sometimes refused and sometimes time out.
 		err = fmt.Errorf("this machine no longer has the address %s: start rollcall again with the present one: %w", e.Address.Addr(), err)
-	case !time.Now().Before(end): // a connection can be late before ctx knows
+	case !time.Now().Before(end): // The connection can time out just before ctx does.
 		err = fmt.Errorf("%w within %s: %w", errLate, e.HealthTimeout, err)
 	}
 	took = time.Since(began)
@@ -195,16 +196,17 @@ func (e *Endpoint) check(ctx context.Context, tell func(error)) (took time.Durat
 	return took, err
 }
 
-// errLate is in the result of a check that took longer than it may.
+// errCheckTimeout is wrapped by the result of a check that timed out.
 var errLate = errors.New("no result")
 
-// tally derives health from the results of checks. The zero tally is unhealthy.
+// healthTracker derives an endpoint's health from its check results. The zero value has no health yet, and gets one
+// when a check first passes.
 type tally struct {
 	health   fleet.Health
-	failures int // in a row
+	failures int // Consecutive failures.
 }
 
-// observe adds a result and reports whether it changes the health.
+// observe records a result and reports whether the health changed.
 func (t *tally) observe(err error) bool {
 	was := t.health
 	t.failures++

@@ -17,30 +17,32 @@ import (
 	"github.com/google/uuid"
 )
 
-// innerVariable tells the commands within a program how to reach the process that runs it: the
-// address of its socket, and a token, since any user of the machine can connect to that.
+// runSocketEnv is the environment variable that tells a rollcall register inside the program how to reach the parent
+// rollcall run. It holds the socket's address and a token, which is needed because any local user can connect to the
+// socket.
 const innerVariable = ownPrefix + "RUN_SOCKET"
 
 const (
-	admitWithin = time.Second           // for the token of a connection
-	acceptAgain = 10 * time.Millisecond // after a connection could not be accepted, for lack of descriptors, say
+	admitWithin = time.Second           // Time for a new connection to send its token.
+	acceptAgain = 10 * time.Millisecond // Delay after Accept fails, for example for lack of file descriptors.
 )
 
-// inner are the registrations that the program makes with Register, for a second port, say. Each has
-// a connection to this process: a byte asks it to drain, and it closes the connection once it has.
+// nestedRegistrations tracks the rollcall register processes that the program starts, for example for a second port, so
+// that they drain together with the main endpoint. Each keeps a connection to this process. Sending one byte asks it to
+// drain, and it closes the connection when it has finished. A nil value has no registrations.
 type inner struct {
 	listener net.Listener
 	token    string
-	asked    context.Context // ends when they are to drain
+	asked    context.Context // Cancelled to ask the registrations to drain.
 	ask      func()
-	open     context.Context // ends when the connections are closed
+	open     context.Context // Cancelled to close all connections.
 	cut      func()
-	late     atomic.Bool // a connection was closed before its registration had drained
-	pids     sync.Map    // of the processes that register
+	late     atomic.Bool // Set if a connection was closed before its registration had drained.
+	pids     sync.Map    // Set of the connected processes' IDs.
 	serving  sync.WaitGroup
 }
 
-// listenInner returns nil where there are no sockets without a file.
+// listenNested opens the socket for nested registrations. It returns nil if abstract Unix sockets are unavailable.
 func listenInner(logger *slog.Logger) *inner {
 	if runtime.GOOS != "linux" {
 		return nil
@@ -61,7 +63,7 @@ func newInner(listener net.Listener) *inner {
 	return in
 }
 
-// variable is for the environment of the program.
+// env returns the variable to add to the program's environment.
 func (in *inner) variable() []string {
 	if in == nil {
 		return nil
@@ -69,7 +71,8 @@ func (in *inner) variable() []string {
 	return []string{innerVariable + "=" + in.listener.Addr().String() + " " + in.token}
 }
 
-// accept takes one connection after the other, so that strangers cost no more than a wait.
+// accept authenticates connections one at a time, so an unauthenticated client can cause a delay but cannot use up
+// resources.
 func (in *inner) accept() {
 	for {
 		conn, err := in.listener.Accept()
@@ -92,7 +95,7 @@ func (in *inner) accept() {
 	}
 }
 
-// serve returns when the registration has drained, or its process has ended.
+// serve returns when the registration has drained or its process has exited.
 func (in *inner) serve(conn net.Conn, pid int) {
 	defer conn.Close()
 	in.pids.Store(pid, nil)
@@ -104,7 +107,7 @@ func (in *inner) serve(conn net.Conn, pid int) {
 	}
 }
 
-// has reports whether a process is one that registers.
+// hasPID reports whether pid is the process of a nested registration.
 func (in *inner) has(pid int) bool {
 	if in == nil {
 		return false
@@ -113,7 +116,8 @@ func (in *inner) has(pid int) bool {
 	return ok
 }
 
-// drain returns once all have drained, or ctx ends, and reports whether all have. It is called once.
+// drain asks all registrations to drain, and reports whether they finished before ctx was done. It must be called at
+// most once.
 func (in *inner) drain(ctx context.Context) bool {
 	if in == nil {
 		return true
@@ -125,7 +129,8 @@ func (in *inner) drain(ctx context.Context) bool {
 	return !in.late.Load()
 }
 
-// close asks nobody to drain: what still registers has outlived the program, with what it serves.
+// close disconnects without requesting a drain. Any remaining registration has outlived the program, as has the server
+// behind it.
 func (in *inner) close() {
 	if in == nil {
 		return
@@ -135,22 +140,22 @@ func (in *inner) close() {
 	in.serving.Wait()
 }
 
-// pidSize is that of a process id, which follows the token.
+// pidSize is the size in bytes of the process ID that follows the token.
 const pidSize = 4
 
-// greet is what a registration sends first.
+// handshakeMessage returns the first message that a nested registration sends: the token and its process ID.
 func greet(token string) []byte {
 	return binary.BigEndian.AppendUint32([]byte(token), uint32(os.Getpid())) // #nosec G115 -- Linux has 4 million at most
 }
 
-// outer is the process that runs the program within which this one registers an endpoint.
+// parentRun is a nested rollcall register's connection to the rollcall run that started its program.
 type outer struct {
-	conn    net.Conn      // nil: there is none
-	asked   chan struct{} // closed when the endpoint is to drain
+	conn    net.Conn      // Nil if there is no parent.
+	asked   chan struct{} // Closed when the parent asks for a drain.
 	reading sync.WaitGroup
 }
 
-// findOuter connects to the process that the environment names.
+// connectToParent connects to the socket in runSocketEnv, if that is set.
 func findOuter(logger *slog.Logger) *outer {
 	o := &outer{asked: make(chan struct{})}
 	address, token, ok := strings.Cut(os.Getenv(innerVariable), " ")
@@ -172,7 +177,7 @@ func findOuter(logger *slog.Logger) *outer {
 	return o
 }
 
-// release tells the process that it need not wait for this one.
+// release tells the parent that it no longer needs to wait for this process.
 func (o *outer) release() {
 	if o.conn != nil {
 		o.conn.Close()

@@ -12,36 +12,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
-// phase is how far the stop of a program has come. It never goes back.
+// shutdownPhase is how far stopping the program has progressed. It only moves forward.
 type phase int
 
 const (
-	serving  phase = iota // or starting
-	draining              // it still serves, but Envoys are asked to send no new requests
-	ending                // SIGTERM was sent
-	killed                // SIGKILL was sent
+	serving  phase = iota // Starting or running normally.
+	draining              // Still running, but Envoys have been told to send no new requests.
+	ending                // SIGTERM has been sent.
+	killed                // SIGKILL has been sent.
 )
 
-// life is one run of the program, from its start to its end. Only the goroutine of run uses
-// it.
+// attempt is one run of the program, from start to exit. Each restart is a new attempt. Only the supervisor's goroutine
+// uses it.
 type life struct {
 	*supervisor
 	process
 
 	phase  phase
 	health tally
-	last   error     // the result of the last check
-	passed time.Time // when a check first passed; zero: not yet
-	hung   bool      // no check passed in time, which a restart may fix
-	fault  error     // why the program was stopped and is not restarted
+	last   error     // Result of the latest health check.
+	passed time.Time // When a check first passed, or zero if none has.
+	hung   bool      // Whether the start timed out and the program should be restarted.
+	fault  error     // If set, the reason why the program was stopped and will not be restarted.
 
-	starting, patience *time.Timer   // bound the time to the first passed check, and the time from SIGTERM to SIGKILL
-	drain              func()        // starts to drain
-	drained            chan struct{} // closed at the end of that
-	unwatch            func()        // stops the checks and the drain
+	// startTimer limits the time until the first check passes, and killTimer the time from SIGTERM to SIGKILL.
+	starting, patience *time.Timer
+	drain              func()        // Starts the drain in the background.
+	drained            chan struct{} // Closed when the drain has finished.
+	unwatch            func()        // Cancels the health checks and the drain.
 }
 
-// run returns when the program has ended. The end of ctx stops it.
+// run supervises the program until it exits. Cancelling ctx starts a graceful shutdown.
 func (l *life) run(ctx context.Context) exit {
 	watched, unwatch := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
@@ -58,13 +59,14 @@ func (l *life) run(ctx context.Context) exit {
 	}
 
 	l.starting, l.patience = time.NewTimer(l.opts.StartTimeout), time.NewTimer(l.opts.StopTimeout)
-	l.patience.Stop() // until it is reset
+	l.patience.Stop() // advance starts it when it sends SIGTERM.
 	defer l.starting.Stop()
 	defer l.patience.Stop()
 	for stop := ctx.Done(); ; {
 		select {
 		case ended := <-l.done():
-			l.publish(fleet.Unhealthy) // before the clean-up, so that Envoys learn of it first
+			// Publish before cleaning up, so that Envoys learn of the exit as early as possible.
+			l.publish(fleet.Unhealthy)
 			return ended
 		case <-stop:
 			stop = nil
@@ -92,14 +94,16 @@ func (l *life) run(ctx context.Context) exit {
 	}
 }
 
-// advance enters a later phase. It does nothing when the phase is reached already.
+// advance moves to a later phase. It does nothing if that phase has already been reached.
 func (l *life) advance(to phase) {
 	if to <= l.phase {
 		return
 	}
 	l.phase = to
 	l.starting.Stop()
-	if !l.hung { // else the program stops, and not this process: systemd would soon kill both
+	// A hung program is only being restarted. If systemd were told that the service is stopping, it would soon kill
+	// this process too.
+	if !l.hung {
 		l.opts.Manager.Tell(systemd.Stopping, systemd.Extend(l.opts.StopTimeout+morePatience))
 	}
 	switch {
@@ -117,7 +121,7 @@ func (l *life) advance(to phase) {
 	}
 }
 
-// observe adds the result of a check and publishes a change of health.
+// observe records a check result and publishes any change of health.
 func (l *life) observe(ctx context.Context, result error) {
 	if l.phase != serving {
 		return
@@ -151,18 +155,20 @@ func (l *life) fail(err error) {
 	l.advance(ending)
 }
 
-// endsAtOnce is for how long a program may have been healthy that goes to the background before it
-// serves there: it can answer before its first process ends.
+// daemonizeWindow is how long a program that daemonizes may appear healthy before its first process exits, because the
+// daemon can respond before that exit.
 const endsAtOnce = time.Second
 
-// inBackground reports whether the program has left its work to another process, which no Envoy
-// would learn of. What goes on after a longer time and does not answer is no server.
+// hasDaemonized reports whether the program exited successfully but left a server running in the background, which
+// would never be registered. After daemonizeWindow, a leftover process only counts as a server if the port still
+// accepts connections.
 func (l *life) inBackground(ctx context.Context, ended exit) bool {
 	atOnce := l.healthyFor() < endsAtOnce
 	return l.phase == serving && ended.code == 0 && l.left() != 0 && (atOnce || l.free(ctx) != nil)
 }
 
-// errBackground says what to do about a program in the background. What is left of it may have the port.
+// daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
+// may still hold the port.
 func (l *life) errBackground() error {
 	err := errors.New(`the program went to the background, where rollcall run cannot follow it: run it in the foreground, as with nginx -g "daemon off;"`)
 	if pid := l.left(); pid != 0 {
@@ -171,7 +177,7 @@ func (l *life) errBackground() error {
 	return err
 }
 
-// restarts reports whether to start the program again.
+// shouldRestart reports whether to start the program again.
 func (l *life) restarts(ctx context.Context, ended exit) bool {
 	byItself := l.phase == serving && ended.code != 0
 	return l.opts.RestartOnFailure && (byItself || l.hung) && l.fault == nil && !l.stopping(ctx)

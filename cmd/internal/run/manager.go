@@ -11,30 +11,31 @@ import (
 // DefaultReadyTimeout is the default of Manager.Timeout.
 const DefaultReadyTimeout = 20 * time.Second
 
-// Manager reports an endpoint to the service manager.
+// Manager reports an endpoint's state to the service manager (systemd).
 type Manager struct {
-	*systemd.Manager // nil: there is none
+	*systemd.Manager // Nil if there is no service manager.
 
-	Serving bool          // started means that every Envoy has the endpoint, not that it has joined the pool
-	Timeout time.Duration // after which it counts as started in any case; default DefaultReadyTimeout
+	// Report readiness once every Envoy has the endpoint, instead of on joining the gossip pool.
+	Serving bool
+	Timeout time.Duration // Report readiness after this long regardless. The default is DefaultReadyTimeout.
 }
 
 const (
 	statusEvery = 2 * time.Second
 
-	// patience is how much more time to stop is asked for during a drain, which has its own end.
+	// timeoutExtension is the extra time requested from systemd. During a drain it is requested repeatedly, which is
+	// safe because the drain has its own timeout.
 	morePatience = 10 * time.Second
 )
 
-// begin asks for all the time that a start may take, since the unit may give less. It asks once: a program
-// that ends again and again before it serves counts as failed when that time is over.
+// extendStartTimeout asks systemd for all the time that a start may take, because the unit's timeout may be shorter. It
+// is only called once, so that a program that keeps crashing before it is healthy eventually fails the unit.
 func (m Manager) begin(startTimeout time.Duration) {
 	m.Tell(systemd.Extend(startTimeout + m.Timeout + morePatience))
 }
 
-// follow tells how far the registration is, until ctx ends. A healthy program is never stopped
-// because an Envoy is slow: it counts as started after the timeout, with what is missing in the
-// status.
+// reportStatus reports the registration's readiness and status until ctx is done. A slow Envoy must never get a healthy
+// program stopped, so after the timeout the service is reported as ready anyway, and the status says what is missing.
 func (m Manager) follow(ctx context.Context, member registration) {
 	if m.Manager == nil {
 		return
@@ -70,7 +71,7 @@ func (m Manager) follow(ctx context.Context, member registration) {
 	}
 }
 
-// standing says in a line how far a registration is.
+// statusLine summarizes a registration for systemctl status.
 func standing(s upstream.Status) string {
 	switch problem := s.Problem(); {
 	case len(s.Draining) > 0:

@@ -22,21 +22,21 @@ type registration interface {
 	Close() error
 }
 
-// membership registers the endpoint once it is healthy, and publishes its health. Only its
-// owner's goroutine may call its methods, except servers and drain.
+// membership registers the endpoint once it is healthy, and then publishes its health. Only the owning goroutine may
+// call its methods, except for checkingServers and drain.
 type membership struct {
 	endpoint *Endpoint
 	register func(context.Context) (registration, error)
 
-	member     registration // nil until registered
+	member     registration // Nil until the endpoint is registered.
 	registered atomic.Pointer[registration]
-	latest     chan fleet.Health // capacity one: the newest health, not yet announced
+	latest     chan fleet.Health // Holds the newest health that has not been announced yet. Its capacity is one.
 	publishing sync.WaitGroup
-	left       func() // ends what follows the registration
+	left       func() // Stops reporting to the service manager.
 }
 
-// update registers the endpoint when it is healthy for the first time, and publishes its
-// health after that. why is the result of the check.
+// update registers the endpoint the first time it is healthy, and publishes its health after that. why is the result of
+// the check.
 func (p *membership) update(ctx context.Context, health fleet.Health, why error) error {
 	log := p.endpoint.Logger.With("service", p.endpoint.Service.Name, "address", p.endpoint.Address)
 	if health == fleet.Healthy {
@@ -67,20 +67,20 @@ func (p *membership) update(ctx context.Context, health fleet.Health, why error)
 	return nil
 }
 
-// publish does not wait for the announcement, unlike SetHealth.
+// publish queues a health announcement. Unlike SetHealth, it does not block.
 func (p *membership) publish(health fleet.Health) {
 	if p.member == nil {
 		return
 	}
 	select {
-	case <-p.latest: // replaced by the newer value
+	case <-p.latest: // Drop the stale value.
 	default:
 	}
 	p.latest <- health
 }
 
-// servers is the number of EDS servers that check the endpoint too: 0 if they may not, else
-// at least 1, since one may not be known yet. Any goroutine may call it.
+// checkingServers returns the number of EDS servers that also check the endpoint. It is 0 if they cannot run this kind
+// of check, and otherwise at least 1, because a server may not have been discovered yet. Any goroutine may call it.
 func (p *membership) servers() int {
 	if k := p.endpoint.Health.Probe.Kind; k != fleet.ProbeHTTP && k != fleet.ProbeTCP {
 		return 0
@@ -91,7 +91,7 @@ func (p *membership) servers() int {
 	return 1
 }
 
-// failed receives an error when the registration has failed for good.
+// failed returns a channel that receives an error if the registration fails permanently.
 func (p *membership) failed() <-chan error {
 	if p.member == nil {
 		return nil
@@ -99,8 +99,8 @@ func (p *membership) failed() <-chan error {
 	return p.member.Failed()
 }
 
-// drain returns once no Envoy sends requests, the drain has failed, or ctx ends. Any goroutine may call
-// it after the last update.
+// drain blocks until no Envoy sends requests, the drain fails, or ctx is done. Any goroutine may call it after the last
+// update.
 func (p *membership) drain(ctx context.Context) {
 	if p.member == nil {
 		return

@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
-// exit is how a program ended.
+// exitStatus describes how a program exited.
 type exit struct {
-	code int    // 128 and the signal's number when a signal ended it
-	text string // "exit status 3", "signal: killed"
+	code int    // Exit code, or 128 plus the signal number if a signal killed it.
+	text string // For example "exit status 3" or "signal: killed".
 }
 
 func exitOf(state *os.ProcessState) exit {
@@ -29,13 +29,13 @@ func exitOf(state *os.ProcessState) exit {
 	return e
 }
 
-// codeOf is the exit code for a program that did not start.
+// startErrorCode returns the exit code to use when the program could not be started.
 func codeOf(err error) int {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, exec.ErrNotFound):
 		return exitNotFound
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
-		return exitFailed // this machine lacks resources; the program may be fine
+		return exitFailed // The machine is out of resources. The program itself may be fine.
 	default:
 		return exitCannot
 	}
@@ -44,23 +44,23 @@ func codeOf(err error) int {
 // program is a running child process, the leader of its own process group.
 type program struct {
 	cmd     *exec.Cmd
-	ended   chan exit // capacity one
-	orphans []int     // of this process before the program started
+	ended   chan exit // Receives the exit status. Its capacity is one.
+	orphans []int     // Orphans that this process had already adopted before the program started.
 	inner   *inner
 }
 
-// ownPrefix begins the name of each variable of rollcall.
+// envPrefix starts the name of every rollcall environment variable.
 const ownPrefix = "ROLLCALL_"
 
-// withoutOwn drops the variables that configure rollcall: they may be secret, and would
-// configure a rollcall that a program starts.
+// withoutRollcallEnv removes rollcall's variables from env. They may contain secrets, and they would also configure any
+// rollcall command that the program runs.
 func withoutOwn(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, ownPrefix) })
 }
 
-// environment is that of the program and of commands that check it: this process's, with the
-// program's identity in the fleet in place of rollcall's own variables. Those that are also flags are
-// there twice: by the copy, a rollcall that the program starts knows them from its own settings.
+// environment returns the environment for the program and its exec checks. It is this process's environment, with
+// rollcall's settings replaced by the program's identity in the fleet. Variables that correspond to flags are
+// duplicated with a RUN_ prefix, so that a nested rollcall command can tell them apart from settings made by the user.
 func (e *Endpoint) environment() []string {
 	env := append(withoutOwn(os.Environ()), ownPrefix+"ID="+e.id.String())
 	for _, v := range []string{"SERVICE=" + e.Service.Name, "ADDRESS=" + e.Address.String()} {
@@ -69,7 +69,7 @@ func (e *Endpoint) environment() []string {
 	return env
 }
 
-// find returns an error if there is no such program, or no interpreter for it.
+// checkProgram returns an error if the program or its interpreter does not exist.
 func (o *Options) find() error {
 	path, err := exec.LookPath(o.Program[0])
 	if err == nil {
@@ -114,32 +114,34 @@ func startProgram(o *Options, inner *inner) (process, error) {
 }
 
 func (p *program) run(started chan<- error) {
-	// The death signal of sysProcAttr is tied to the thread that starts the process.
+	// The kernel sends Pdeathsig when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	err := subprocess.Start(p.cmd)
 	started <- err
 	if err == nil {
-		_ = subprocess.Wait(p.cmd) // the result is in ProcessState
+		_ = subprocess.Wait(p.cmd) // The result is in ProcessState.
 		p.ended <- exitOf(p.cmd.ProcessState)
 	}
 }
 
-func (p *program) pid() int           { return p.cmd.Process.Pid }
-func (p *program) done() <-chan exit  { return p.ended }
-func (p *program) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) } // an error means that the program has just ended
+func (p *program) pid() int          { return p.cmd.Process.Pid }
+func (p *program) done() <-chan exit { return p.ended }
+
+// An error means that the program has just exited.
+func (p *program) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 func (p *program) kill()              { p.signalGroup(syscall.SIGKILL) }
 
-// signalGroup reports whether the group still has a process.
+// signalGroup signals the program's process group and reports whether the group still has any process.
 func (p *program) signalGroup(s syscall.Signal) bool {
 	return !errors.Is(syscall.Kill(-p.pid(), s), syscall.ESRCH)
 }
 
-// leaveWithin is how long what a program has started may take to end after it: a pipe's reader, say.
+// orphanExitTimeout is how long the program's children, such as the reader of a pipe, may take to exit after it does.
 const leaveWithin = time.Second
 
 func (p *program) left() (pid int) {
-	// What registers another port is no server, and ends when it is swept.
+	// A nested rollcall register is not a server, and stopGroup will stop it.
 	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.inner.has(pid) }
 	for end := time.Now().Add(leaveWithin); ; time.Sleep(sweepEvery) {
 		orphans := slices.DeleteFunc(subprocess.Orphans(), known)
@@ -152,17 +154,17 @@ func (p *program) left() (pid int) {
 	}
 }
 
-// sweepEvery is the interval at which sweep checks whether the group is empty.
+// exitPollInterval is how often to check whether leftover processes have exited.
 const sweepEvery = 10 * time.Millisecond
 
-// sweep stops the processes that a program left in its group when it ended: children of a
-// shell, or of a main process that crashed, which may still listen on the port.
+// stopGroup stops the processes that remain in the program's group after it has exited, such as the children of a shell
+// or of a crashed main process. They may still be listening on the port.
 func (p *program) sweep(patience time.Duration) {
 	if !p.signalGroup(syscall.SIGTERM) {
 		return
 	}
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(sweepEvery) {
-		// As process 1 of a container, this process is the parent of all orphans.
+		// Reap exited orphans. As process 1 of a container, this process is their parent.
 		_, _ = syscall.Wait4(-p.pid(), nil, syscall.WNOHANG, nil)
 		if !p.signalGroup(0) {
 			return

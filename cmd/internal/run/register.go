@@ -9,11 +9,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
-// Register registers an endpoint of a program that is running already, once its health check
-// passes, and publishes its health until ctx ends. Then it drains, leaves the pool and
-// returns nil. Within a program of Run it drains as soon as that does, so that the program
-// serves until then. It returns an error when no check passes within StartTimeout, when the
-// endpoint cannot be registered, or when the registration fails.
+// Register registers the endpoint of an already running program once its health check passes, and publishes its health
+// until ctx is done. It then drains, leaves the gossip pool and returns nil. Inside a program started by Run, it drains
+// as soon as Run does, while the program is still serving.
+//
+// It returns an error if no check passes within StartTimeout, or if the registration cannot be made or later fails.
 func Register(ctx context.Context, e Endpoint) error {
 	if err := e.prepare(); err != nil {
 		return err
@@ -23,9 +23,10 @@ func Register(ctx context.Context, e Endpoint) error {
 	return e.follow(ctx, &membership{endpoint: &e, register: e.register}, run)
 }
 
-// Check returns what Register would refuse before it checks the program.
+// Check validates e as Register would, without running a health check.
 func (e Endpoint) Check() error { return e.prepare() }
 
+// monitor is the main loop of Register.
 func (e *Endpoint) follow(ctx context.Context, p *membership, run *outer) (err error) {
 	e.Manager.begin(e.StartTimeout)
 	watched, unwatch := context.WithCancel(ctx)
@@ -67,9 +68,10 @@ func (e *Endpoint) follow(ctx context.Context, p *membership, run *outer) (err e
 			p.drain(context.WithoutCancel(ctx))
 			return nil
 		case <-run.asked:
-			p.drain(ctx) // the program is being stopped when it ends
+			p.drain(ctx) // If ctx is cancelled, the program is already being stopped.
 			run.release()
-			<-ctx.Done() // the program's script may take an earlier end for a failure, or start it again
+			// Keep running, because the program's script may treat an early exit as a failure or restart this command.
+			<-ctx.Done()
 			return nil
 		}
 	}

@@ -1,6 +1,8 @@
-// Package run registers programs that do not use rollcall themselves: it starts a program, or
-// uses one that is running already, registers it once its health check passes, publishes
-// its health, and drains it before it stops.
+// Package run registers programs that do not use the rollcall library. It starts a program (Run) or watches one that is
+// already running (Register), registers it once its health check passes, publishes its health, and drains it before it
+// stops. Restarts use exponential backoff.
+//
+// It implements rollcall run and rollcall register. The agent also uses its health checks, through Watch.
 package run
 
 import (
@@ -32,56 +34,58 @@ const (
 	DefaultStopTimeout    = 10 * time.Second
 )
 
-// answerTimeout bounds the check whether another process already uses the address.
+// addressCheckTimeout limits the check for another process that already uses the address.
 const answerTimeout = 2 * time.Second
 
 // Endpoint is the endpoint to register. Address, Service.Name and Health are required.
 type Endpoint struct {
 	Address netip.AddrPort
 	Service upstream.Service
-	Health  Health // from ParseHealth
+	Health  Health // Created by ParseHealth.
 
-	HealthInterval time.Duration // between two checks; 0: DefaultHealthInterval for this process, the EDS servers' own for them
-	HealthTimeout  time.Duration // of one check; 0: DefaultHealthTimeout, or the EDS servers' own
-	StartTimeout   time.Duration // for the first check that passes; default DefaultStartTimeout
+	// Time between checks. If zero, this process uses DefaultHealthInterval and EDS servers use their own default.
+	HealthInterval time.Duration
+	// Timeout of each check. If zero, this process uses DefaultHealthTimeout and EDS servers use their own default.
+	HealthTimeout time.Duration
+	StartTimeout  time.Duration // Time allowed for the first check to pass. The default is DefaultStartTimeout.
 
 	Manager Manager
 
-	Pool   []upstream.Option // seeds, keys and so on; not the probe, which Health defines
-	Logger *slog.Logger      // nil discards
+	Pool   []upstream.Option // Gossip options such as seeds and keys. The probe comes from Health instead.
+	Logger *slog.Logger      // If nil, nothing is logged.
 
-	id   uuid.UUID // of the registration; a renewed registration has another
-	here bool      // the address is this machine's
+	id   uuid.UUID // ID of the first registration. A renewed registration gets a new one.
+	here bool      // Whether Address belonged to this machine at startup.
 }
 
-// Options configure Run. Program is required, besides what Endpoint requires.
+// Options configure Run. Program is required, in addition to the required fields of Endpoint.
 type Options struct {
 	Endpoint
 
-	Program               []string // a name, searched for in PATH, or a path; then the arguments
-	Stdin, Stdout, Stderr *os.File // of the program; nil: /dev/null
+	Program               []string // A path or a name to look up in PATH, followed by the arguments.
+	Stdin, Stdout, Stderr *os.File // The program's standard streams. Nil means /dev/null.
 
-	DrainTimeout     time.Duration // for what the program registers with Register; 0: it is not waited for
-	StopTimeout      time.Duration // between SIGTERM and SIGKILL; default DefaultStopTimeout
-	RestartOnFailure bool          // start the program again when its exit code is not 0
+	DrainTimeout     time.Duration // Time to wait for nested Register calls to drain. Zero does not wait.
+	StopTimeout      time.Duration // Time between SIGTERM and SIGKILL. The default is DefaultStopTimeout.
+	RestartOnFailure bool          // Whether to restart the program when it exits with a non-zero code.
 
-	// Signals are forwarded to the program, except SIGTERM and SIGINT: the first of these
-	// stops like the end of the context, the second one ends the drain early, the third one
-	// kills the program. It may be nil.
+	// Signals are forwarded to the program, except for SIGTERM and SIGINT. The first of those starts a graceful
+	// shutdown, like cancelling the context. The second ends the drain early, and the third kills the program. Signals
+	// may be nil.
 	Signals <-chan os.Signal
 }
 
-// Run runs the program until it ends and is not restarted, keeps it registered with its
-// health, and returns its exit code: 128 plus the signal's number when a signal ended it.
-// When ctx ends, Run drains, sends SIGTERM, and SIGKILL after StopTimeout. When it returns,
-// it has left the pool, and the program's process group is empty. With an error, the exit
-// code is 127 when the program does not exist, 126 when it cannot be executed, and 1
-// otherwise.
-// The environment of the program, and of a command that checks it, has ROLLCALL_ID, the id of
-// its member, ROLLCALL_SERVICE and ROLLCALL_ADDRESS, copies of the latter two, and no other setting
-// of rollcall. What the program registers with Register drains with it.
-// Run does not start or restart the program while another process accepts connections at
-// the address.
+// Run starts the program, keeps it registered with its current health, and returns its exit code once it has exited and
+// will not be restarted. If a signal killed it, the code is 128 plus the signal number. When Run returns an error, the
+// code is 127 if the program does not exist, 126 if it cannot be executed, and 1 otherwise.
+//
+// When ctx is done, Run drains the endpoint and any nested Register calls, sends SIGTERM, and sends SIGKILL after
+// StopTimeout. By the time it returns, it has left the gossip pool and the program's process group is empty.
+//
+// The program and its exec checks get ROLLCALL_ID (the member's ID), ROLLCALL_SERVICE, ROLLCALL_ADDRESS and
+// ROLLCALL_RUN_ copies of the last two. They inherit no other rollcall settings.
+//
+// Run does not start or restart the program while another process accepts connections at the address.
 func Run(ctx context.Context, o Options) (exitCode int, err error) {
 	if err := o.prepare(); err != nil {
 		return exitFailed, err
@@ -101,7 +105,7 @@ func Run(ctx context.Context, o Options) (exitCode int, err error) {
 	return s.run(ctx)
 }
 
-// Check returns what Run would refuse before it starts anything.
+// Check validates o as Run would, without starting anything.
 func (o Options) Check() error {
 	if err := o.prepare(); err != nil {
 		return err
@@ -109,8 +113,8 @@ func (o Options) Check() error {
 	return o.find()
 }
 
-// checkAddressFree returns an error when another process accepts connections at the address:
-// the health check would mistake it for the program.
+// checkAddressFree returns an error if another process accepts connections at the address, because the health check
+// would mistake that process for the program.
 func (o *Options) checkAddressFree(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -121,7 +125,8 @@ func (o *Options) checkAddressFree(ctx context.Context) error {
 	}
 	defer conn.Close()
 	switch {
-	case conn.LocalAddr().String() == conn.RemoteAddr().String(): // it connected to itself, since the kernel chose this port for it
+	case conn.LocalAddr().String() == conn.RemoteAddr().String():
+		// The socket connected to itself, because the kernel chose the target port as the source port.
 		return nil
 	case localaddr.Has(o.Address.Addr()):
 		return opterr.Listen(opterr.Name("Address"), o.Address, syscall.EADDRINUSE)
@@ -130,11 +135,11 @@ func (o *Options) checkAddressFree(ctx context.Context) error {
 	}
 }
 
-// checkPublished is for an address of another machine, which may publish a port for the program. The
-// proxy of a container engine accepts connections there before the program does.
+// checkPublished handles an address that is not local, such as a host port published for this container. The engine's
+// proxy accepts connections there before the program does, so this is only an error if the health check already passes.
 func (o *Options) checkPublished(ctx context.Context) error {
 	if o.Health.command != "" {
-		return nil // it may pass without the program
+		return nil // An exec check may pass without the program.
 	}
 	rest, err := o.Health.Check(ctx)
 	if rest != nil {
@@ -146,7 +151,7 @@ func (o *Options) checkPublished(ctx context.Context) error {
 	return opterr.Errorf("the health check passes before the program has started, since %s is an address of another machine: set %s to a URL at which the program itself answers, such as http://127.0.0.1:8080/, or see rollcall register", o.Address, opterr.Name("Health"))
 }
 
-// prepare fills in defaults and checks o.
+// prepare fills in defaults and validates o.
 func (o *Options) prepare() error {
 	o.StopTimeout = cmp.Or(o.StopTimeout, DefaultStopTimeout)
 	switch {
@@ -155,8 +160,8 @@ func (o *Options) prepare() error {
 	case o.StopTimeout < 0:
 		return errors.New("the stop timeout is negative: want more than 0")
 	}
-	// Only this process checks the program, at its operator's interval: the program may serve
-	// one connection at a time. EDS servers ask this process.
+	// Only this process checks the program, at the configured interval, because the program may handle just one
+	// connection at a time. EDS servers get the health from this process.
 	o.Health.Probe = fleet.Probe{Kind: fleet.ProbeNone}
 	return o.Endpoint.prepare()
 }
@@ -194,8 +199,8 @@ func (e *Endpoint) options() []upstream.Option {
 	return append(slices.Clone(e.Pool), e.Health.probe(), upstream.WithChecks(e.Health.Probe.Interval, e.Health.Probe.Timeout), upstream.WithLogger(e.Logger))
 }
 
-// setProbeChecks announces the operator's interval and timeout to the EDS servers that check
-// the endpoint, within the bounds of the metadata.
+// setProbeChecks passes the configured interval and timeout on to the EDS servers, clamped to the range that the
+// metadata allows.
 func (e *Endpoint) setProbeChecks() {
 	p := &e.Health.Probe
 	if p.Kind != fleet.ProbeNone && e.HealthInterval > 0 {
@@ -209,7 +214,7 @@ func (e *Endpoint) setProbeChecks() {
 func (e *Endpoint) register(ctx context.Context) (registration, error) {
 	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, e.options()...)
 	if err != nil {
-		return nil, err // nil here is a nil interface; reg would be a non-nil one
+		return nil, err // Returning reg would produce a non-nil interface that holds a nil pointer.
 	}
 	return reg, nil
 }

@@ -10,24 +10,24 @@ import (
 	"syscall"
 )
 
-// scriptError says why a script cannot start. The kernel and env say only that a file is not found, without its name, or that
-// it has no format that they know.
+// scriptError explains why a script cannot start. The kernel and env would only report an unnamed missing file or an
+// unknown format.
 type scriptError struct {
 	said  string
-	cause error // decides on the exit code
+	cause error // Determines the exit code.
 }
 
 func (e scriptError) Error() string { return e.said }
 func (e scriptError) Unwrap() error { return e.cause }
 
-// maxFirstLine is what Linux reads of a script to find its interpreter, in bytes.
+// maxFirstLine is how many bytes of a script Linux reads to find its interpreter.
 const maxFirstLine = 256
 
-// checkScript returns an error for a script that an editor on Windows has saved so that it cannot start.
+// checkScript returns an error if a byte order mark or Windows line endings prevent a script from starting.
 func checkScript(path string) error {
 	f, err := os.Open(path) // #nosec G304 -- the program to run
 	if err != nil {
-		return nil // a program may be executable and not readable
+		return nil // A program can be executable without being readable.
 	}
 	defer f.Close()
 	b, _ := io.ReadAll(io.LimitReader(f, maxFirstLine))
@@ -39,7 +39,8 @@ func checkScript(path string) error {
 	line, windows := strings.CutSuffix(line, "\r")
 	words := strings.Fields(line)
 	if !script || !windows || len(words) == 0 || len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
-		return nil // the interpreter gets an argument that ends in CR, which some take, such as perl, and env -S
+		// If the CR only ends up in an argument, the script may work. For example, perl and env -S accept it.
+		return nil
 	}
 	if _, err := exec.LookPath(words[len(words)-1] + "\r"); err == nil {
 		return nil

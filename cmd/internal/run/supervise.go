@@ -11,35 +11,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
-// The exit codes when the program did not run to its end, as shells have them.
+// The exit codes for a program that could not be run. They follow the shell convention.
 const (
 	exitFailed   = 1
-	exitCannot   = 126 // the program exists but cannot be executed
+	exitCannot   = 126 // The program exists but cannot be executed.
 	exitNotFound = 127
 )
 
-// process is a started program; see program.
+// process is a started program. The type program implements it, and tests use a fake.
 type process interface {
 	pid() int
-	done() <-chan exit // receives once
-	signal(os.Signal)  // to the program, not its group
-	kill()             // the program and its group
-	left() int         // once it has ended: a process that it has started and that goes on for long; 0 for none
+	done() <-chan exit // Receives once, when the program exits.
+	signal(os.Signal)  // Signals only the program, not its group.
+	kill()             // Kills the program and its group.
+	left() int         // After the exit, returns a child process that is still running, or 0.
 	sweep(patience time.Duration)
 }
 
-// supervisor starts the program, again and again if it restarts, under one registration. Only
-// the goroutine of run uses it.
+// supervisor starts the program and restarts it as needed, keeping one registration throughout. Only the goroutine that
+// calls run uses it.
 type supervisor struct {
-	// Constant.
+	// These fields do not change.
 	opts  *Options
 	start func() (process, error)
-	free  func(context.Context) error // an error when another process answers at the address
+	free  func(context.Context) error // Returns an error if another process is using the address.
 
 	membership
-	inner *inner           // nil: there are none
-	stops int              // SIGTERM and SIGINT so far
-	beat  <-chan time.Time // when to tell the service manager that this process works; nil: never
+	inner *inner           // Nil if nested registrations are unavailable.
+	stops int              // Number of SIGTERM and SIGINT signals received.
+	beat  <-chan time.Time // Ticks when systemd's watchdog needs a ping. Nil without a watchdog.
 	pause backoff
 }
 
@@ -50,7 +50,8 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 	}
 	defer func() {
 		if err := s.leave(); err != nil {
-			s.opts.Logger.Warn("could not leave the pool", "err", err) // no error, so that the exit code stays the program's
+			// This is only logged, so that the exit code remains the program's.
+			s.opts.Logger.Warn("could not leave the pool", "err", err)
 		}
 	}()
 	for {
@@ -81,7 +82,7 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 	}
 }
 
-// drainAll drains the endpoint, and with it what else the program has registered.
+// drainAll drains the endpoint and all nested registrations in parallel.
 func (s *supervisor) drainAll(ctx context.Context) {
 	var others sync.WaitGroup
 	defer others.Wait()
@@ -95,18 +96,18 @@ func (s *supervisor) drainAll(ctx context.Context) {
 	s.drain(ctx)
 }
 
-// cleanUp logs the end of a program and stops what it left running.
+// cleanUp logs the program's exit and stops any processes that it left running.
 func (s *supervisor) cleanUp(p process, ended exit) {
 	s.opts.Logger.Info("program ended", "program", s.opts.Program[0], "pid", p.pid(), "with", ended.text)
 	p.sweep(s.opts.StopTimeout)
 }
 
-// takenEvery is the interval at which to check whether the address is free again.
+// addressPollInterval is how often to check whether the address has become free.
 const takenEvery = time.Second
 
-// awaitRestart waits for the back-off, and then until no other process uses the address: for
-// example one that the program started and that has left its group. The health check would
-// mistake it for the program. awaitRestart returns early when the supervisor stops.
+// awaitRestart waits for the backoff, and then until no other process uses the address. The health check would mistake
+// such a process, for example a child that left the program's group, for the program. It returns early if the
+// supervisor is stopping.
 func (s *supervisor) awaitRestart(ctx context.Context, healthyFor time.Duration) error {
 	wait := s.pause.after(healthyFor)
 	s.opts.Logger.Warn("restarting the program", "in", wait)
@@ -147,7 +148,7 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// countStop reports whether sig is a request to stop, and counts it.
+// countStop reports whether sig is a request to stop, and counts it if so.
 func (s *supervisor) countStop(sig os.Signal) bool {
 	stop := sig == syscall.SIGTERM || sig == syscall.SIGINT
 	if stop {
@@ -156,13 +157,13 @@ func (s *supervisor) countStop(sig os.Signal) bool {
 	return stop
 }
 
-// backoff doubles with each failure, and is reset once the program was healthy for long.
+// restartBackoff is an exponential backoff that resets once the program has been healthy for long enough.
 type backoff struct{ next time.Duration }
 
 const (
 	firstPause = time.Second
 	mostPause  = 30 * time.Second
-	wellFor    = time.Minute // the time healthy after which the back-off is reset
+	wellFor    = time.Minute // How long the program must stay healthy to reset the backoff.
 )
 
 func (b *backoff) after(healthyFor time.Duration) time.Duration {
