@@ -19,7 +19,7 @@ const (
 
 	// outputTimeout limits reading the remaining output after the command has exited, because a process that left the
 	// process group may keep the pipe open.
-	outputWait = 100 * time.Millisecond
+	outputTimeout = 100 * time.Millisecond
 )
 
 // checkExec returns a check that runs command in a shell. The shell gets its own process group, which is killed when
@@ -40,7 +40,7 @@ func checkExec(command string, env []string) func(context.Context) error {
 	}
 }
 
-func runCommand(ctx context.Context, command string, env []string) (output tail, err error) {
+func runCommand(ctx context.Context, command string, env []string) (output tailBuffer, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -64,16 +64,16 @@ func runCommand(ctx context.Context, command string, env []string) (output tail,
 	}()
 	err = subprocess.Wait(cmd)
 	_ = endGroup() // Kill anything that the command left running.
-	_ = r.SetReadDeadline(time.Now().Add(outputWait))
+	_ = r.SetReadDeadline(time.Now().Add(outputTimeout))
 	<-read
-	output.rest(r)
+	output.readRemaining(r)
 	return output, err
 }
 
 // tailBuffer keeps the last maxOutput bytes written to it.
-type tail []byte
+type tailBuffer []byte
 
-func (w *tail) Write(p []byte) (int, error) {
+func (w *tailBuffer) Write(p []byte) (int, error) {
 	all := append(*w, p...)
 	*w = all[max(0, len(all)-maxOutput):]
 	return len(p), nil
@@ -81,7 +81,7 @@ func (w *tail) Write(p []byte) (int, error) {
 
 // readRemaining reads what is already in the pipe r without blocking. On a busy machine, the read deadline can pass
 // before anything has been read.
-func (w *tail) rest(r *os.File) {
+func (w *tailBuffer) readRemaining(r *os.File) {
 	_ = r.SetReadDeadline(time.Time{})
 	conn, err := r.SyscallConn()
 	if err != nil {

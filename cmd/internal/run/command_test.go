@@ -17,10 +17,10 @@ func TestOutputThatWasNotReadInTimeIsNotLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = r.SetReadDeadline(time.Now().Add(-time.Second))
-	var output tail
-	output.rest(r)
+	var output tailBuffer
+	output.readRemaining(r)
 	if string(output) != "the end" {
 		t.Errorf("the output is %q", output)
 	}
-	output.rest(r) // does not wait
+	output.readRemaining(r) // does not wait
 }

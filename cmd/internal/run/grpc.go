@@ -19,7 +19,7 @@ const (
 )
 
 // servingStatusNames holds the names of the grpc.health.v1 ServingStatus values, indexed by number.
-var servingStatus = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"}
+var servingStatusNames = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"}
 
 // checkGRPC returns a check that queries grpc.health.v1 for the whole server. The call is a five-byte HTTP/2 request
 // written by hand, because the gRPC library would add 4 MB to every rollcall run process. Like checkHTTP, it uses a new
@@ -70,16 +70,16 @@ func healthStatus(resp *http.Response, body []byte) (string, error) {
 		}
 		return "", fmt.Errorf("%s fails with gRPC's code %q: %s", healthMethod, code, why)
 	}
-	return parseServing(body)
+	return parseServingStatus(body)
 }
 
 // parseServingStatus decodes a HealthCheckResponse, whose only field is the status (field 1, a varint).
-func parseServing(body []byte) (string, error) {
+func parseServingStatus(body []byte) (string, error) {
 	if len(body) == 5 { // proto3 omits zero values.
-		return servingStatus[0], nil
+		return servingStatusNames[0], nil
 	}
-	if len(body) != 7 || body[0] != 0 || body[5] != 1<<3 || int(body[6]) >= len(servingStatus) {
+	if len(body) != 7 || body[0] != 0 || body[5] != 1<<3 || int(body[6]) >= len(servingStatusNames) {
 		return "", errors.New("the answer is no HealthCheckResponse of grpc.health.v1")
 	}
-	return servingStatus[body[6]], nil
+	return servingStatusNames[body[6]], nil
 }

@@ -44,13 +44,13 @@ func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	command, isExec := strings.CutPrefix(s, "exec:")
 	switch {
 	case s == "tcp":
-		return Health{Check: whole(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
+		return Health{Check: withoutBody(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
 	case s == "grpc":
-		return Health{Check: whole(checkGRPC(addr)), Probe: noProbe}, nil
+		return Health{Check: withoutBody(checkGRPC(addr)), Probe: noProbe}, nil
 	case isExec && strings.TrimSpace(command) == "":
 		return Health{}, errors.New(`health check "exec:" names no command: want exec:COMMAND`)
 	case isExec:
-		return Health{Check: whole(checkExec(command, withoutOwn(os.Environ()))), Probe: noProbe, command: command}, nil
+		return Health{Check: withoutBody(checkExec(command, withoutRollcallEnv(os.Environ()))), Probe: noProbe, command: command}, nil
 	case strings.HasPrefix(s, "/"):
 		return Health{Check: checkHTTP("http://" + addr.String() + s), Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s}}, nil
 	}
@@ -60,7 +60,7 @@ func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	return Health{Check: checkHTTP(s), Probe: noProbe}, nil
 }
 
-func (h Health) probe() upstream.Option {
+func (h Health) probeOption() upstream.Option {
 	if h.Probe.Kind == fleet.ProbeHTTP {
 		return upstream.WithHealthPath(h.Probe.Path)
 	}
@@ -68,7 +68,7 @@ func (h Health) probe() upstream.Option {
 }
 
 // withoutBody adapts a check that leaves no response body to read to the signature of Health.Check.
-func whole(check func(context.Context) error) func(context.Context) (func(), error) {
+func withoutBody(check func(context.Context) error) func(context.Context) (func(), error) {
 	return func(ctx context.Context) (func(), error) { return nil, check(ctx) }
 }
 
@@ -108,26 +108,26 @@ func checkTCP(addr netip.AddrPort) func(context.Context) error {
 
 const (
 	// Until the first check passes, the interval grows from minStartupInterval to maxStartupInterval.
-	firstCheck = 10 * time.Millisecond
-	soonEvery  = 100 * time.Millisecond
+	minStartupInterval = 10 * time.Millisecond
+	maxStartupInterval = 100 * time.Millisecond
 
 	// reminderInterval is how often to log that no check has passed yet.
-	remindEvery = 10 * time.Second
+	reminderInterval = 10 * time.Second
 
 	// unhealthyThreshold is the number of consecutive failures that make a program unhealthy.
-	unhealthyAfter = 2
+	unhealthyThreshold = 2
 )
 
 // runChecks runs health checks until ctx is done and sends each result. servers returns the number of EDS servers that
 // also check the endpoint.
-func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func() int) {
+func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers func() int) {
 	var reminded time.Time
 	start := time.Now()
 	for passed := false; ctx.Err() == nil; {
-		took, err := e.check(ctx, func(err error) {
+		took, err := e.checkOnce(ctx, func(err error) {
 			passed = passed || err == nil
-			if !passed && ctx.Err() == nil && time.Since(reminded) >= remindEvery {
-				e.remind(err, reminded.IsZero())
+			if !passed && ctx.Err() == nil && time.Since(reminded) >= reminderInterval {
+				e.logWaiting(err, reminded.IsZero())
 				reminded = time.Now()
 			}
 			select {
@@ -136,9 +136,9 @@ func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func
 			}
 		})
 		// Scale the interval with the time since the start, so that a program is noticed soon after it is ready.
-		pause := min(max(firstCheck, time.Since(start)/4, took), soonEvery, e.HealthInterval)
+		pause := min(max(minStartupInterval, time.Since(start)/4, took), maxStartupInterval, e.HealthInterval)
 		if passed {
-			pause = e.pause(time.Now(), err, took, servers())
+			pause = e.nextCheckDelay(time.Now(), err, took, servers())
 		}
 		select {
 		case <-time.After(pause):
@@ -149,7 +149,7 @@ func (e *Endpoint) watch(ctx context.Context, results chan<- error, servers func
 
 // logWaiting logs why the endpoint is not in service yet. The first message is not a warning, because most programs
 // need a moment to start.
-func (e *Endpoint) remind(err error, first bool) {
+func (e *Endpoint) logWaiting(err error, first bool) {
 	level := slog.LevelWarn
 	if first {
 		level = slog.LevelInfo
@@ -159,7 +159,7 @@ func (e *Endpoint) remind(err error, first bool) {
 
 // nextCheckDelay returns the time from the end of a check, whose result was err, to the next one. This process and the
 // EDS servers take turns while checks pass. After a failure they all check, as in eds/internal/probe.
-func (e *Endpoint) pause(now time.Time, err error, took time.Duration, servers int) time.Duration {
+func (e *Endpoint) nextCheckDelay(now time.Time, err error, took time.Duration, servers int) time.Duration {
 	switch {
 	case servers == 0:
 		return e.HealthInterval
@@ -173,48 +173,48 @@ func (e *Endpoint) pause(now time.Time, err error, took time.Duration, servers i
 
 // checkOnce runs one health check and calls onResult as soon as the result is known, before reading the rest of the
 // response. It returns the result and how long the check kept the program busy.
-func (e *Endpoint) check(ctx context.Context, tell func(error)) (took time.Duration, err error) {
+func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, e.HealthTimeout)
 	defer cancel()
 	began := time.Now()
-	rest, err := e.Health.Check(ctx)
+	drainBody, err := e.Health.Check(ctx)
 	switch end, _ := ctx.Deadline(); {
 	case err == nil:
-	case e.here && !localaddr.Has(e.Address.Addr()):
+	case e.isLocal && !localaddr.Has(e.Address.Addr()):
 		// Checks of a lost address are sometimes refused and sometimes time out.
 		err = fmt.Errorf("this machine no longer has the address %s: start rollcall again with the present one: %w", e.Address.Addr(), err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
-		err = fmt.Errorf("%w within %s: %w", errLate, e.HealthTimeout, err)
+		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
 	}
 	took = time.Since(began)
-	tell(err)
-	if rest != nil {
+	onResult(err)
+	if drainBody != nil {
 		began = time.Now()
-		rest()
+		drainBody()
 		took += time.Since(began)
 	}
 	return took, err
 }
 
 // errCheckTimeout is wrapped by the result of a check that timed out.
-var errLate = errors.New("no result")
+var errCheckTimeout = errors.New("no result")
 
 // healthTracker derives an endpoint's health from its check results. The zero value has no health yet, and gets one
 // when a check first passes.
-type tally struct {
+type healthTracker struct {
 	health   fleet.Health
 	failures int // Consecutive failures.
 }
 
 // observe records a result and reports whether the health changed.
-func (t *tally) observe(err error) bool {
+func (t *healthTracker) observe(err error) bool {
 	was := t.health
 	t.failures++
 	switch {
 	case err == nil:
 		t.health, t.failures = fleet.Healthy, 0
-	case t.failures < unhealthyAfter || t.health == "":
-	case errors.Is(err, errLate):
+	case t.failures < unhealthyThreshold || t.health == "":
+	case errors.Is(err, errCheckTimeout):
 		t.health = fleet.Hanging
 	default:
 		t.health = fleet.Unhealthy

@@ -21,22 +21,22 @@ type Manager struct {
 }
 
 const (
-	statusEvery = 2 * time.Second
+	statusInterval = 2 * time.Second
 
 	// timeoutExtension is the extra time requested from systemd. During a drain it is requested repeatedly, which is
 	// safe because the drain has its own timeout.
-	morePatience = 10 * time.Second
+	timeoutExtension = 10 * time.Second
 )
 
 // extendStartTimeout asks systemd for all the time that a start may take, because the unit's timeout may be shorter. It
 // is only called once, so that a program that keeps crashing before it is healthy eventually fails the unit.
-func (m Manager) begin(startTimeout time.Duration) {
-	m.Tell(systemd.Extend(startTimeout + m.Timeout + morePatience))
+func (m Manager) extendStartTimeout(startTimeout time.Duration) {
+	m.Tell(systemd.Extend(startTimeout + m.Timeout + timeoutExtension))
 }
 
 // reportStatus reports the registration's readiness and status until ctx is done. A slow Envoy must never get a healthy
 // program stopped, so after the timeout the service is reported as ready anyway, and the status says what is missing.
-func (m Manager) follow(ctx context.Context, member registration) {
+func (m Manager) reportStatus(ctx context.Context, member registration) {
 	if m.Manager == nil {
 		return
 	}
@@ -44,17 +44,17 @@ func (m Manager) follow(ctx context.Context, member registration) {
 	if m.Serving {
 		started = member.Ready()
 	}
-	timeout, tick := time.NewTimer(m.Timeout), time.NewTicker(statusEvery)
+	timeout, tick := time.NewTimer(m.Timeout), time.NewTicker(statusInterval)
 	defer timeout.Stop()
 	defer tick.Stop()
-	for told := ""; ; {
+	for lastStatus := ""; ; {
 		s := member.Status()
-		if now := standing(s); now != told {
+		if now := statusLine(s); now != lastStatus {
 			m.Tell(systemd.Status(now))
-			told = now
+			lastStatus = now
 		}
 		if len(s.Draining) > 0 {
-			m.Tell(systemd.Extend(morePatience))
+			m.Tell(systemd.Extend(timeoutExtension))
 		}
 		select {
 		case <-started:
@@ -72,7 +72,7 @@ func (m Manager) follow(ctx context.Context, member registration) {
 }
 
 // statusLine summarizes a registration for systemctl status.
-func standing(s upstream.Status) string {
+func statusLine(s upstream.Status) string {
 	switch problem := s.Problem(); {
 	case len(s.Draining) > 0:
 		return "drains: " + s.Draining[0]

@@ -56,7 +56,7 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 			defer m.Close()
 			ctx, cancel := context.WithCancel(t.Context())
 			over := make(chan struct{})
-			go func() { defer close(over); m.follow(ctx, tt.member) }()
+			go func() { defer close(over); m.reportStatus(ctx, tt.member) }()
 			var got []string
 			for len(got) < len(tt.want) {
 				b := make([]byte, 1000)
@@ -98,7 +98,7 @@ func TestTheServiceManagerHearsOfAStopOfThisProcessAlone(t *testing.T) {
 func TestTheServiceManagerIsAskedForTheTimeThatAStartMayTake(t *testing.T) {
 	heard := listen(t)
 	logs := logsOf(t, script{})
-	asks := systemd.Extend(DefaultStartTimeout + DefaultReadyTimeout + morePatience)
+	asks := systemd.Extend(DefaultStartTimeout + DefaultReadyTimeout + timeoutExtension)
 	if got := strings.Count(heard(), asks); got != len(logs) {
 		t.Errorf("%d of %d commands ask for it", got, len(logs))
 	}

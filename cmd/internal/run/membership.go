@@ -28,11 +28,11 @@ type membership struct {
 	endpoint *Endpoint
 	register func(context.Context) (registration, error)
 
-	member     registration // Nil until the endpoint is registered.
-	registered atomic.Pointer[registration]
-	latest     chan fleet.Health // Holds the newest health that has not been announced yet. Its capacity is one.
-	publishing sync.WaitGroup
-	left       func() // Stops reporting to the service manager.
+	member        registration // Nil until the endpoint is registered.
+	registered    atomic.Pointer[registration]
+	latest        chan fleet.Health // Holds the newest health that has not been announced yet. Its capacity is one.
+	publishing    sync.WaitGroup
+	stopReporting func() // Stops reporting to the service manager.
 }
 
 // update registers the endpoint the first time it is healthy, and publishes its health after that. why is the result of
@@ -55,8 +55,8 @@ func (p *membership) update(ctx context.Context, health fleet.Health, why error)
 	p.member, p.latest = member, make(chan fleet.Health, 1)
 	p.registered.Store(&member)
 	following, left := context.WithCancel(context.WithoutCancel(ctx))
-	p.left = left
-	p.publishing.Go(func() { p.endpoint.Manager.follow(following, member) })
+	p.stopReporting = left
+	p.publishing.Go(func() { p.endpoint.Manager.reportStatus(following, member) })
 	p.publishing.Go(func() {
 		for health := range p.latest {
 			if err := p.member.SetHealth(health); err != nil && !errors.Is(err, upstream.ErrClosed) {
@@ -81,7 +81,7 @@ func (p *membership) publish(health fleet.Health) {
 
 // checkingServers returns the number of EDS servers that also check the endpoint. It is 0 if they cannot run this kind
 // of check, and otherwise at least 1, because a server may not have been discovered yet. Any goroutine may call it.
-func (p *membership) servers() int {
+func (p *membership) checkingServers() int {
 	if k := p.endpoint.Health.Probe.Kind; k != fleet.ProbeHTTP && k != fleet.ProbeTCP {
 		return 0
 	}
@@ -122,7 +122,7 @@ func (p *membership) leave() error {
 		return nil
 	}
 	close(p.latest)
-	p.left()
+	p.stopReporting()
 	p.publishing.Wait()
 	return p.member.Close()
 }

@@ -16,13 +16,13 @@ import (
 )
 
 // exitStatus describes how a program exited.
-type exit struct {
+type exitStatus struct {
 	code int    // Exit code, or 128 plus the signal number if a signal killed it.
 	text string // For example "exit status 3" or "signal: killed".
 }
 
-func exitOf(state *os.ProcessState) exit {
-	e := exit{state.ExitCode(), state.String()}
+func exitStatusOf(state *os.ProcessState) exitStatus {
+	e := exitStatus{state.ExitCode(), state.String()}
 	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		e.code = 128 + int(status.Signal())
 	}
@@ -30,47 +30,47 @@ func exitOf(state *os.ProcessState) exit {
 }
 
 // startErrorCode returns the exit code to use when the program could not be started.
-func codeOf(err error) int {
+func startErrorCode(err error) int {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, exec.ErrNotFound):
 		return exitNotFound
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return exitFailed // The machine is out of resources. The program itself may be fine.
 	default:
-		return exitCannot
+		return exitCannotExecute
 	}
 }
 
 // program is a running child process, the leader of its own process group.
 type program struct {
 	cmd     *exec.Cmd
-	ended   chan exit // Receives the exit status. Its capacity is one.
-	orphans []int     // Orphans that this process had already adopted before the program started.
-	inner   *inner
+	ended   chan exitStatus // Receives the exit status. Its capacity is one.
+	orphans []int           // Orphans that this process had already adopted before the program started.
+	nested  *nestedRegistrations
 }
 
 // envPrefix starts the name of every rollcall environment variable.
-const ownPrefix = "ROLLCALL_"
+const envPrefix = "ROLLCALL_"
 
 // withoutRollcallEnv removes rollcall's variables from env. They may contain secrets, and they would also configure any
 // rollcall command that the program runs.
-func withoutOwn(env []string) []string {
-	return slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, ownPrefix) })
+func withoutRollcallEnv(env []string) []string {
+	return slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, envPrefix) })
 }
 
 // environment returns the environment for the program and its exec checks. It is this process's environment, with
 // rollcall's settings replaced by the program's identity in the fleet. Variables that correspond to flags are
 // duplicated with a RUN_ prefix, so that a nested rollcall command can tell them apart from settings made by the user.
 func (e *Endpoint) environment() []string {
-	env := append(withoutOwn(os.Environ()), ownPrefix+"ID="+e.id.String())
+	env := append(withoutRollcallEnv(os.Environ()), envPrefix+"ID="+e.id.String())
 	for _, v := range []string{"SERVICE=" + e.Service.Name, "ADDRESS=" + e.Address.String()} {
-		env = append(env, ownPrefix+v, ownPrefix+"RUN_"+v)
+		env = append(env, envPrefix+v, envPrefix+"RUN_"+v)
 	}
 	return env
 }
 
 // checkProgram returns an error if the program or its interpreter does not exist.
-func (o *Options) find() error {
+func (o *Options) checkProgram() error {
 	path, err := exec.LookPath(o.Program[0])
 	if err == nil {
 		err = checkScript(path)
@@ -84,8 +84,8 @@ func (o *Options) find() error {
 	return nil
 }
 
-func startProgram(o *Options, inner *inner) (process, error) {
-	if err := o.find(); err != nil {
+func startProgram(o *Options, nested *nestedRegistrations) (process, error) {
+	if err := o.checkProgram(); err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(o.Program[0], o.Program[1:]...)
@@ -99,8 +99,8 @@ func startProgram(o *Options, inner *inner) (process, error) {
 		cmd.Stderr = o.Stderr
 	}
 	cmd.SysProcAttr = sysProcAttr()
-	cmd.Env = append(o.environment(), inner.variable()...)
-	p := &program{cmd: cmd, ended: make(chan exit, 1), orphans: subprocess.Orphans(), inner: inner}
+	cmd.Env = append(o.environment(), nested.env()...)
+	p := &program{cmd: cmd, ended: make(chan exitStatus, 1), orphans: subprocess.Orphans(), nested: nested}
 	started := make(chan error, 1)
 	go p.run(started)
 	err := <-started
@@ -121,12 +121,12 @@ func (p *program) run(started chan<- error) {
 	started <- err
 	if err == nil {
 		_ = subprocess.Wait(p.cmd) // The result is in ProcessState.
-		p.ended <- exitOf(p.cmd.ProcessState)
+		p.ended <- exitStatusOf(p.cmd.ProcessState)
 	}
 }
 
-func (p *program) pid() int          { return p.cmd.Process.Pid }
-func (p *program) done() <-chan exit { return p.ended }
+func (p *program) pid() int                { return p.cmd.Process.Pid }
+func (p *program) done() <-chan exitStatus { return p.ended }
 
 // An error means that the program has just exited.
 func (p *program) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
@@ -138,12 +138,12 @@ func (p *program) signalGroup(s syscall.Signal) bool {
 }
 
 // orphanExitTimeout is how long the program's children, such as the reader of a pipe, may take to exit after it does.
-const leaveWithin = time.Second
+const orphanExitTimeout = time.Second
 
-func (p *program) left() (pid int) {
+func (p *program) leftoverPID() (pid int) {
 	// A nested rollcall register is not a server, and stopGroup will stop it.
-	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.inner.has(pid) }
-	for end := time.Now().Add(leaveWithin); ; time.Sleep(sweepEvery) {
+	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.nested.hasPID(pid) }
+	for end := time.Now().Add(orphanExitTimeout); ; time.Sleep(exitPollInterval) {
 		orphans := slices.DeleteFunc(subprocess.Orphans(), known)
 		if len(orphans) == 0 {
 			return 0
@@ -155,15 +155,15 @@ func (p *program) left() (pid int) {
 }
 
 // exitPollInterval is how often to check whether leftover processes have exited.
-const sweepEvery = 10 * time.Millisecond
+const exitPollInterval = 10 * time.Millisecond
 
 // stopGroup stops the processes that remain in the program's group after it has exited, such as the children of a shell
 // or of a crashed main process. They may still be listening on the port.
-func (p *program) sweep(patience time.Duration) {
+func (p *program) stopGroup(timeout time.Duration) {
 	if !p.signalGroup(syscall.SIGTERM) {
 		return
 	}
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(sweepEvery) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(exitPollInterval) {
 		// Reap exited orphans. As process 1 of a container, this process is their parent.
 		_, _ = syscall.Wait4(-p.pid(), nil, syscall.WNOHANG, nil)
 		if !p.signalGroup(0) {

@@ -18,33 +18,33 @@ func Register(ctx context.Context, e Endpoint) error {
 	if err := e.prepare(); err != nil {
 		return err
 	}
-	run := findOuter(e.Logger)
-	defer run.release()
-	return e.follow(ctx, &membership{endpoint: &e, register: e.register}, run)
+	parent := connectToParent(e.Logger)
+	defer parent.release()
+	return e.monitor(ctx, &membership{endpoint: &e, register: e.register}, parent)
 }
 
 // Check validates e as Register would, without running a health check.
 func (e Endpoint) Check() error { return e.prepare() }
 
 // monitor is the main loop of Register.
-func (e *Endpoint) follow(ctx context.Context, p *membership, run *outer) (err error) {
-	e.Manager.begin(e.StartTimeout)
+func (e *Endpoint) monitor(ctx context.Context, p *membership, parent *parentRun) (err error) {
+	e.Manager.extendStartTimeout(e.StartTimeout)
 	watched, unwatch := context.WithCancel(ctx)
-	results, over := make(chan error), make(chan struct{})
+	results, checksDone := make(chan error), make(chan struct{})
 	go func() {
-		defer close(over)
-		e.watch(watched, results, p.servers)
+		defer close(checksDone)
+		e.runChecks(watched, results, p.checkingServers)
 	}()
 	defer func() {
 		unwatch()
-		<-over
+		<-checksDone
 		err = errors.Join(err, p.leave())
 	}()
 	starting := time.NewTimer(e.StartTimeout)
 	defer starting.Stop()
-	beat, still := e.Manager.Beat()
-	defer still()
-	var health tally
+	watchdog, stopWatchdog := e.Manager.Beat()
+	defer stopWatchdog()
+	var health healthTracker
 	last := errors.New("no health check has finished yet")
 	for {
 		select {
@@ -61,15 +61,15 @@ func (e *Endpoint) follow(ctx context.Context, p *membership, run *outer) (err e
 			return fmt.Errorf("the health check has not passed within %s: %w", e.StartTimeout, last)
 		case err := <-p.failed():
 			return err
-		case <-beat:
+		case <-watchdog:
 			e.Manager.Tell(systemd.Alive)
 		case <-ctx.Done():
 			e.Manager.Tell(systemd.Stopping)
 			p.drain(context.WithoutCancel(ctx))
 			return nil
-		case <-run.asked:
+		case <-parent.drainRequested:
 			p.drain(ctx) // If ctx is cancelled, the program is already being stopped.
-			run.release()
+			parent.release()
 			// Keep running, because the program's script may treat an early exit as a failure or restart this command.
 			<-ctx.Done()
 			return nil

@@ -35,7 +35,7 @@ const (
 )
 
 // addressCheckTimeout limits the check for another process that already uses the address.
-const answerTimeout = 2 * time.Second
+const addressCheckTimeout = 2 * time.Second
 
 // Endpoint is the endpoint to register. Address, Service.Name and Health are required.
 type Endpoint struct {
@@ -54,8 +54,8 @@ type Endpoint struct {
 	Pool   []upstream.Option // Gossip options such as seeds and keys. The probe comes from Health instead.
 	Logger *slog.Logger      // If nil, nothing is logged.
 
-	id   uuid.UUID // ID of the first registration. A renewed registration gets a new one.
-	here bool      // Whether Address belonged to this machine at startup.
+	id      uuid.UUID // ID of the first registration. A renewed registration gets a new one.
+	isLocal bool      // Whether Address belonged to this machine at startup.
 }
 
 // Options configure Run. Program is required, in addition to the required fields of Endpoint.
@@ -90,17 +90,17 @@ func Run(ctx context.Context, o Options) (exitCode int, err error) {
 	if err := o.prepare(); err != nil {
 		return exitFailed, err
 	}
-	beat, still := o.Manager.Beat()
-	defer still()
-	inner := listenInner(o.Logger)
-	defer inner.close()
+	watchdog, stopWatchdog := o.Manager.Beat()
+	defer stopWatchdog()
+	nested := listenNested(o.Logger)
+	defer nested.close()
 	s := &supervisor{
-		beat:       beat,
-		opts:       &o,
-		inner:      inner,
-		start:      func() (process, error) { return startProgram(&o, inner) },
-		free:       o.checkAddressFree,
-		membership: membership{endpoint: &o.Endpoint, register: o.register},
+		watchdog:         watchdog,
+		opts:             &o,
+		nested:           nested,
+		start:            func() (process, error) { return startProgram(&o, nested) },
+		checkAddressFree: o.checkAddressFree,
+		membership:       membership{endpoint: &o.Endpoint, register: o.register},
 	}
 	return s.run(ctx)
 }
@@ -110,13 +110,13 @@ func (o Options) Check() error {
 	if err := o.prepare(); err != nil {
 		return err
 	}
-	return o.find()
+	return o.checkProgram()
 }
 
 // checkAddressFree returns an error if another process accepts connections at the address, because the health check
 // would mistake that process for the program.
 func (o *Options) checkAddressFree(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", o.Address.String())
@@ -141,9 +141,9 @@ func (o *Options) checkPublished(ctx context.Context) error {
 	if o.Health.command != "" {
 		return nil // An exec check may pass without the program.
 	}
-	rest, err := o.Health.Check(ctx)
-	if rest != nil {
-		rest()
+	drainBody, err := o.Health.Check(ctx)
+	if drainBody != nil {
+		drainBody()
 	}
 	if err != nil {
 		return nil
@@ -170,9 +170,9 @@ func (e *Endpoint) prepare() error {
 	e.id = uuid.New()
 	e.Pool = append(slices.Clone(e.Pool), upstream.WithID(e.id))
 	if e.Health.command != "" {
-		e.Health.Check = whole(checkExec(e.Health.command, e.environment()))
+		e.Health.Check = withoutBody(checkExec(e.Health.command, e.environment()))
 	}
-	e.here = localaddr.Has(e.Address.Addr())
+	e.isLocal = localaddr.Has(e.Address.Addr())
 	e.setProbeChecks()
 	e.HealthInterval = cmp.Or(e.HealthInterval, DefaultHealthInterval)
 	e.HealthTimeout = cmp.Or(e.HealthTimeout, DefaultHealthTimeout)
@@ -196,7 +196,7 @@ func (e *Endpoint) prepare() error {
 }
 
 func (e *Endpoint) options() []upstream.Option {
-	return append(slices.Clone(e.Pool), e.Health.probe(), upstream.WithChecks(e.Health.Probe.Interval, e.Health.Probe.Timeout), upstream.WithLogger(e.Logger))
+	return append(slices.Clone(e.Pool), e.Health.probeOption(), upstream.WithChecks(e.Health.Probe.Interval, e.Health.Probe.Timeout), upstream.WithLogger(e.Logger))
 }
 
 // setProbeChecks passes the configured interval and timeout on to the EDS servers, clamped to the range that the

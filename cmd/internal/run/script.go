@@ -13,11 +13,11 @@ import (
 // scriptError explains why a script cannot start. The kernel and env would only report an unnamed missing file or an
 // unknown format.
 type scriptError struct {
-	said  string
-	cause error // Determines the exit code.
+	message string
+	cause   error // Determines the exit code.
 }
 
-func (e scriptError) Error() string { return e.said }
+func (e scriptError) Error() string { return e.message }
 func (e scriptError) Unwrap() error { return e.cause }
 
 // maxFirstLine is how many bytes of a script Linux reads to find its interpreter.

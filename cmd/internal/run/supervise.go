@@ -13,39 +13,39 @@ import (
 
 // The exit codes for a program that could not be run. They follow the shell convention.
 const (
-	exitFailed   = 1
-	exitCannot   = 126 // The program exists but cannot be executed.
-	exitNotFound = 127
+	exitFailed        = 1
+	exitCannotExecute = 126 // The program exists but cannot be executed.
+	exitNotFound      = 127
 )
 
 // process is a started program. The type program implements it, and tests use a fake.
 type process interface {
 	pid() int
-	done() <-chan exit // Receives once, when the program exits.
-	signal(os.Signal)  // Signals only the program, not its group.
-	kill()             // Kills the program and its group.
-	left() int         // After the exit, returns a child process that is still running, or 0.
-	sweep(patience time.Duration)
+	done() <-chan exitStatus // Receives once, when the program exits.
+	signal(os.Signal)        // Signals only the program, not its group.
+	kill()                   // Kills the program and its group.
+	leftoverPID() int        // After the exit, returns a child process that is still running, or 0.
+	stopGroup(patience time.Duration)
 }
 
 // supervisor starts the program and restarts it as needed, keeping one registration throughout. Only the goroutine that
 // calls run uses it.
 type supervisor struct {
 	// These fields do not change.
-	opts  *Options
-	start func() (process, error)
-	free  func(context.Context) error // Returns an error if another process is using the address.
+	opts             *Options
+	start            func() (process, error)
+	checkAddressFree func(context.Context) error // Returns an error if another process is using the address.
 
 	membership
-	inner *inner           // Nil if nested registrations are unavailable.
-	stops int              // Number of SIGTERM and SIGINT signals received.
-	beat  <-chan time.Time // Ticks when systemd's watchdog needs a ping. Nil without a watchdog.
-	pause backoff
+	nested      *nestedRegistrations // Nil if nested registrations are unavailable.
+	stopSignals int                  // Number of SIGTERM and SIGINT signals received.
+	watchdog    <-chan time.Time     // Ticks when systemd's watchdog needs a ping. Nil without a watchdog.
+	backoff     restartBackoff
 }
 
 func (s *supervisor) run(ctx context.Context) (code int, err error) {
-	s.opts.Manager.begin(s.opts.StartTimeout)
-	if err := s.free(ctx); err != nil {
+	s.opts.Manager.extendStartTimeout(s.opts.StartTimeout)
+	if err := s.checkAddressFree(ctx); err != nil {
 		return exitFailed, err
 	}
 	defer func() {
@@ -57,27 +57,27 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 	for {
 		p, err := s.start()
 		if err != nil {
-			return codeOf(err), err
+			return startErrorCode(err), err
 		}
 		s.opts.Logger.Info("program started", "program", s.opts.Program[0], "pid", p.pid())
-		l := &life{supervisor: s, process: p, last: errors.New("the first health check has not finished yet")}
-		ended := l.run(ctx)
-		background := l.inBackground(ctx, ended)
-		s.cleanUp(p, ended)
+		l := &attempt{supervisor: s, process: p, lastResult: errors.New("the first health check has not finished yet")}
+		status := l.run(ctx)
+		background := l.hasDaemonized(ctx, status)
+		s.cleanUp(p, status)
 		if background {
-			l.fault = l.errBackground()
+			l.fatalErr = l.daemonizedError()
 		}
-		if l.fault != nil {
-			return exitFailed, l.fault
+		if l.fatalErr != nil {
+			return exitFailed, l.fatalErr
 		}
-		if !l.restarts(ctx, ended) {
-			return ended.code, nil
+		if !l.shouldRestart(ctx, status) {
+			return status.code, nil
 		}
 		if err := s.awaitRestart(ctx, l.healthyFor()); err != nil {
 			return exitFailed, err
 		}
-		if s.stopping(ctx) {
-			return ended.code, nil
+		if s.isStopping(ctx) {
+			return status.code, nil
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (s *supervisor) drainAll(ctx context.Context) {
 	others.Go(func() {
 		bounded, cancel := context.WithTimeout(ctx, s.opts.DrainTimeout)
 		defer cancel()
-		if !s.inner.drain(bounded) && ctx.Err() == nil {
+		if !s.nested.drain(bounded) && ctx.Err() == nil {
 			s.opts.Logger.Warn("what the program registers with rollcall register has not drained: stopping anyway", "after", s.opts.DrainTimeout)
 		}
 	})
@@ -97,25 +97,25 @@ func (s *supervisor) drainAll(ctx context.Context) {
 }
 
 // cleanUp logs the program's exit and stops any processes that it left running.
-func (s *supervisor) cleanUp(p process, ended exit) {
-	s.opts.Logger.Info("program ended", "program", s.opts.Program[0], "pid", p.pid(), "with", ended.text)
-	p.sweep(s.opts.StopTimeout)
+func (s *supervisor) cleanUp(p process, status exitStatus) {
+	s.opts.Logger.Info("program ended", "program", s.opts.Program[0], "pid", p.pid(), "with", status.text)
+	p.stopGroup(s.opts.StopTimeout)
 }
 
 // addressPollInterval is how often to check whether the address has become free.
-const takenEvery = time.Second
+const addressPollInterval = time.Second
 
 // awaitRestart waits for the backoff, and then until no other process uses the address. The health check would mistake
 // such a process, for example a child that left the program's group, for the program. It returns early if the
 // supervisor is stopping.
 func (s *supervisor) awaitRestart(ctx context.Context, healthyFor time.Duration) error {
-	wait := s.pause.after(healthyFor)
+	wait := s.backoff.nextDelay(healthyFor)
 	s.opts.Logger.Warn("restarting the program", "in", wait)
-	for warned := false; ; wait = takenEvery {
-		if err := s.sleep(ctx, wait); err != nil || s.stopping(ctx) {
+	for warned := false; ; wait = addressPollInterval {
+		if err := s.sleep(ctx, wait); err != nil || s.isStopping(ctx) {
 			return err
 		}
-		err := s.free(ctx)
+		err := s.checkAddressFree(ctx)
 		if err == nil {
 			return nil
 		}
@@ -126,20 +126,22 @@ func (s *supervisor) awaitRestart(ctx context.Context, healthyFor time.Duration)
 	}
 }
 
-func (s *supervisor) stopping(ctx context.Context) bool { return s.stops > 0 || ctx.Err() != nil }
+func (s *supervisor) isStopping(ctx context.Context) bool {
+	return s.stopSignals > 0 || ctx.Err() != nil
+}
 
 // sleep waits for d, or until the supervisor has to stop.
 func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
-	for !s.stopping(ctx) {
+	for !s.isStopping(ctx) {
 		select {
 		case <-timer.C:
 			return nil
 		case <-ctx.Done():
 		case err := <-s.failed():
 			return err
-		case <-s.beat:
+		case <-s.watchdog:
 			s.opts.Manager.Tell(systemd.Alive)
 		case sig := <-s.opts.Signals:
 			s.countStop(sig)
@@ -152,25 +154,25 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 func (s *supervisor) countStop(sig os.Signal) bool {
 	stop := sig == syscall.SIGTERM || sig == syscall.SIGINT
 	if stop {
-		s.stops++
+		s.stopSignals++
 	}
 	return stop
 }
 
 // restartBackoff is an exponential backoff that resets once the program has been healthy for long enough.
-type backoff struct{ next time.Duration }
+type restartBackoff struct{ next time.Duration }
 
 const (
-	firstPause = time.Second
-	mostPause  = 30 * time.Second
-	wellFor    = time.Minute // How long the program must stay healthy to reset the backoff.
+	minBackoff        = time.Second
+	maxBackoff        = 30 * time.Second
+	backoffResetAfter = time.Minute // How long the program must stay healthy to reset the backoff.
 )
 
-func (b *backoff) after(healthyFor time.Duration) time.Duration {
-	if b.next == 0 || healthyFor >= wellFor {
-		b.next = firstPause
+func (b *restartBackoff) nextDelay(healthyFor time.Duration) time.Duration {
+	if b.next == 0 || healthyFor >= backoffResetAfter {
+		b.next = minBackoff
 	}
 	wait := b.next
-	b.next = min(2*b.next, mostPause)
+	b.next = min(2*b.next, maxBackoff)
 	return wait
 }

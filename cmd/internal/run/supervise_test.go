@@ -42,7 +42,7 @@ func tell(t *testing.T, s story) (journal []string, code int, err error) {
 		}
 		o := &Options{
 			Endpoint: Endpoint{
-				Health: Health{Check: whole(w.check)}, HealthInterval: DefaultHealthInterval,
+				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval,
 				HealthTimeout: DefaultHealthTimeout, StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.DiscardHandler),
 				Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
 			},
@@ -54,7 +54,7 @@ func tell(t *testing.T, s story) (journal []string, code int, err error) {
 			w.note("register")
 			return fakeRegistration{world: w}, s.register
 		}
-		v := &supervisor{opts: o, start: w.start, free: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
+		v := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
 		code, err = v.run(ctx)
 		journal = w.journal
 	})
@@ -71,7 +71,7 @@ func logsOf(t *testing.T, life script) map[string]string {
 			var log bytes.Buffer
 			w := &world{story: story{lives: []script{life}}, began: time.Now(), failure: make(chan error, 1)}
 			o := &Options{Program: []string{"program"}, StopTimeout: DefaultStopTimeout, Endpoint: Endpoint{
-				Health: Health{Check: whole(w.check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
+				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 				StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 				Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
 			}}
@@ -81,10 +81,10 @@ func logsOf(t *testing.T, life script) map[string]string {
 			register := func(context.Context) (registration, error) { return fakeRegistration{world: w}, nil }
 			var err error
 			if name == "run" {
-				_, err = (&supervisor{opts: o, start: w.start, free: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}).run(ctx)
+				_, err = (&supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}).run(ctx)
 			} else {
 				_, _ = w.start()
-				err = o.Endpoint.follow(ctx, &membership{endpoint: &o.Endpoint, register: register}, &outer{})
+				err = o.Endpoint.monitor(ctx, &membership{endpoint: &o.Endpoint, register: register}, &parentRun{})
 			}
 			if err != nil {
 				t.Errorf("%s ends with %v", name, err)
@@ -269,11 +269,11 @@ func TestSupervising(t *testing.T) {
 
 func TestTheBackOffGrowsUntilTheProgramRunsWell(t *testing.T) {
 	t.Parallel()
-	var b backoff
+	var b restartBackoff
 	for i, step := range []struct{ healthyFor, want time.Duration }{
 		{0, 1}, {0, 2}, {59, 4}, {0, 8}, {0, 16}, {0, 30}, {0, 30}, {60, 1}, {0, 2}, {3600, 1}, {3600, 1},
 	} {
-		if got := b.after(step.healthyFor * time.Second); got != step.want*time.Second {
+		if got := b.nextDelay(step.healthyFor * time.Second); got != step.want*time.Second {
 			t.Errorf("pause %d is %s, want %d s", i+1, got, step.want)
 		}
 	}

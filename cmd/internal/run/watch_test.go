@@ -18,7 +18,7 @@ func TestProgramIsSeenSoonAfterItServes(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			begin, checks := time.Now(), 0
 			e := Endpoint{HealthInterval: time.Second, HealthTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)}
-			e.Health.Check = whole(func(context.Context) error {
+			e.Health.Check = withoutBody(func(context.Context) error {
 				if checks++; time.Since(begin) < starts {
 					return errors.New("connection refused")
 				}
@@ -27,13 +27,13 @@ func TestProgramIsSeenSoonAfterItServes(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			results := make(chan error)
-			go e.watch(ctx, results, func() int { return 0 })
+			go e.runChecks(ctx, results, func() int { return 0 })
 			for <-results != nil {
 			}
-			if late := time.Since(begin) - starts; late > min(starts/4+firstCheck, soonEvery) {
+			if late := time.Since(begin) - starts; late > min(starts/4+minStartupInterval, maxStartupInterval) {
 				t.Errorf("a program that starts within %s is seen %s later", starts, late)
 			}
-			if most := 15 + int(starts/soonEvery); checks > most {
+			if most := 15 + int(starts/maxStartupInterval); checks > most {
 				t.Errorf("a program that starts within %s is checked %d times, want %d at most", starts, checks, most)
 			}
 		})
@@ -44,7 +44,7 @@ func TestTheTimeBetweenChecksFollowsWhoWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var checks []time.Duration
 		begin := time.Now()
-		h := Health{Check: whole(func(context.Context) error {
+		h := Health{Check: withoutBody(func(context.Context) error {
 			checks = append(checks, time.Since(begin))
 			return nil
 		})}

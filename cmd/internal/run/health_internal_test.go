@@ -15,7 +15,7 @@ import (
 )
 
 func TestHealthFollowsTheChecks(t *testing.T) {
-	late, failed := fmt.Errorf("%w within 1s: connect", errLate), errors.New("answers 503")
+	late, failed := fmt.Errorf("%w within 1s: connect", errCheckTimeout), errors.New("answers 503")
 	for name, tt := range map[string]struct {
 		results []error
 		want    fleet.Health
@@ -29,7 +29,7 @@ func TestHealthFollowsTheChecks(t *testing.T) {
 		"failures that are no longer in a row": {[]error{nil, late, nil, late}, fleet.Healthy},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var h tally
+			var h healthTracker
 			for _, err := range tt.results {
 				h.observe(err)
 			}
@@ -42,14 +42,14 @@ func TestHealthFollowsTheChecks(t *testing.T) {
 
 // A connection keeps the deadline of its context by a timer of its own, which may be the first.
 func TestCheckThatEndsAtItsDeadlineIsLate(t *testing.T) {
-	e := Endpoint{HealthTimeout: time.Millisecond, Health: Health{Check: whole(func(ctx context.Context) error {
+	e := Endpoint{HealthTimeout: time.Millisecond, Health: Health{Check: withoutBody(func(ctx context.Context) error {
 		end, _ := ctx.Deadline()
 		for time.Now().Before(end) {
 		}
 		return os.ErrDeadlineExceeded
 	})}}
 	for range 100 {
-		if _, err := e.check(t.Context(), func(error) {}); !errors.Is(err, errLate) {
+		if _, err := e.checkOnce(t.Context(), func(error) {}); !errors.Is(err, errCheckTimeout) {
 			t.Fatal(err)
 		}
 	}
@@ -63,7 +63,7 @@ func TestResultOfACheckDoesNotWaitForTheRestOfThePage(t *testing.T) {
 			return func() { <-ctx.Done() }, nil
 		}}}
 		began, told := time.Now(), time.Duration(0)
-		took, err := e.check(t.Context(), func(error) { told = time.Since(began) })
+		took, err := e.checkOnce(t.Context(), func(error) { told = time.Since(began) })
 		if err != nil || told != time.Second || took != e.HealthTimeout {
 			t.Errorf("%v, told after %s, took %s", err, told, took)
 		}
@@ -71,12 +71,12 @@ func TestResultOfACheckDoesNotWaitForTheRestOfThePage(t *testing.T) {
 }
 
 func TestAnAddressThatTheMachineHasLostIsTheCauseOfAFailure(t *testing.T) {
-	e := Endpoint{Address: netip.MustParseAddrPort("192.0.2.1:80"), here: true, HealthTimeout: time.Millisecond}
-	e.Health.Check = whole(func(ctx context.Context) error {
+	e := Endpoint{Address: netip.MustParseAddrPort("192.0.2.1:80"), isLocal: true, HealthTimeout: time.Millisecond}
+	e.Health.Check = withoutBody(func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
 	})
-	if _, err := e.check(t.Context(), func(error) {}); errors.Is(err, errLate) || !strings.Contains(fmt.Sprint(err), "no longer has the address 192.0.2.1") {
+	if _, err := e.checkOnce(t.Context(), func(error) {}); errors.Is(err, errCheckTimeout) || !strings.Contains(fmt.Sprint(err), "no longer has the address 192.0.2.1") {
 		t.Error(err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestADrainDoesNotWaitForStrangers(t *testing.T) {
-	in := listenInner(slog.New(slog.DiscardHandler))
+	in := listenNested(slog.New(slog.DiscardHandler))
 	if in == nil {
 		t.Skip("there are no sockets without a file")
 	}
@@ -22,7 +22,7 @@ func TestADrainDoesNotWaitForStrangers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := conn.Write(greet(strings.Repeat("x", len(in.token)))); err != nil {
+	if _, err := conn.Write(handshakeMessage(strings.Repeat("x", len(in.token)))); err != nil {
 		t.Fatal(err)
 	}
 	if n, _ := io.Copy(io.Discard, conn); n > 0 { // until the other side closes it
@@ -93,13 +93,13 @@ func (s *short) Accept() (net.Conn, error) {
 }
 
 // connected returns an inner and a connection to it, which is that of a registration or was never used.
-func connected(t *testing.T, registered bool) (*inner, net.Conn) {
+func connected(t *testing.T, registered bool) (*nestedRegistrations, net.Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &short{Listener: listener, lacks: 3, taken: make(chan struct{})}
-	in := newInner(s)
+	in := newNestedRegistrations(s)
 	if !registered {
 		conn, _ := net.Pipe()
 		return in, conn
@@ -108,7 +108,7 @@ func connected(t *testing.T, registered bool) (*inner, net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := conn.Write(greet(in.token)); err != nil {
+	if _, err := conn.Write(handshakeMessage(in.token)); err != nil {
 		t.Fatal(err)
 	}
 	<-s.taken

@@ -20,30 +20,30 @@ import (
 // runSocketEnv is the environment variable that tells a rollcall register inside the program how to reach the parent
 // rollcall run. It holds the socket's address and a token, which is needed because any local user can connect to the
 // socket.
-const innerVariable = ownPrefix + "RUN_SOCKET"
+const runSocketEnv = envPrefix + "RUN_SOCKET"
 
 const (
-	admitWithin = time.Second           // Time for a new connection to send its token.
-	acceptAgain = 10 * time.Millisecond // Delay after Accept fails, for example for lack of file descriptors.
+	handshakeTimeout = time.Second           // Time for a new connection to send its token.
+	acceptRetryDelay = 10 * time.Millisecond // Delay after Accept fails, for example for lack of file descriptors.
 )
 
 // nestedRegistrations tracks the rollcall register processes that the program starts, for example for a second port, so
 // that they drain together with the main endpoint. Each keeps a connection to this process. Sending one byte asks it to
 // drain, and it closes the connection when it has finished. A nil value has no registrations.
-type inner struct {
-	listener net.Listener
-	token    string
-	asked    context.Context // Cancelled to ask the registrations to drain.
-	ask      func()
-	open     context.Context // Cancelled to close all connections.
-	cut      func()
-	late     atomic.Bool // Set if a connection was closed before its registration had drained.
-	pids     sync.Map    // Set of the connected processes' IDs.
-	serving  sync.WaitGroup
+type nestedRegistrations struct {
+	listener     net.Listener
+	token        string
+	drainCtx     context.Context // Cancelled to ask the registrations to drain.
+	requestDrain func()
+	connCtx      context.Context // Cancelled to close all connections.
+	closeConns   func()
+	incomplete   atomic.Bool // Set if a connection was closed before its registration had drained.
+	pids         sync.Map    // Set of the connected processes' IDs.
+	serving      sync.WaitGroup
 }
 
 // listenNested opens the socket for nested registrations. It returns nil if abstract Unix sockets are unavailable.
-func listenInner(logger *slog.Logger) *inner {
+func listenNested(logger *slog.Logger) *nestedRegistrations {
 	if runtime.GOOS != "linux" {
 		return nil
 	}
@@ -52,39 +52,39 @@ func listenInner(logger *slog.Logger) *inner {
 		logger.Warn("no socket for rollcall register within the program: what that registers is drained only after the program got SIGTERM", "err", err)
 		return nil
 	}
-	return newInner(listener)
+	return newNestedRegistrations(listener)
 }
 
-func newInner(listener net.Listener) *inner {
-	in := &inner{listener: listener, token: uuid.NewString()}
-	in.asked, in.ask = context.WithCancel(context.Background())
-	in.open, in.cut = context.WithCancel(context.Background())
+func newNestedRegistrations(listener net.Listener) *nestedRegistrations {
+	in := &nestedRegistrations{listener: listener, token: uuid.NewString()}
+	in.drainCtx, in.requestDrain = context.WithCancel(context.Background())
+	in.connCtx, in.closeConns = context.WithCancel(context.Background())
 	in.serving.Go(in.accept)
 	return in
 }
 
 // env returns the variable to add to the program's environment.
-func (in *inner) variable() []string {
+func (in *nestedRegistrations) env() []string {
 	if in == nil {
 		return nil
 	}
-	return []string{innerVariable + "=" + in.listener.Addr().String() + " " + in.token}
+	return []string{runSocketEnv + "=" + in.listener.Addr().String() + " " + in.token}
 }
 
 // accept authenticates connections one at a time, so an unauthenticated client can cause a delay but cannot use up
 // resources.
-func (in *inner) accept() {
+func (in *nestedRegistrations) accept() {
 	for {
 		conn, err := in.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
-			time.Sleep(acceptAgain)
+			time.Sleep(acceptRetryDelay)
 			continue
 		}
 		greeting := make([]byte, len(in.token)+pidSize)
-		_ = conn.SetReadDeadline(time.Now().Add(admitWithin))
+		_ = conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
 		if _, err := io.ReadFull(conn, greeting); err != nil || string(greeting[:len(in.token)]) != in.token {
 			conn.Close()
 			continue
@@ -96,19 +96,19 @@ func (in *inner) accept() {
 }
 
 // serve returns when the registration has drained or its process has exited.
-func (in *inner) serve(conn net.Conn, pid int) {
+func (in *nestedRegistrations) serve(conn net.Conn, pid int) {
 	defer conn.Close()
 	in.pids.Store(pid, nil)
 	defer in.pids.Delete(pid)
-	defer context.AfterFunc(in.open, func() { conn.Close() })()
-	defer context.AfterFunc(in.asked, func() { _, _ = conn.Write([]byte{1}) })()
+	defer context.AfterFunc(in.connCtx, func() { conn.Close() })()
+	defer context.AfterFunc(in.drainCtx, func() { _, _ = conn.Write([]byte{1}) })()
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, net.ErrClosed) {
-		in.late.Store(true)
+		in.incomplete.Store(true)
 	}
 }
 
 // hasPID reports whether pid is the process of a nested registration.
-func (in *inner) has(pid int) bool {
+func (in *nestedRegistrations) hasPID(pid int) bool {
 	if in == nil {
 		return false
 	}
@@ -118,25 +118,25 @@ func (in *inner) has(pid int) bool {
 
 // drain asks all registrations to drain, and reports whether they finished before ctx was done. It must be called at
 // most once.
-func (in *inner) drain(ctx context.Context) bool {
+func (in *nestedRegistrations) drain(ctx context.Context) bool {
 	if in == nil {
 		return true
 	}
-	defer context.AfterFunc(ctx, in.cut)()
+	defer context.AfterFunc(ctx, in.closeConns)()
 	in.listener.Close()
-	in.ask()
+	in.requestDrain()
 	in.serving.Wait()
-	return !in.late.Load()
+	return !in.incomplete.Load()
 }
 
 // close disconnects without requesting a drain. Any remaining registration has outlived the program, as has the server
 // behind it.
-func (in *inner) close() {
+func (in *nestedRegistrations) close() {
 	if in == nil {
 		return
 	}
 	in.listener.Close()
-	in.cut()
+	in.closeConns()
 	in.serving.Wait()
 }
 
@@ -144,41 +144,41 @@ func (in *inner) close() {
 const pidSize = 4
 
 // handshakeMessage returns the first message that a nested registration sends: the token and its process ID.
-func greet(token string) []byte {
+func handshakeMessage(token string) []byte {
 	return binary.BigEndian.AppendUint32([]byte(token), uint32(os.Getpid())) // #nosec G115 -- Linux has 4 million at most
 }
 
 // parentRun is a nested rollcall register's connection to the rollcall run that started its program.
-type outer struct {
-	conn    net.Conn      // Nil if there is no parent.
-	asked   chan struct{} // Closed when the parent asks for a drain.
-	reading sync.WaitGroup
+type parentRun struct {
+	conn           net.Conn      // Nil if there is no parent.
+	drainRequested chan struct{} // Closed when the parent asks for a drain.
+	reading        sync.WaitGroup
 }
 
 // connectToParent connects to the socket in runSocketEnv, if that is set.
-func findOuter(logger *slog.Logger) *outer {
-	o := &outer{asked: make(chan struct{})}
-	address, token, ok := strings.Cut(os.Getenv(innerVariable), " ")
+func connectToParent(logger *slog.Logger) *parentRun {
+	o := &parentRun{drainRequested: make(chan struct{})}
+	address, token, ok := strings.Cut(os.Getenv(runSocketEnv), " ")
 	if !ok {
 		return o
 	}
-	conn, err := net.DialTimeout("unix", address, admitWithin) // #nosec G704 -- rollcall run has set it
+	conn, err := net.DialTimeout("unix", address, handshakeTimeout) // #nosec G704 -- rollcall run has set it
 	if err != nil {
 		logger.Warn("rollcall run, which started this program, does not answer: this endpoint is drained only after the program got SIGTERM", "err", err)
 		return o
 	}
 	o.conn = conn
 	o.reading.Go(func() {
-		_, _ = conn.Write(greet(token))
+		_, _ = conn.Write(handshakeMessage(token))
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
-			close(o.asked)
+			close(o.drainRequested)
 		}
 	})
 	return o
 }
 
 // release tells the parent that it no longer needs to wait for this process.
-func (o *outer) release() {
+func (o *parentRun) release() {
 	if o.conn != nil {
 		o.conn.Close()
 		o.reading.Wait()

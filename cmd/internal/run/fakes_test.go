@@ -62,7 +62,7 @@ func (w *world) start() (process, error) {
 	defer w.mu.Unlock()
 	s := w.lives[min(w.lived, len(w.lives)-1)]
 	w.lived++
-	w.now = &fakeProcess{world: w, script: s, began: time.Now(), ended: make(chan exit, 1)}
+	w.now = &fakeProcess{world: w, script: s, began: time.Now(), ended: make(chan exitStatus, 1)}
 	if s.lasts > 0 {
 		w.now.endsIn(s.lasts, s.code)
 	}
@@ -93,21 +93,21 @@ type fakeProcess struct {
 	script
 	began time.Time
 	once  sync.Once
-	ended chan exit
+	ended chan exitStatus
 }
 
 func (p *fakeProcess) endsIn(d time.Duration, code int) {
 	time.AfterFunc(d, func() {
 		p.once.Do(func() {
 			p.note("program ends")
-			p.ended <- exit{code, fmt.Sprint("code ", code)}
+			p.ended <- exitStatus{code, fmt.Sprint("code ", code)}
 		})
 	})
 }
 
-func (p *fakeProcess) pid() int          { return 1 }
-func (p *fakeProcess) done() <-chan exit { return p.ended }
-func (p *fakeProcess) kill()             { p.note("kill"); p.endsIn(0, 137) }
+func (p *fakeProcess) pid() int                { return 1 }
+func (p *fakeProcess) done() <-chan exitStatus { return p.ended }
+func (p *fakeProcess) kill()                   { p.note("kill"); p.endsIn(0, 137) }
 
 func (p *fakeProcess) signal(s os.Signal) {
 	p.note("%s", s)
@@ -116,15 +116,15 @@ func (p *fakeProcess) signal(s os.Signal) {
 	}
 }
 
-func (p *fakeProcess) left() int {
+func (p *fakeProcess) leftoverPID() int {
 	synctest.Wait() // for other goroutines, as the real one gives them time
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.child
 }
 
-// sweep takes a moment, so that other goroutines can run.
-func (p *fakeProcess) sweep(time.Duration) {
+// stopGroup takes a moment, so that other goroutines can run.
+func (p *fakeProcess) stopGroup(time.Duration) {
 	time.Sleep(time.Millisecond)
 	p.note("sweep")
 	p.mu.Lock()
