@@ -170,7 +170,7 @@ func (l *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
 // daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
 // may still hold the port.
 func (l *attempt) daemonizedError() error {
-	err := errors.New(`the program went to the background, where rollcall run cannot follow it: run it in the foreground, as with nginx -g "daemon off;"`)
+	err := errors.New(`the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`)
 	if pid := l.leftoverPID(); pid != 0 {
 		err = fmt.Errorf("%w; process %d still runs: stop it first", err, pid)
 	}

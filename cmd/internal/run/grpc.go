@@ -79,7 +79,7 @@ func parseServingStatus(body []byte) (string, error) {
 		return servingStatusNames[0], nil
 	}
 	if len(body) != 7 || body[0] != 0 || body[5] != 1<<3 || int(body[6]) >= len(servingStatusNames) {
-		return "", errors.New("the answer is no HealthCheckResponse of grpc.health.v1")
+		return "", errors.New("the response is not a grpc.health.v1 HealthCheckResponse")
 	}
 	return servingStatusNames[body[6]], nil
 }

@@ -182,7 +182,7 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 	case err == nil:
 	case e.isLocal && !localaddr.Has(e.Address.Addr()):
 		// Checks of a lost address are sometimes refused and sometimes time out.
-		err = fmt.Errorf("this machine no longer has the address %s: start rollcall again with the present one: %w", e.Address.Addr(), err)
+		err = fmt.Errorf("this machine no longer has the address %s: restart rollcall with the current address: %w", e.Address.Addr(), err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
 		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
 	}

@@ -81,6 +81,6 @@ func statusLine(s upstream.Status) string {
 	case s.Ready:
 		return "in service"
 	default:
-		return "waits for the first Envoy to have the endpoint"
+		return "waiting for the first Envoy to have the endpoint"
 	}
 }

@@ -49,7 +49,8 @@ func listenNested(logger *slog.Logger) *nestedRegistrations {
 	}
 	listener, err := net.Listen("unix", "@rollcall-run-"+uuid.NewString())
 	if err != nil {
-		logger.Warn("no socket for rollcall register within the program: what that registers is drained only after the program got SIGTERM", "err", err)
+		logger.Warn("cannot open the socket for rollcall register within the program; its endpoints will be "+
+			"drained only after the program gets SIGTERM", "err", err)
 		return nil
 	}
 	return newNestedRegistrations(listener)
@@ -145,7 +146,7 @@ const pidSize = 4
 
 // handshakeMessage returns the first message that a nested registration sends: the token and its process ID.
 func handshakeMessage(token string) []byte {
-	return binary.BigEndian.AppendUint32([]byte(token), uint32(os.Getpid())) // #nosec G115 -- Linux has 4 million at most
+	return binary.BigEndian.AppendUint32([]byte(token), uint32(os.Getpid())) // #nosec G115 -- Linux PIDs are below 2^22.
 }
 
 // parentRun is a nested rollcall register's connection to the rollcall run that started its program.
@@ -162,9 +163,10 @@ func connectToParent(logger *slog.Logger) *parentRun {
 	if !ok {
 		return o
 	}
-	conn, err := net.DialTimeout("unix", address, handshakeTimeout) // #nosec G704 -- rollcall run has set it
+	conn, err := net.DialTimeout("unix", address, handshakeTimeout) // #nosec G704 -- The address comes from rollcall run.
 	if err != nil {
-		logger.Warn("rollcall run, which started this program, does not answer: this endpoint is drained only after the program got SIGTERM", "err", err)
+		logger.Warn("rollcall run, which started this program, does not answer; this endpoint will be drained only "+
+			"after the program gets SIGTERM", "err", err)
 		return o
 	}
 	o.conn = conn

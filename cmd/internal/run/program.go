@@ -105,7 +105,8 @@ func startProgram(o *Options, nested *nestedRegistrations) (process, error) {
 	go p.run(started)
 	err := <-started
 	if errors.Is(err, syscall.ENOEXEC) {
-		err = fmt.Errorf("%w: it is no program for this machine, nor a script whose first line names an interpreter, such as #!/bin/sh", err)
+		err = fmt.Errorf("%w: it is neither a binary for this machine nor a script that starts with a line such as "+
+			"#!/bin/sh", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start the program: %w", err)

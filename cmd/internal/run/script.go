@@ -25,7 +25,7 @@ const maxFirstLine = 256
 
 // checkScript returns an error if a byte order mark or Windows line endings prevent a script from starting.
 func checkScript(path string) error {
-	f, err := os.Open(path) // #nosec G304 -- the program to run
+	f, err := os.Open(path) // #nosec G304 -- This is the program to run.
 	if err != nil {
 		return nil // A program can be executable without being readable.
 	}

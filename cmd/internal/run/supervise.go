@@ -90,7 +90,8 @@ func (s *supervisor) drainAll(ctx context.Context) {
 		bounded, cancel := context.WithTimeout(ctx, s.opts.DrainTimeout)
 		defer cancel()
 		if !s.nested.drain(bounded) && ctx.Err() == nil {
-			s.opts.Logger.Warn("what the program registers with rollcall register has not drained: stopping anyway", "after", s.opts.DrainTimeout)
+			s.opts.Logger.Warn("endpoints that the program registered with rollcall register have not drained: "+
+				"stopping anyway", "after", s.opts.DrainTimeout)
 		}
 	})
 	s.drain(ctx)
