@@ -1,6 +1,6 @@
-// Package demo shows rollcall with real processes on this machine: an EDS server, an Envoy and
-// three upstreams, which register themselves, are killed, overridden and drained, while a client
-// sends requests through Envoy.
+// Package demo implements rollcall demo. It runs an EDS server, an Envoy and three upstreams as real local processes.
+// The upstreams register themselves and are then killed, overridden and drained while a client sends requests through
+// Envoy.
 package demo
 
 import (
@@ -16,19 +16,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Options configure Run. Zero fields have defaults, except Out.
+// Options configure Run. Every field except Out has a default.
 type Options struct {
-	Once      bool                 // go through all steps, check each, and return; else run until ctx ends
-	Out       io.Writer            // of the demo
-	Binary    string               // of rollcall; default the one beside this program
-	Envoy     string               // the Envoy binary; by default rollcall looks for it
-	API       string               // Envoy's transport; grpc by default
-	Addresses localfleet.Addresses // of the EDS server and of Envoy; the well-known ones by default
-	Upstreams []int                // the ports of three upstreams; 8081 to 8083 by default
+	Once      bool                 // Run and verify every step, then return. Otherwise run until ctx is done.
+	Out       io.Writer            // Receives the demo's output.
+	Binary    string               // Path to rollcall. The default is the one next to this binary.
+	Envoy     string               // Path to Envoy. By default rollcall searches for it.
+	API       string               // Envoy's discovery transport. The default is grpc.
+	Addresses localfleet.Addresses // Addresses of the EDS server and Envoy. The default is their usual ports.
+	Upstreams []int                // Ports of the three upstreams. The default is 8081 to 8083.
 }
 
-// Run runs the demo, and stops all processes that it started before it returns. It returns an error
-// that names the step that failed, or nil. Without Once the end of ctx is no error.
+// Run runs the demo and stops every process that it started before returning. An error identifies the step that failed.
+// Unless Once is set, cancelling ctx is not an error.
 func Run(ctx context.Context, o Options) error {
 	if err := o.setDefaults(); err != nil {
 		return err
@@ -45,10 +45,10 @@ func Run(ctx context.Context, o Options) error {
 	d.fleet = localfleet.NewFleet(localfleet.Options{
 		Binary: o.Binary, Envoy: o.Envoy, Dir: dir, Addresses: o.Addresses, Service: d.service,
 	})
-	defer d.fleet.Kill() // what Stop has left
+	defer d.fleet.Kill() // Kill anything that Stop left running.
 	err = d.run(ctx, o.Once)
 	if !o.Once && ctx.Err() != nil {
-		err = nil // the user has stopped it, perhaps during a step
+		err = nil // The user stopped the demo, possibly in the middle of a step.
 	}
 	d.say("stopping: upstreams, Envoy, EDS server")
 	if stopErr := d.fleet.Stop(); stopErr != nil {
@@ -66,7 +66,7 @@ func (o *Options) setDefaults() error {
 		}
 		o.Binary = filepath.Join(filepath.Dir(self), "rollcall")
 		if _, err := os.Stat(o.Binary); err != nil {
-			o.Binary = self // rollcall-eds has all commands
+			o.Binary = self // rollcall-eds contains every command.
 		}
 	}
 	if o.API == "" {
@@ -84,7 +84,7 @@ func (o *Options) setDefaults() error {
 	return nil
 }
 
-// checkFree returns an error that names every address in use, before any process is started.
+// checkFree returns an error that lists every required address that is already in use.
 func (o *Options) checkFree() error {
 	errs := []error{o.Addresses.CheckFree()}
 	for _, port := range o.Upstreams {
@@ -98,7 +98,7 @@ func (o *Options) checkFree() error {
 	return nil
 }
 
-// demo is one run of the demo. Only the goroutine of Run uses it.
+// demo holds the state of one run. Only the goroutine that calls Run uses it.
 type demo struct {
 	out     io.Writer
 	begun   time.Time
@@ -108,7 +108,7 @@ type demo struct {
 	ports   []int
 
 	eds       *localfleet.Process
-	upstreams []*localfleet.Upstream // those that still run, in the order they were started
+	upstreams []*localfleet.Upstream // Upstreams that are still running, in start order.
 }
 
 func (d *demo) run(ctx context.Context, once bool) error {
@@ -127,13 +127,13 @@ func (d *demo) run(ctx context.Context, once bool) error {
 	return d.stayUp(ctx)
 }
 
-// step is one action of the demo, with its check.
+// step is one action of the demo together with its verification.
 type step struct {
 	name string
 	run  func(*demo, context.Context) error
 }
 
-// stepTimeout bounds one step.
+// stepTimeout limits the duration of each step.
 const stepTimeout = 30 * time.Second
 
 func (d *demo) step(ctx context.Context, s step) error {
@@ -152,7 +152,7 @@ func (d *demo) step(ctx context.Context, s step) error {
 	return fmt.Errorf("step %q failed: %w", s.name, err)
 }
 
-// say prints a line with the time since the demo began.
+// logf prints a line prefixed with the time since the demo started.
 func (d *demo) say(format string, args ...any) {
 	fmt.Fprintf(d.out, "%6.2f s  %s\n", time.Since(d.begun).Seconds(), fmt.Sprintf(format, args...))
 }

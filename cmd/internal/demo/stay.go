@@ -8,10 +8,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// watchInterval is the interval at which the demo looks for changes of endpoints.
+// watchInterval is how often the demo polls for endpoint changes.
 const watchInterval = 200 * time.Millisecond
 
-// stayUp shows what to try, and prints changes of endpoints until ctx ends.
+// runInteractive suggests commands to try, and prints endpoint changes until ctx is done.
 func (d *demo) stayUp(ctx context.Context) error {
 	d.invite()
 	seen, err := d.fleet.API.Service(ctx, d.service)
@@ -31,7 +31,7 @@ func (d *demo) stayUp(ctx context.Context) error {
 		}
 		now, err := d.fleet.API.Service(ctx, d.service)
 		if err != nil {
-			continue // it may be ending, which the next round notices
+			continue // The server may be exiting, which the next iteration detects.
 		}
 		for _, line := range changes(seen, now) {
 			d.say("%s", line)
@@ -40,7 +40,7 @@ func (d *demo) stayUp(ctx context.Context) error {
 	}
 }
 
-// invite prints commands to try.
+// printSuggestions prints commands for the user to try.
 func (d *demo) invite() {
 	a, service := d.fleet.Addresses, d.service
 	last := d.upstreams[len(d.upstreams)-1]
@@ -62,7 +62,7 @@ Ctrl-C stops everything.
 `, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, last.Port+1, a.Gossip, d.fleet.Dir)
 }
 
-// changes describes the changes of a service.
+// describeChanges returns one line for each difference between two states of a service.
 func changes(before, after localfleet.Service) []string {
 	var lines []string
 	if before.Mode != after.Mode {
@@ -94,7 +94,8 @@ func byHost(s localfleet.Service) map[string]localfleet.Host {
 	return hosts
 }
 
-// keyOf identifies an endpoint: an address may have a manual and a self-registered one.
+// hostKey identifies an endpoint. The address is not enough, because it can be both listed manually and
+// self-registered.
 func keyOf(h localfleet.Host) string { return fmt.Sprint(h.IP, " ", h.Port, " ", h.Source, " ", h.ID) }
 
 func describe(h localfleet.Host) string {

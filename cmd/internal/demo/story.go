@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// opening has the first steps of every demo.
+// startupSteps are the steps that every demo begins with.
 var opening = []step{
 	{"start the EDS server", (*demo).startEDS},
 	{"start Envoy, nothing registered", (*demo).startEnvoy},
@@ -19,7 +19,7 @@ var opening = []step{
 	{"two more upstreams", (*demo).moreUpstreams},
 }
 
-// story has the further steps with --once.
+// scenarioSteps are the additional steps that run with --once.
 var story = []step{
 	{"kill -9 an upstream", (*demo).kill},
 	{"an operator removes all endpoints: PUT []", (*demo).putNone},
@@ -29,8 +29,8 @@ var story = []step{
 }
 
 const (
-	loadRate  = 200                    // requests per second while an upstream ends
-	aftermath = 200 * time.Millisecond // how long they continue after a kill
+	loadRate  = 200                    // Requests per second while an upstream starts or stops.
+	aftermath = 200 * time.Millisecond // How long requests continue after a kill.
 )
 
 func (d *demo) startEDS(ctx context.Context) error {
@@ -88,7 +88,7 @@ func (d *demo) moreUpstreams(ctx context.Context) error {
 	return d.expectAll(ctx)
 }
 
-// kill measures how long Envoy sends requests to a dead process.
+// kill kills an upstream and measures how long Envoy keeps sending requests to it.
 func (d *demo) kill(ctx context.Context) error {
 	u := d.takeLast()
 	load := d.startLoad(ctx)
@@ -160,7 +160,7 @@ func (d *demo) drain(ctx context.Context) error {
 	return d.expectAll(ctx)
 }
 
-// write sends an operator's override.
+// sendOverride makes an override request, as an operator would.
 func (d *demo) write(ctx context.Context, method, body string, want int) error {
 	path := "/edsservice/" + d.service
 	if _, err := d.fleet.API.Expect(ctx, want, method, path, body); err != nil {
@@ -170,7 +170,7 @@ func (d *demo) write(ctx context.Context, method, body string, want int) error {
 	return nil
 }
 
-// expectNone waits for Envoy's answer without endpoints.
+// expectNone waits until Envoy responds that it has no endpoints.
 func (d *demo) expectNone(ctx context.Context) error {
 	since := time.Now()
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
@@ -187,7 +187,7 @@ func (d *demo) expectNone(ctx context.Context) error {
 	return nil
 }
 
-// expectAll waits until Envoy answers with every upstream that runs and no other.
+// expectAll waits until responses come from exactly the running upstreams.
 func (d *demo) expectAll(ctx context.Context) error { return d.expect(ctx, d.upstreams...) }
 
 func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
@@ -252,5 +252,4 @@ func ports(us []*localfleet.Upstream) string {
 	return "ports " + strings.Join(names, ", ")
 }
 
-// ms formats a duration in milliseconds.
 func ms(t time.Duration) string { return fmt.Sprintf("%d ms", t.Milliseconds()) }
