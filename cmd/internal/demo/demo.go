@@ -41,7 +41,7 @@ func Run(ctx context.Context, o Options) error {
 		return fmt.Errorf("directory for the demo's data: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	d := &demo{out: o.Out, begun: time.Now(), ports: o.Upstreams, api: o.API, service: "myservice"}
+	d := &demo{out: o.Out, started: time.Now(), ports: o.Upstreams, api: o.API, service: "myservice"}
 	d.fleet = localfleet.NewFleet(localfleet.Options{
 		Binary: o.Binary, Envoy: o.Envoy, Dir: dir, Addresses: o.Addresses, Service: d.service,
 	})
@@ -50,11 +50,11 @@ func Run(ctx context.Context, o Options) error {
 	if !o.Once && ctx.Err() != nil {
 		err = nil // The user stopped the demo, possibly in the middle of a step.
 	}
-	d.say("stopping: upstreams, Envoy, EDS server")
+	d.logf("stopping: upstreams, Envoy, EDS server")
 	if stopErr := d.fleet.Stop(); stopErr != nil {
 		return errors.Join(err, fmt.Errorf("stop: %w", stopErr))
 	}
-	d.say("everything has stopped")
+	d.logf("everything has stopped")
 	return err
 }
 
@@ -101,7 +101,7 @@ func (o *Options) checkFree() error {
 // demo holds the state of one run. Only the goroutine that calls Run uses it.
 type demo struct {
 	out     io.Writer
-	begun   time.Time
+	started time.Time
 	fleet   *localfleet.Fleet
 	service string
 	api     string
@@ -112,9 +112,9 @@ type demo struct {
 }
 
 func (d *demo) run(ctx context.Context, once bool) error {
-	steps := opening
+	steps := startupSteps
 	if once {
-		steps = append(steps[:len(steps):len(steps)], story...)
+		steps = append(steps[:len(steps):len(steps)], scenarioSteps...)
 	}
 	for _, s := range steps {
 		if err := d.step(ctx, s); err != nil {
@@ -124,7 +124,7 @@ func (d *demo) run(ctx context.Context, once bool) error {
 	if once {
 		return nil
 	}
-	return d.stayUp(ctx)
+	return d.runInteractive(ctx)
 }
 
 // step is one action of the demo together with its verification.
@@ -153,8 +153,8 @@ func (d *demo) step(ctx context.Context, s step) error {
 }
 
 // logf prints a line prefixed with the time since the demo started.
-func (d *demo) say(format string, args ...any) {
-	fmt.Fprintf(d.out, "%6.2f s  %s\n", time.Since(d.begun).Seconds(), fmt.Sprintf(format, args...))
+func (d *demo) logf(format string, args ...any) {
+	fmt.Fprintf(d.out, "%6.2f s  %s\n", time.Since(d.started).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // portOf returns the port of a valid host:port.

@@ -48,7 +48,7 @@ func TestChangesAreToldInWords(t *testing.T) {
 			want:   []string{"mode: auto → merge", "+ 127.0.0.1:1 (manual) was added, healthy"},
 		},
 	} {
-		if got := changes(c.before, c.after); !slices.Equal(got, c.want) {
+		if got := describeChanges(c.before, c.after); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // startupSteps are the steps that every demo begins with.
-var opening = []step{
+var startupSteps = []step{
 	{"start the EDS server", (*demo).startEDS},
 	{"start Envoy, nothing registered", (*demo).startEnvoy},
 	{"an upstream registers itself", (*demo).firstUpstream},
@@ -20,7 +20,7 @@ var opening = []step{
 }
 
 // scenarioSteps are the additional steps that run with --once.
-var story = []step{
+var scenarioSteps = []step{
 	{"kill -9 an upstream", (*demo).kill},
 	{"an operator removes all endpoints: PUT []", (*demo).putNone},
 	{"an operator serves one endpoint: PUT a list", (*demo).putOne},
@@ -29,8 +29,8 @@ var story = []step{
 }
 
 const (
-	loadRate  = 200                    // Requests per second while an upstream starts or stops.
-	aftermath = 200 * time.Millisecond // How long requests continue after a kill.
+	loadRate      = 200                    // Requests per second while an upstream starts or stops.
+	loadAfterKill = 200 * time.Millisecond // How long requests continue after a kill.
 )
 
 func (d *demo) startEDS(ctx context.Context) error {
@@ -40,7 +40,7 @@ func (d *demo) startEDS(ctx context.Context) error {
 	}
 	d.eds = eds
 	a := d.fleet.Addresses
-	d.say("the EDS server runs: HTTP %s, gRPC %s, gossip %s", a.HTTP, a.XDS, a.Gossip)
+	d.logf("the EDS server runs: HTTP %s, gRPC %s, gossip %s", a.HTTP, a.XDS, a.Gossip)
 	return nil
 }
 
@@ -48,7 +48,7 @@ func (d *demo) startEnvoy(ctx context.Context) error {
 	if _, err := d.fleet.Envoy(ctx, d.api); err != nil {
 		return err
 	}
-	d.say("Envoy runs: listener %s, admin %s; it asks for %q over %s",
+	d.logf("Envoy runs: listener %s, admin %s; it asks for %q over %s",
 		d.fleet.Addresses.Listener, d.fleet.Addresses.Admin, d.service, d.api)
 	return d.expectNone(ctx)
 }
@@ -68,8 +68,8 @@ func (d *demo) firstUpstream(ctx context.Context) error {
 	if server := a.Header.Get("Server"); server != "envoy" {
 		return fmt.Errorf("header server is %q, not envoy", server)
 	}
-	d.say("an upstream started on port %d and registered itself", u.Port)
-	d.say("  curl %s → 200 %s (server: envoy), %s after it was started", d.fleet.Addresses.Listener, a.ID(), ms(a.Got.Sub(u.Started)))
+	d.logf("an upstream started on port %d and registered itself", u.Port)
+	d.logf("  curl %s → 200 %s (server: envoy), %s after it was started", d.fleet.Addresses.Listener, a.ID(), formatMillis(a.Got.Sub(u.Started)))
 	return nil
 }
 
@@ -81,9 +81,9 @@ func (d *demo) moreUpstreams(ctx context.Context) error {
 		}
 		d.upstreams = append(d.upstreams, u)
 	}
-	d.say("two more upstreams started: expecting three uuids through Envoy")
+	d.logf("two more upstreams started: expecting three uuids through Envoy")
 	for _, u := range d.upstreams {
-		d.say("  %s is on port %d, process %d", u.ID, u.Port, u.PID())
+		d.logf("  %s is on port %d, process %d", u.ID, u.Port, u.PID())
 	}
 	return d.expectAll(ctx)
 }
@@ -102,15 +102,15 @@ func (d *demo) kill(ctx context.Context) error {
 		return err
 	}
 	took := time.Since(killed)
-	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Sent.Sub(killed) > aftermath }); err != nil {
+	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Sent.Sub(killed) > loadAfterKill }); err != nil {
 		return err
 	}
 	answers := load.Stop()
 	if failed := answers.Failed(); len(failed) > 0 {
 		return fmt.Errorf("%d of %d requests failed, the first: %w", len(failed), len(answers), failed[0].Failure())
 	}
-	d.say("kill -9 of the upstream on port %d: Envoy removed it after %s", u.Port, ms(took))
-	d.say("  %d requests before, during and after, 0 failed: Envoy retried at another upstream", len(answers))
+	d.logf("kill -9 of the upstream on port %d: Envoy removed it after %s", u.Port, formatMillis(took))
+	d.logf("  %d requests before, during and after, 0 failed: Envoy retried at another upstream", len(answers))
 	if err := d.awaitGone(ctx, u.Port); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (d *demo) kill(ctx context.Context) error {
 }
 
 func (d *demo) putNone(ctx context.Context) error {
-	if err := d.write(ctx, http.MethodPut, localfleet.HostList(), http.StatusOK); err != nil {
+	if err := d.sendOverride(ctx, http.MethodPut, localfleet.HostList(), http.StatusOK); err != nil {
 		return err
 	}
 	return d.expectNone(ctx)
@@ -126,14 +126,14 @@ func (d *demo) putNone(ctx context.Context) error {
 
 func (d *demo) putOne(ctx context.Context) error {
 	one := d.upstreams[0]
-	if err := d.write(ctx, http.MethodPut, localfleet.HostList(one.Port), http.StatusOK); err != nil {
+	if err := d.sendOverride(ctx, http.MethodPut, localfleet.HostList(one.Port), http.StatusOK); err != nil {
 		return err
 	}
 	return d.expect(ctx, one)
 }
 
 func (d *demo) deleteOverride(ctx context.Context) error {
-	if err := d.write(ctx, http.MethodDelete, "", http.StatusNoContent); err != nil {
+	if err := d.sendOverride(ctx, http.MethodDelete, "", http.StatusNoContent); err != nil {
 		return err
 	}
 	return d.expectAll(ctx)
@@ -155,18 +155,18 @@ func (d *demo) drain(ctx context.Context) error {
 	if failed := answers.Failed(); len(failed) > 0 {
 		return fmt.Errorf("%d of %d requests failed, the first: %w", len(failed), len(answers), failed[0].Failure())
 	}
-	d.say("SIGTERM to the upstream on port %d: it drained and exited 0 after %s", u.Port, ms(took))
-	d.say("  meanwhile %d requests, 0 failed", len(answers))
+	d.logf("SIGTERM to the upstream on port %d: it drained and exited 0 after %s", u.Port, formatMillis(took))
+	d.logf("  meanwhile %d requests, 0 failed", len(answers))
 	return d.expectAll(ctx)
 }
 
 // sendOverride makes an override request, as an operator would.
-func (d *demo) write(ctx context.Context, method, body string, want int) error {
+func (d *demo) sendOverride(ctx context.Context, method, body string, want int) error {
 	path := "/edsservice/" + d.service
 	if _, err := d.fleet.API.Expect(ctx, want, method, path, body); err != nil {
 		return err
 	}
-	d.say("%s", strings.TrimSpace(fmt.Sprintf("operator: %s %s %s", method, path, body)))
+	d.logf("%s", strings.TrimSpace(fmt.Sprintf("operator: %s %s %s", method, path, body)))
 	return nil
 }
 
@@ -183,7 +183,7 @@ func (d *demo) expectNone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("  curl %s → 503 no healthy upstream, after %s", d.fleet.Addresses.Listener, ms(time.Since(since)))
+	d.logf("  curl %s → 503 no healthy upstream, after %s", d.fleet.Addresses.Listener, formatMillis(time.Since(since)))
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
 	if err != nil {
 		return err
 	}
-	d.say("  curl %s → 200 from %s, after %s", d.fleet.Addresses.Listener, ports(us), ms(time.Since(since)))
+	d.logf("  curl %s → 200 from %s, after %s", d.fleet.Addresses.Listener, formatPorts(us), formatMillis(time.Since(since)))
 	return nil
 }
 
@@ -240,8 +240,8 @@ func (d *demo) takeLast() *localfleet.Upstream {
 	return last
 }
 
-// ports formats the ports of upstreams for a sentence.
-func ports(us []*localfleet.Upstream) string {
+// formatPorts formats the ports of upstreams for a sentence.
+func formatPorts(us []*localfleet.Upstream) string {
 	var names []string
 	for _, u := range us {
 		names = append(names, fmt.Sprint(u.Port))
@@ -252,4 +252,4 @@ func ports(us []*localfleet.Upstream) string {
 	return "ports " + strings.Join(names, ", ")
 }
 
-func ms(t time.Duration) string { return fmt.Sprintf("%d ms", t.Milliseconds()) }
+func formatMillis(t time.Duration) string { return fmt.Sprintf("%d ms", t.Milliseconds()) }

@@ -12,8 +12,8 @@ import (
 const watchInterval = 200 * time.Millisecond
 
 // runInteractive suggests commands to try, and prints endpoint changes until ctx is done.
-func (d *demo) stayUp(ctx context.Context) error {
-	d.invite()
+func (d *demo) runInteractive(ctx context.Context) error {
+	d.printSuggestions()
 	seen, err := d.fleet.API.Service(ctx, d.service)
 	if err != nil {
 		return err
@@ -33,15 +33,15 @@ func (d *demo) stayUp(ctx context.Context) error {
 		if err != nil {
 			continue // The server may be exiting, which the next iteration detects.
 		}
-		for _, line := range changes(seen, now) {
-			d.say("%s", line)
+		for _, line := range describeChanges(seen, now) {
+			d.logf("%s", line)
 		}
 		seen = now
 	}
 }
 
 // printSuggestions prints commands for the user to try.
-func (d *demo) invite() {
+func (d *demo) printSuggestions() {
 	a, service := d.fleet.Addresses, d.service
 	last := d.upstreams[len(d.upstreams)-1]
 	api := "http://localhost:" + portOf(a.HTTP)
@@ -63,24 +63,24 @@ Ctrl-C stops everything.
 }
 
 // describeChanges returns one line for each difference between two states of a service.
-func changes(before, after localfleet.Service) []string {
+func describeChanges(before, after localfleet.Service) []string {
 	var lines []string
 	if before.Mode != after.Mode {
 		lines = append(lines, fmt.Sprintf("mode: %s → %s", orNone(before.Mode), orNone(after.Mode)))
 	}
 	old, now := byHost(before), byHost(after)
 	for _, h := range before.Hosts {
-		if _, ok := now[keyOf(h)]; !ok {
-			lines = append(lines, "- "+describe(h)+" was removed")
+		if _, ok := now[hostKey(h)]; !ok {
+			lines = append(lines, "- "+describeHost(h)+" was removed")
 		}
 	}
 	for _, h := range after.Hosts {
-		was, ok := old[keyOf(h)]
+		was, ok := old[hostKey(h)]
 		switch {
 		case !ok:
-			lines = append(lines, "+ "+describe(h)+" was added, "+h.State)
+			lines = append(lines, "+ "+describeHost(h)+" was added, "+h.State)
 		case was.State != h.State:
-			lines = append(lines, "~ "+describe(h)+" is "+h.State)
+			lines = append(lines, "~ "+describeHost(h)+" is "+h.State)
 		}
 	}
 	return lines
@@ -89,16 +89,18 @@ func changes(before, after localfleet.Service) []string {
 func byHost(s localfleet.Service) map[string]localfleet.Host {
 	hosts := make(map[string]localfleet.Host, len(s.Hosts))
 	for _, h := range s.Hosts {
-		hosts[keyOf(h)] = h
+		hosts[hostKey(h)] = h
 	}
 	return hosts
 }
 
 // hostKey identifies an endpoint. The address is not enough, because it can be both listed manually and
 // self-registered.
-func keyOf(h localfleet.Host) string { return fmt.Sprint(h.IP, " ", h.Port, " ", h.Source, " ", h.ID) }
+func hostKey(h localfleet.Host) string {
+	return fmt.Sprint(h.IP, " ", h.Port, " ", h.Source, " ", h.ID)
+}
 
-func describe(h localfleet.Host) string {
+func describeHost(h localfleet.Host) string {
 	name := h.ID
 	if name == "" {
 		name = h.Source
