@@ -26,7 +26,7 @@ func (d *demo) runInteractive(ctx context.Context) error {
 			fmt.Fprintln(d.out)
 			return nil
 		case <-d.eds.Done():
-			return fmt.Errorf("the EDS server ended:\n%s", d.eds.Tail(10))
+			return fmt.Errorf("the EDS server exited:\n%s", d.eds.Tail(10))
 		case <-tick.C:
 		}
 		now, err := d.fleet.API.Service(ctx, d.service)
