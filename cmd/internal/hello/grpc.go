@@ -5,12 +5,11 @@ import (
 	"net/http"
 )
 
-// answerGRPC answers grpc.health.v1's Check with SERVING, and every other method with
-// UNIMPLEMENTED. A unary response is seven bytes and a trailer, for which the gRPC library would
-// add 4 MB to rollcall.
+// serveGRPC answers grpc.health.v1's Check with SERVING, and every other method with UNIMPLEMENTED. The response is
+// seven bytes and a trailer, written by hand because the gRPC library would add 4 MB to rollcall.
 func answerGRPC(w http.ResponseWriter, req *http.Request) {
 	const (
-		serving       = "\x00\x00\x00\x00\x02\x08\x01" // not compressed, 2 bytes long: field 1 is 1
+		serving       = "\x00\x00\x00\x00\x02\x08\x01" // Uncompressed, 2 bytes long, with field 1 set to 1.
 		ok            = "0"
 		unimplemented = "12"
 	)
@@ -21,6 +20,6 @@ func answerGRPC(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Grpc-Status", unimplemented)
 		return
 	}
-	io.WriteString(w, serving) // an error means that the client has disconnected
+	io.WriteString(w, serving) // An error means that the client has disconnected.
 	w.Header().Set("Grpc-Status", ok)
 }

@@ -1,6 +1,6 @@
-// Package hello is the sample upstream: an HTTP server that answers with its own id, so that
-// a user can see which upstream served a request. It shows everything that a program has
-// to do to join a fleet.
+// Package hello implements rollcall upstream, the sample upstream. It is an HTTP server that responds with its own ID,
+// so that users can see which upstream served a request. It shows everything that an application has to do to join a
+// fleet.
 package hello
 
 import (
@@ -21,23 +21,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// readHeaderTimeout bounds the time a client may take to send its request's headers.
+// readHeaderTimeout limits how long a client may take to send its request headers.
 const readHeaderTimeout = 10 * time.Second
 
 // Options configure Run. Service.Name and Listen are required.
 type Options struct {
 	Service upstream.Service
-	Listen  netip.AddrPort    // port 0 picks a free one
-	Pool    []upstream.Option // seeds, keys and so on
-	Logger  *slog.Logger      // nil discards
+	Listen  netip.AddrPort    // Port 0 picks a free port.
+	Pool    []upstream.Option // Gossip options such as seeds and keys.
+	Logger  *slog.Logger      // If nil, nothing is logged.
 
-	// Ready is called from Run's goroutine once the server is registered, with
-	// its address and its id. It may be nil.
+	// Ready is called on Run's goroutine with the server's address and ID once it is registered. It may be nil.
 	Ready func(addr netip.AddrPort, id uuid.UUID)
 }
 
-// Run serves until ctx ends, then drains, leaves the pool, finishes the requests
-// in flight and returns nil.
+// Run serves until ctx is done. It then drains, leaves the gossip pool, finishes the requests in flight and returns
+// nil.
 func Run(ctx context.Context, opts Options) error {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -67,8 +66,8 @@ func Run(ctx context.Context, opts Options) error {
 	})
 }
 
-// handler answers every path except the health path, which upstream answers, with the
-// current id: 36 characters and no newline. gRPC programs can call grpc.health.v1.
+// handler responds with the current ID (36 characters, no newline) on every path except the health check, which package
+// upstream serves. It also serves grpc.health.v1.
 func handler(id func() uuid.UUID) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
@@ -76,6 +75,6 @@ func handler(id func() uuid.UUID) http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain")
-		io.WriteString(w, id().String()) // an error means that the client has disconnected
+		io.WriteString(w, id().String()) // An error means that the client has disconnected.
 	})
 }
