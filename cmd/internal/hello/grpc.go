@@ -7,7 +7,7 @@ import (
 
 // serveGRPC answers grpc.health.v1's Check with SERVING, and every other method with UNIMPLEMENTED. The response is
 // seven bytes and a trailer, written by hand because the gRPC library would add 4 MB to rollcall.
-func answerGRPC(w http.ResponseWriter, req *http.Request) {
+func serveGRPC(w http.ResponseWriter, req *http.Request) {
 	const (
 		serving       = "\x00\x00\x00\x00\x02\x08\x01" // Uncompressed, 2 bytes long, with field 1 set to 1.
 		ok            = "0"

@@ -71,7 +71,7 @@ func Run(ctx context.Context, opts Options) error {
 func handler(id func() uuid.UUID) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
-			answerGRPC(w, req)
+			serveGRPC(w, req)
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain")
