@@ -1,8 +1,8 @@
-// Package exposure refuses to open addresses that other machines can reach without authentication.
-// The error names the flags that add it. Loopback addresses are always allowed, and the operator
-// can allow the others.
+// Package exposure stops commands from listening on addresses that other machines can reach without authentication. The
+// error says which flags would secure the address. Loopback addresses are always allowed, and --insecure allows the
+// others.
 //
-// An address that is allowed without a lock is logged as a warning at the start, and every hour.
+// An address that is allowed without authentication is logged as a warning at startup and then every hour.
 package exposure
 
 import (
@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// remindEvery is how often an open address is logged again.
+// reminderInterval is how often the warning about exposed addresses is repeated.
 const remindEvery = time.Hour
 
-// Address is an address to listen at or to announce.
+// Address is an address that a command listens on or advertises.
 type Address struct {
-	Flag   string     // the flag that set it, such as --http
-	Addr   netip.Addr // invalid: not given
+	Flag   string     // The flag that set it, such as --http.
+	Addr   netip.Addr // The zero value means that it is not set.
 	Locked bool
-	Lock   string // what to pass to lock it, such as "--gossip-key-file FILE"
+	Lock   string // The flags that would secure it, such as "--gossip-key-file FILE".
 }
 
-// open reports whether other machines can use it without authentication.
+// isExposed reports whether other machines can use the address without authentication.
 func (a Address) open() bool {
 	return a.Addr.IsValid() && !a.Addr.Unmap().IsLoopback() && !a.Locked
 }
 
-// Check returns the addresses that are open to other machines, and an error that names each and its
-// flags unless insecure is set.
+// Check returns the addresses that other machines can use without authentication. Unless insecure is set, it also
+// returns an error that lists them and says how to secure each.
 func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 	var errs []error
 	for _, a := range addrs {
@@ -49,8 +49,8 @@ func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 	return open, errors.Join(errs...)
 }
 
-// Warn logs what is open, now and every hour, until stop is called, which waits
-// for it to end. With nothing open it does nothing.
+// Warn logs the exposed addresses now and then every hour, until stop is called. stop waits for the logging goroutine
+// to exit. Warn does nothing if open is empty.
 func Warn(logger *slog.Logger, open []Address) (stop func()) {
 	if len(open) == 0 {
 		return func() {}
