@@ -80,13 +80,13 @@ func (a *accessFlags) apply(opts *eds.Options, pool *member.PoolFlags) (stop fun
 	opts.Access = a.access
 	opts.Access.Rate, opts.Access.DiscoveryRate = zeroAsDisabled(a.access.Rate), zeroAsDisabled(a.access.DiscoveryRate)
 	if opts.Machines.Join { // The server creates credentials for every port except DNS.
-		return a.insecure.Check(opts.Logger, exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: dnsAuthHint})
+		return a.insecure.Check(opts.Logger, exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Secured: len(opts.DNS.Allow) > 0, AuthHint: dnsAuthHint})
 	}
 	return a.insecure.Check(opts.Logger, append(member.GossipAddresses(pool, netip.Addr{}),
-		exposure.Address{Flag: "--http", Addr: opts.HTTP.Addr(), Locked: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: httpAuthHint},
-		exposure.Address{Flag: "--consul-http", Addr: opts.ConsulHTTP.Addr(), Locked: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), Lock: httpAuthHint},
-		exposure.Address{Flag: "--xds", Addr: opts.XDS.Addr(), Locked: a.access.XDS.PeerCA != "", Lock: xdsAuthHint},
-		exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Locked: len(opts.DNS.Allow) > 0, Lock: dnsAuthHint},
+		exposure.Address{Flag: "--http", Addr: opts.HTTP.Addr(), Secured: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), AuthHint: httpAuthHint},
+		exposure.Address{Flag: "--consul-http", Addr: opts.ConsulHTTP.Addr(), Secured: isHTTPSecured(a.access.HTTP.Cert, a.access.Tokens, a.access.HTTP.PeerCA), AuthHint: httpAuthHint},
+		exposure.Address{Flag: "--xds", Addr: opts.XDS.Addr(), Secured: a.access.XDS.PeerCA != "", AuthHint: xdsAuthHint},
+		exposure.Address{Flag: "--dns", Addr: opts.DNS.Address.Addr(), Secured: len(opts.DNS.Allow) > 0, AuthHint: dnsAuthHint},
 	)...)
 }
 

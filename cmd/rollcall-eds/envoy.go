@@ -132,7 +132,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 		}
 		return r.start(c, nil)
 	}
-	if _, err := exposure.Check(r.insecure, exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), Lock: adminAuthHint}); err != nil {
+	if _, err := exposure.Check(r.insecure, exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), AuthHint: adminAuthHint}); err != nil {
 		return cli.Usage(err)
 	}
 	remove, err := flags.normalizePEMFiles(r.check, warn)

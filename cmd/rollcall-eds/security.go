@@ -194,9 +194,9 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		}
 		s.addresses++
 		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
-		open, _ := exposure.Check(true, exposure.Address{Flag: "--" + a.flag, Addr: addr.Addr(), Locked: a.locked, Lock: a.lock})
+		open, _ := exposure.Check(true, exposure.Address{Flag: "--" + a.flag, Addr: addr.Addr(), Secured: a.locked, AuthHint: a.lock})
 		for _, o := range open {
-			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s", o.Flag, o.Addr, o.Lock)
+			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s", o.Flag, o.Addr, o.AuthHint)
 		}
 	}
 	ip, err := netip.ParseAddr(s.flagValue("address"))

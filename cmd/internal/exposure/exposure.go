@@ -16,19 +16,19 @@ import (
 )
 
 // reminderInterval is how often the warning about exposed addresses is repeated.
-const remindEvery = time.Hour
+const reminderInterval = time.Hour
 
 // Address is an address that a command listens on or advertises.
 type Address struct {
-	Flag   string     // The flag that set it, such as --http.
-	Addr   netip.Addr // The zero value means that it is not set.
-	Locked bool
-	Lock   string // The flags that would secure it, such as "--gossip-key-file FILE".
+	Flag     string     // The flag that set it, such as --http.
+	Addr     netip.Addr // The zero value means that it is not set.
+	Secured  bool
+	AuthHint string // The flags that would secure it, such as "--gossip-key-file FILE".
 }
 
 // isExposed reports whether other machines can use the address without authentication.
-func (a Address) open() bool {
-	return a.Addr.IsValid() && !a.Addr.Unmap().IsLoopback() && !a.Locked
+func (a Address) isExposed() bool {
+	return a.Addr.IsValid() && !a.Addr.Unmap().IsLoopback() && !a.Secured
 }
 
 // Check returns the addresses that other machines can use without authentication. Unless insecure is set, it also
@@ -36,11 +36,11 @@ func (a Address) open() bool {
 func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 	var errs []error
 	for _, a := range addrs {
-		if !a.open() {
+		if !a.isExposed() {
 			continue
 		}
 		open = append(open, a)
-		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without a lock: pass %s", a.Flag, a.Addr, a.Lock))
+		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without a lock: pass %s", a.Flag, a.Addr, a.AuthHint))
 	}
 	if insecure || len(errs) == 0 {
 		return open, nil
@@ -59,21 +59,21 @@ func Warn(logger *slog.Logger, open []Address) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		remind(ctx, logger, open)
+		warnPeriodically(ctx, logger, open)
 	}()
 	return func() { cancel(); <-done }
 }
 
-func remind(ctx context.Context, logger *slog.Logger, open []Address) {
-	var what, locks []string
+func warnPeriodically(ctx context.Context, logger *slog.Logger, open []Address) {
+	var addrs, hints []string
 	for _, a := range open {
-		what, locks = append(what, a.Flag+" "+a.Addr.String()), append(locks, a.Lock)
+		addrs, hints = append(addrs, a.Flag+" "+a.Addr.String()), append(hints, a.AuthHint)
 	}
-	tick := time.NewTicker(remindEvery)
+	tick := time.NewTicker(reminderInterval)
 	defer tick.Stop()
 	for {
 		logger.Warn("address is open to every machine that can reach it, by --insecure",
-			"open", strings.Join(what, ", "), "lock", strings.Join(locks, "; "))
+			"open", strings.Join(addrs, ", "), "lock", strings.Join(hints, "; "))
 		select {
 		case <-ctx.Done():
 			return

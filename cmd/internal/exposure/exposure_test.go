@@ -15,7 +15,7 @@ import (
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 func at(addr string, locked bool) Address {
-	a := Address{Flag: "--http", Locked: locked, Lock: "--http-tokens FILE"}
+	a := Address{Flag: "--http", Secured: locked, AuthHint: "--http-tokens FILE"}
 	if addr != "" {
 		a.Addr = netip.MustParseAddr(addr)
 	}

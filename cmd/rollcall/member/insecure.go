@@ -40,7 +40,7 @@ func GossipAddresses(p *PoolFlags, defaultIP netip.Addr) []exposure.Address {
 		flag, gossip = "--gossip (by default)", defaultIP
 	}
 	return []exposure.Address{
-		{Flag: flag, Addr: gossip, Locked: secured, Lock: GossipAuthHint},
-		{Flag: "--advertise", Addr: p.Advertise.Addr(), Locked: secured, Lock: GossipAuthHint},
+		{Flag: flag, Addr: gossip, Secured: secured, AuthHint: GossipAuthHint},
+		{Flag: "--advertise", Addr: p.Advertise.Addr(), Secured: secured, AuthHint: GossipAuthHint},
 	}
 }
