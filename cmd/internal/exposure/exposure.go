@@ -40,12 +40,12 @@ func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 			continue
 		}
 		open = append(open, a)
-		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without a lock: pass %s", a.Flag, a.Addr, a.AuthHint))
+		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without authentication: pass %s", a.Flag, a.Addr, a.AuthHint))
 	}
 	if insecure || len(errs) == 0 {
 		return open, nil
 	}
-	errs = append(errs, errors.New("or pass a loopback address, or --insecure to allow access without a lock"))
+	errs = append(errs, errors.New("or pass a loopback address, or --insecure to allow access without authentication"))
 	return open, errors.Join(errs...)
 }
 
@@ -72,7 +72,7 @@ func warnPeriodically(ctx context.Context, logger *slog.Logger, open []Address) 
 	tick := time.NewTicker(reminderInterval)
 	defer tick.Stop()
 	for {
-		logger.Warn("address is open to every machine that can reach it, by --insecure",
+		logger.Warn("--insecure leaves an address open to every machine that can reach it",
 			"open", strings.Join(addrs, ", "), "lock", strings.Join(hints, "; "))
 		select {
 		case <-ctx.Done():
