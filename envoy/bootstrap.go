@@ -19,15 +19,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// backendCluster is the cluster of the first service in every bootstrap that lists services.
+// backendCluster is the name of the first service's cluster in every bootstrap that lists services.
 const backendCluster = "service_backend"
 
-// maxConnections bounds the open connections of one Envoy's clients. Without a bound Envoy warns,
-// and a flood of connections would use up its file descriptors.
+// maxConnections limits an Envoy's downstream connections. Without a limit Envoy logs a warning, and a flood of
+// connections could use up its file descriptors.
 const maxConnections = 50_000
 
-// Bootstrap returns the YAML with which an Envoy serves o.Services with endpoints from the EDS
-// servers. Equal options give equal bytes. The error joins all mistakes in o.
+// Bootstrap returns a YAML bootstrap that makes Envoy serve o.Services with endpoints from the EDS servers. The output
+// is deterministic. The error joins all problems found in o.
 func Bootstrap(o Options) ([]byte, error) {
 	o = o.withDefaults()
 	if err := o.check(); err != nil {
@@ -49,7 +49,7 @@ func Bootstrap(o Options) ([]byte, error) {
 	return out, nil
 }
 
-// builder converts checked options to protos.
+// builder converts validated options to Envoy's protobuf messages.
 type builder struct {
 	Options
 	envoyconfig.Packer
@@ -87,9 +87,11 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 	return boot
 }
 
-// metadata tells the EDS servers that clusters use no unhealthy endpoint: the last one of a service can then stay, as unhealthy,
-// until its requests have ended, and Envoy reports them. With Dynamic it says at which addresses it wants a listener of theirs, and
-// with LeanEndpoints what is used of the metadata of endpoints.
+// nodeMetadata returns what this Envoy tells the EDS servers about itself:
+//   - panic_threshold 0 promises that its clusters never use an unhealthy endpoint. A service's last endpoint can then
+//     remain listed as unhealthy until its requests finish, so that Envoy keeps reporting them.
+//   - listen, with Dynamic, gives the addresses for the listener that the servers supply.
+//   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
 func (b *builder) metadata() *structpb.Struct {
 	said := map[string]any{"panic_threshold": 0}
 	if b.Dynamic && b.HTTPS == nil {
@@ -107,7 +109,7 @@ func (b *builder) metadata() *structpb.Struct {
 	return metadata
 }
 
-// listen has Envoy open its listeners: those of the bootstrap, of a file, or of the EDS servers.
+// addListeners configures where Envoy gets its listeners: from the bootstrap, a watched file or the EDS servers.
 func (b *builder) listen(boot *bootstrapv3.Bootstrap) {
 	switch {
 	case b.HTTPS != nil && b.Followed.Listeners != "":
@@ -124,7 +126,7 @@ func (b *builder) listen(boot *bootstrapv3.Bootstrap) {
 	}
 }
 
-// clusterName names the cluster of the i-th service.
+// clusterName returns the name of the i-th service's cluster.
 func clusterName(i int, service string) string {
 	if i == 0 {
 		return backendCluster

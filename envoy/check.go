@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// check returns all mistakes in options whose defaults are set.
+// check returns all problems in o, whose defaults must already be set.
 func (o Options) check() error {
 	_, err := ParseAPI(string(o.API))
 	return errors.Join(
@@ -64,8 +64,8 @@ func checkServers(servers []string) error {
 	return nil
 }
 
-// splitServer splits an EDS server's host:port. An IP address is returned in the form in which Envoy writes it,
-// since Envoy compares the addresses in certificates as text.
+// splitServer splits an EDS server's host:port. It returns an IP address in Envoy's canonical form, because Envoy
+// compares the addresses in certificates as text.
 func splitServer(s string) (host string, port uint16, err error) {
 	host, port, err = userinput.HostPort(s, 0)
 	if err != nil {
@@ -83,8 +83,8 @@ func splitServer(s string) (host string, port uint16, err error) {
 	return host, port, nil
 }
 
-// checkServices checks that EDS can carry the names. All but the first also select a virtual
-// host, in which case is ignored and a * would match others.
+// checkServices validates the service names. Every name but the first must also be a host name, because it becomes the
+// domain of a virtual host, where case is ignored and * is a wildcard.
 func checkServices(services []string) error {
 	seen := make(map[string]bool, len(services))
 	for i, s := range services {
@@ -105,7 +105,7 @@ func checkServices(services []string) error {
 	return nil
 }
 
-// isNumber tells a mistyped IP address from a name: no top-level domain is a number.
+// isNumber reports whether label has only digits. No top-level domain does, so this detects a mistyped IP address.
 func isNumber(label string) bool {
 	return !strings.ContainsFunc(label, func(r rune) bool { return r < '0' || r > '9' })
 }

@@ -15,25 +15,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// How Envoy keeps its streams to the EDS servers.
+// Timing of Envoy's connections to the EDS servers.
 const (
-	// Envoy pings at this interval plus up to 15 %, closes a connection without an answer,
-	// and connects to another EDS server. Interval and timeout bound how long an Envoy stays
-	// with an EDS server that hangs. Those that it polls it checks as often.
+	// Envoy pings at this interval, plus up to 15% jitter. If a ping times out, it closes the connection and tries
+	// another EDS server, so these values limit how long it stays with a hung server. With REST, it runs health checks
+	// on the same schedule.
 	pingInterval = 2 * time.Second
 	pingTimeout  = time.Second
 
-	// With Envoy's default of 500 ms to 30 s it would keep old endpoints long after an EDS
-	// server has restarted.
+	// With its default backoff of 500 ms to 30 s, Envoy would keep stale endpoints long after an EDS server restarts.
 	reconnectBase = 200 * time.Millisecond
 	reconnectMax  = 2 * time.Second
 
-	// An EDS server that has no news answers a poll a second before: the longer polls wait, the
-	// fewer there are, and the sooner Envoy hears of a change.
+	// REST uses long polling: an EDS server with no changes responds one second before this timeout. Longer polls mean
+	// fewer requests, and Envoy learns of changes sooner.
 	pollTimeout = 5 * time.Second
 )
 
-// serviceCluster gets its endpoints from the EDS servers.
+// serviceCluster returns a cluster that gets its endpoints from the EDS servers.
 func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
 	cluster := envoyconfig.Cluster(name, service, b.edsConfig(), b.ConnectTimeout)
 	if b.located() {
@@ -43,7 +42,7 @@ func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
 	return cluster
 }
 
-// located reports whether this Envoy says where it runs.
+// hasLocality reports whether this Envoy has a region or a zone.
 func (b *builder) located() bool { return b.Region != "" || b.Zone != "" }
 
 func (b *builder) edsConfig() *corev3.ConfigSource {
@@ -57,7 +56,7 @@ func (b *builder) edsConfig() *corev3.ConfigSource {
 	}
 }
 
-// apiConfig describes how to reach the EDS servers: for one cluster, or with ADS for all.
+// apiConfig describes how to reach the EDS servers, either for one cluster or, with ADS, for all of them.
 func (b *builder) apiConfig() *corev3.ApiConfigSource {
 	source := &corev3.ApiConfigSource{TransportApiVersion: corev3.ApiVersion_V3}
 	if b.API == REST {
@@ -76,7 +75,7 @@ func (b *builder) apiConfig() *corev3.ApiConfigSource {
 	return source
 }
 
-// reportConfig describes where load reports are sent.
+// loadReportConfig tells Envoy to send its load reports to the EDS servers.
 func reportConfig() *corev3.ApiConfigSource {
 	return &corev3.ApiConfigSource{ApiType: corev3.ApiConfigSource_GRPC, TransportApiVersion: corev3.ApiVersion_V3, GrpcServices: edsServers()}
 }
@@ -93,7 +92,7 @@ func edsServers() []*corev3.GrpcService {
 	}}
 }
 
-// xdsCluster has the EDS servers, which all give the same answers.
+// xdsCluster returns the cluster of the EDS servers, which are interchangeable.
 func (b *builder) xdsCluster() *clusterv3.Cluster {
 	cluster := &clusterv3.Cluster{
 		Name:                 fleet.XDSCluster,
@@ -102,12 +101,12 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 		LoadAssignment:       &endpointv3.ClusterLoadAssignment{ClusterName: fleet.XDSCluster},
 		TransportSocket:      b.transportSocket(),
 	}
-	// Without ADS each cluster has a stream, or polls on a connection, of its own. At Envoy's
-	// default limit further ones would wait for ever.
+	// Without ADS, each cluster has its own stream or polling connection. Those beyond Envoy's default circuit breaker
+	// limits would wait forever.
 	envoyconfig.RemoveLimits(cluster)
 	var endpoints []*endpointv3.LbEndpoint
 	for _, s := range b.EDS {
-		host, port, _ := splitServer(s) // check has validated it
+		host, port, _ := splitServer(s) // check has already validated the address.
 		if _, err := netip.ParseAddr(host); err != nil {
 			cluster.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STRICT_DNS}
 			cluster.DnsLookupFamily = clusterv3.Cluster_V4_PREFERRED
@@ -132,13 +131,14 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 	return cluster
 }
 
-// pollReady has Envoy poll only EDS servers that are ready: a poll to one that hangs takes pollTimeout.
-// Where none is, it polls them all.
+// pollOnlyReadyServers adds a health check so that Envoy avoids hung EDS servers, where each poll would take
+// pollTimeout. If no server is ready, Envoy polls all of them.
 func pollReady(c *clusterv3.Cluster) {
 	c.HealthChecks = []*corev3.HealthCheck{{
 		Interval: durationpb.New(pingInterval), NoTrafficInterval: durationpb.New(pingInterval), Timeout: durationpb.New(pingTimeout),
 		UnhealthyThreshold: wrapperspb.UInt32(1), HealthyThreshold: wrapperspb.UInt32(1),
 		HealthChecker: &corev3.HealthCheck_HttpHealthCheck_{HttpHealthCheck: &corev3.HealthCheck_HttpHealthCheck{Path: "/readyz"}},
 	}}
-	c.CommonLbConfig = &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: 1}} // one that is ready is enough
+	// One ready server is enough to avoid panic mode.
+	c.CommonLbConfig = &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: 1}}
 }

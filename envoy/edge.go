@@ -19,26 +19,29 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// Limits of one client, beside those of envoyconfig.ConnectionManager, and Envoy's own of 100 headers with 60 KiB.
+// Per-client limits for an edge proxy. They add to those of envoyconfig.ConnectionManager, and to Envoy's default of
+// 100 headers totalling 60 KiB.
 const (
-	// handshakeTimeout is for TLS. Envoy has no limit by default.
+	// handshakeTimeout limits the TLS handshake. Envoy has no limit by default.
 	handshakeTimeout = 10 * time.Second
 
-	// unusedTimeout closes a connection without requests. Load balancers in front of Envoy keep theirs for up to 10 minutes, and lose a
-	// request if it closes one first.
+	// idleTimeout closes connections that have no requests. Load balancers in front of Envoy keep idle connections for
+	// up to 10 minutes, and can lose a request if Envoy closes one first.
 	unusedTimeout = 15 * time.Minute
 
-	// These are those of Go's HTTP/2 server. With Envoy's own one connection may fill 24 MiB of its memory when a service is slow.
+	// These match Go's HTTP/2 server. With Envoy's defaults, one connection can buffer 24 MiB when a service is slow.
 	maxStreams = 250
 	window     = 1 << 20
 )
 
-// accessLine has who asked for what, and who answered. Envoy's default has neither the scheme nor the client's address of TCP.
+// accessLogFormat records the caller, the request and the endpoint that handled it. Envoy's default format has neither
+// the scheme nor the caller's TCP address.
 const accessLine = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
 	"%PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%\n"
 
-// edge manages the connections of clients that may be anywhere. It lacks its routes. The address of a client is that of its connection: what it says in
-// X-Forwarded-For counts for nothing, and services receive the address as the last one there.
+// edgeConnectionManager returns a connection manager, without routes, for untrusted callers. A caller's address is
+// taken from its connection and never from X-Forwarded-For. Services receive that address as the last entry of the
+// header.
 func (b *builder) edge() *hcmv3.HttpConnectionManager {
 	manager := b.ConnectionManager()
 	manager.CommonHttpProtocolOptions = &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(unusedTimeout)}
@@ -47,9 +50,9 @@ func (b *builder) edge() *hcmv3.HttpConnectionManager {
 		InitialStreamWindowSize:     wrapperspb.UInt32(window),
 		InitialConnectionWindowSize: wrapperspb.UInt32(window),
 	}
-	// /api/../admin is /admin for the routes, as it is for a service.
+	// Route /api/../admin as /admin, because that is how a service would interpret it.
 	manager.NormalizePath = wrapperspb.Bool(true)
-	// What a service says it is, or nothing, as without a proxy.
+	// Leave the service's Server header unchanged, as if there were no proxy.
 	manager.ServerHeaderTransformation = hcmv3.HttpConnectionManager_PASS_THROUGH
 	if b.AccessLog {
 		manager.AccessLog = []*accesslogv3.AccessLog{{
@@ -66,7 +69,7 @@ func (b *builder) edge() *hcmv3.HttpConnectionManager {
 	return manager
 }
 
-// switched adds the filters that HTTPS turns on, before the others.
+// addOptionalFilters prepends the HSTS and gRPC-Web filters if they are enabled.
 func (b *builder) switched(manager *hcmv3.HttpConnectionManager) {
 	var filters []*hcmv3.HttpFilter
 	add := func(name string, config proto.Message) {
@@ -75,8 +78,9 @@ func (b *builder) switched(manager *hcmv3.HttpConnectionManager) {
 	if b.HTTPS.HSTS > 0 {
 		add("envoy.filters.http.header_mutation", &headersv3.HeaderMutation{Mutations: &headersv3.Mutations{
 			ResponseMutations: []*mutationv3.HeaderMutation{{Action: &mutationv3.HeaderMutation_Append{Append: &corev3.HeaderValueOption{
-				Header:       &corev3.HeaderValue{Key: "strict-transport-security", Value: fmt.Sprintf("max-age=%d", b.HTTPS.HSTS/time.Second)},
-				AppendAction: corev3.HeaderValueOption_ADD_IF_ABSENT, // a service may want more
+				Header: &corev3.HeaderValue{Key: "strict-transport-security", Value: fmt.Sprintf("max-age=%d", b.HTTPS.HSTS/time.Second)},
+				// A service may set a stricter policy of its own.
+				AppendAction: corev3.HeaderValueOption_ADD_IF_ABSENT,
 			}}}},
 		}})
 	}
@@ -86,7 +90,7 @@ func (b *builder) switched(manager *hcmv3.HttpConnectionManager) {
 	manager.HttpFilters = append(filters, manager.HttpFilters...)
 }
 
-// callers are the filters of a listener that say from where a connection comes.
+// proxyProtocolFilters returns the listener filter that reads the caller's address from the PROXY protocol, if enabled.
 func (b *builder) callers() []*listenerv3.ListenerFilter {
 	if !b.HTTPS.ProxyProtocol {
 		return nil
@@ -94,7 +98,7 @@ func (b *builder) callers() []*listenerv3.ListenerFilter {
 	return []*listenerv3.ListenerFilter{b.listenerFilter("envoy.filters.listener.proxy_protocol", &proxyprotocolv3.ProxyProtocol{})}
 }
 
-// tlsInspector reads the name that a client asks for.
+// tlsInspector returns the listener filter that reads the server name (SNI) from the TLS handshake.
 func (b *builder) tlsInspector() *listenerv3.ListenerFilter {
 	return b.listenerFilter("envoy.filters.listener.tls_inspector", &tlsinspectorv3.TlsInspector{})
 }

@@ -8,12 +8,11 @@ import (
 	"path/filepath"
 )
 
-// Version is the version of Envoy in the cache and in the tests.
+// Version is the Envoy version that make envoy downloads to the cache, and that the tests use.
 const Version = "1.40.0"
 
-// Find returns the Envoy binary to run: explicit if it is not empty,
-// else $ENVOY, else envoy on the PATH, else the cache. A path that is set but has no program is an
-// error and is not skipped.
+// Find returns the Envoy binary to run. It tries explicit, $ENVOY, envoy on the PATH and the cache, in that order. If
+// explicit or $ENVOY is set but is not an executable, Find returns an error instead of moving on.
 func Find(explicit string) (string, error) {
 	if explicit != "" {
 		return program(opterr.Name("Path"), explicit)
@@ -42,8 +41,7 @@ func program(origin any, path string) (string, error) {
 	return found, nil
 }
 
-// cachePath is the path of the binary that make envoy installs. scripts/fetch-envoy.sh computes the
-// same.
+// cachePath returns the path at which make envoy installs the binary. It must match scripts/fetch-envoy.sh.
 func cachePath() (string, error) {
 	dir := os.Getenv("ROLLCALL_CACHE")
 	if dir == "" {

@@ -13,17 +13,19 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Followed names files that Envoy follows while it runs: what a bootstrap says itself, and the files of TLS, it reads only at its start.
-// Each is a DiscoveryResponse with one resource, and is to be replaced by a rename, as are the files that it names.
+// Followed lists files that Envoy watches and reloads while it runs. In contrast, it reads the bootstrap and the files
+// in TLS only at startup. Each file holds a DiscoveryResponse. Update these files, and the files that they refer to, by
+// renaming a new file into place.
 type Followed struct {
-	Servers     string // a ClusterLoadAssignment, named xds_cluster, with the EDS servers; not for REST
-	Certificate string // a Secret, named certificate, with Envoy's own one
-	CA          string // a Secret, named ca, with who signs the servers' certificates, and the names in these
-	Listeners   string // what the function Listeners returns; with HTTPS alone
+	Servers     string // A ClusterLoadAssignment named xds_cluster that lists the EDS servers. Not used with REST.
+	Certificate string // A Secret named certificate that holds Envoy's client certificate.
+	// A Secret named ca that holds the EDS servers' CAs and the names to expect in their certificates.
+	CA        string
+	Listeners string // The output of the function Listeners. Only used with HTTPS.
 }
 
-// Listeners returns the content of Followed.Listeners: the listeners of o.HTTPS. Envoy ends the connections of those
-// certificates alone whose names or files have changed, and gives them ten minutes.
+// Listeners returns the listeners for o.HTTPS, as the content of the file Followed.Listeners. When the file changes,
+// Envoy only drains the connections of certificates whose names or paths have changed, and gives them ten minutes.
 func Listeners(o Options) ([]byte, error) {
 	o = o.withDefaults()
 	if err := o.check(); err != nil {
@@ -40,9 +42,11 @@ func Listeners(o Options) ([]byte, error) {
 	return b.discovered(resources...)
 }
 
-// CertificateFile returns the content of Certificate.Followed, which is at path: a chain, in PEM, and the path of its key. A connection that
-// exists continues when it changes. Envoy would read the key again by itself when that is renewed, before its chain is here: it
-// watches the folder of path instead, which should have nothing else in it.
+// CertificateFile returns the content of the file Certificate.Followed, which will be stored at path. It contains the
+// PEM chain and the path of the key. Existing connections are not affected when the file changes.
+//
+// The content makes Envoy watch the directory of path, which should contain nothing else. By default Envoy would watch
+// the key, and would load a renewed key before the matching chain has been written.
 func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
 	return new(builder).discovered(&tlsv3.Secret{Name: certificateSecret, Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
 		CertificateChain: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: chain}},
@@ -51,7 +55,7 @@ func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
 	}}})
 }
 
-// discovered returns resources as files have them that Envoy follows.
+// encodeDiscoveryResponse encodes resources in the format of the files that Envoy watches.
 func (b *builder) discovered(resources ...proto.Message) ([]byte, error) {
 	response := &discoveryv3.DiscoveryResponse{}
 	for _, r := range resources {
@@ -64,7 +68,7 @@ func (b *builder) discovered(resources ...proto.Message) ([]byte, error) {
 	return json, nil
 }
 
-// The names of the secrets.
+// The names of the SDS secrets.
 const (
 	certificateSecret = "certificate"
 	caSecret          = "ca"
@@ -77,13 +81,14 @@ func followedFile(path string) *corev3.ConfigSource {
 	}
 }
 
-// followServers has the cluster of the EDS servers get its endpoints from a file, the one kind of EDS that Envoy takes there.
+// watchServersFile makes the EDS servers' own cluster load its endpoints from a file, which is the only kind of EDS
+// that Envoy allows for that cluster.
 func followServers(c *clusterv3.Cluster, path string) {
 	c.ClusterDiscoveryType, c.LoadAssignment = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS}, nil
 	c.EdsClusterConfig = &clusterv3.Cluster_EdsClusterConfig{EdsConfig: followedFile(path)}
 }
 
-// followSecrets has Envoy get its certificate and the CAs from files.
+// watchSecrets makes Envoy load its certificate and CAs from the watched files in f, where those are set.
 func (f Followed) followSecrets(c *tlsv3.CommonTlsContext) {
 	if f.Certificate != "" {
 		c.TlsCertificates = nil

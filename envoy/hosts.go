@@ -15,12 +15,14 @@ import (
 )
 
 const (
-	ipAuthority   = `([0-9]+\.[0-9]+\.[0-9]+\.[0-9]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?`
-	nameAuthority = `[^:]+(:[0-9]+)?` // routes leave out all from the last colon on, whatever it is
+	ipAuthority = `([0-9]+\.[0-9]+\.[0-9]+\.[0-9]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?`
+	// Require a numeric port, because routing strips everything after the last colon.
+	nameAuthority = `[^:]+(:[0-9]+)?`
 )
 
-// onlyFor has a manager take requests for these names of certificates alone, and for IP addresses. The routes of the EDS servers also lead to
-// each service by its name, which is for callers inside: anyone could send it as Host.
+// restrictHosts makes manager accept only requests for the given certificate names or for IP addresses. The EDS
+// servers' routes also expose every service under its own name. That is meant for internal callers, but anyone could
+// send such a Host header.
 func (b *builder) onlyFor(manager *hcmv3.HttpConnectionManager, names []string) {
 	allowed := []*rulesv3.Permission{authority(regex(ipAuthority))}
 	if len(names) > 0 {
@@ -37,7 +39,8 @@ func (b *builder) onlyFor(manager *hcmv3.HttpConnectionManager, names []string) 
 	manager.LocalReplyConfig = misdirected()
 }
 
-// anyOf matches these names, with a port or without. It has no regular expression: Envoy refuses a long one.
+// anyHostPermission matches any of the names, with or without a port. It avoids a regular expression because Envoy
+// rejects long ones.
 func anyOf(names []string) *rulesv3.Permission {
 	var rules []*rulesv3.Permission
 	for _, name := range names {
@@ -63,8 +66,8 @@ func authority(m *matcherv3.StringMatcher) *rulesv3.Permission {
 	return &rulesv3.Permission{Rule: &rulesv3.Permission_Header{Header: authorityIs(m)}}
 }
 
-// misdirected turns Envoy's own refusals, not those of services, into 421: a browser that has used the connection of another host then opens
-// a new one (RFC 9110, section 15.5.20).
+// misdirectedReplyConfig turns Envoy's own 403 responses, but not those of services, into 421. A browser that reused
+// another host's connection then opens a new one (RFC 9110, section 15.5.20).
 func misdirected() *hcmv3.LocalReplyConfig {
 	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{
 		Filter: &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{

@@ -17,30 +17,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// HTTPS has Envoy's listener speak HTTPS, HTTP/2 and HTTP/1.1.
+// HTTPS configures Envoy's listener to serve HTTP/2 and HTTP/1.1 over TLS.
 type HTTPS struct {
-	// Certificates are chosen by the name that a client asks for, an exact one before a wildcard. The first is also for
-	// clients that ask for another name, or for none. Without any the listener stays closed. With Options.Dynamic it takes
-	// requests for their names alone, and for IP addresses.
+	// Certificates are selected by the server name (SNI) that a caller sends, with exact names taking precedence over
+	// wildcards. The first certificate is also the default for callers that send an unknown name or none. Without any
+	// certificate, the listener stays closed. With Options.Dynamic, it only accepts requests for the certificates'
+	// names and for IP addresses.
 	Certificates []Certificate
 
-	// Redirect is a second listener, whose clients are sent to HTTPS. It passes the challenges of ACME to Challenges, by default
-	// DefaultChallenges. Zero: none.
+	// Redirect is the address of a second listener, which redirects HTTP to HTTPS. The zero value disables it. That
+	// listener forwards ACME challenges to Challenges, which defaults to DefaultChallenges.
 	Redirect, Challenges netip.AddrPort
 
-	// ProxyProtocol has a load balancer in front of Envoy say from where a connection comes, by the PROXY protocol. Then each connection must
-	// begin with it, and whoever can connect can claim any address.
+	// ProxyProtocol makes Envoy take the caller's address from a load balancer's PROXY protocol header. Every
+	// connection must then start with that header, and anyone who can connect can claim any address.
 	ProxyProtocol bool
 
-	HSTS    time.Duration // for how long browsers are to use HTTPS alone for a host that they have seen; 0: they are not told
-	GRPCWeb bool          // take gRPC from browsers, too
+	HSTS    time.Duration // How long browsers should use only HTTPS for a host. Zero sends no HSTS header.
+	GRPCWeb bool          // Whether to accept gRPC-Web requests from browsers.
 }
 
-// Certificate is one that Envoy shows.
+// Certificate is a certificate that Envoy presents to callers.
 type Certificate struct {
-	Names      []string // in lower case; *.example.org is for all names below it. No two certificates have the same
-	Chain, Key string   // PEM files, which Envoy reads when it starts
-	Followed   string   // a file with the bytes of CertificateFile in place of both, which Envoy follows; "": none
+	// Lower-case host names, or wildcards such as *.example.org. No two certificates may share a name.
+	Names      []string
+	Chain, Key string // Paths of PEM files, which Envoy reads at startup.
+	Followed   string // Optional path of a watched file written with CertificateFile. It replaces Chain and Key.
 }
 
 func (h *HTTPS) check() error {
@@ -73,7 +75,7 @@ func (h *HTTPS) check() error {
 	return nil
 }
 
-// httpsListeners are those of Options.HTTPS.
+// httpsListeners returns the redirect and TLS listeners that Options.HTTPS describes.
 func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 	if b.HTTPS.Redirect.IsValid() {
 		all = append(all, b.redirect())
@@ -84,7 +86,7 @@ func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 	return all
 }
 
-// managed are the filters of a chain for these names.
+// httpsFilters returns the network filters for the filter chain that serves the given host names.
 func (b *builder) managed(names []string) []*listenerv3.Filter {
 	manager := b.edge()
 	b.switched(manager)
@@ -104,7 +106,7 @@ func (b *builder) encrypted() *listenerv3.Listener {
 		Address:         socketOfAll(b.Options.Listener),
 		ListenerFilters: append(b.callers(), b.tlsInspector()),
 	}
-	// Each certificate has a chain of its own: a new one ends no connection of the others.
+	// Each certificate has its own filter chain, so adding one does not close the connections of the others.
 	var all []string
 	for _, c := range b.HTTPS.Certificates {
 		if all = append(all, c.Names...); len(c.Names) > 0 {
@@ -113,7 +115,8 @@ func (b *builder) encrypted() *listenerv3.Listener {
 			listener.FilterChains = append(listener.FilterChains, chain)
 		}
 	}
-	listener.DefaultFilterChain = b.chain(b.HTTPS.Certificates[0], b.managed(all)) // load balancers name no host
+	// Load balancers send no server name.
+	listener.DefaultFilterChain = b.chain(b.HTTPS.Certificates[0], b.managed(all))
 	return listener
 }
 
@@ -136,7 +139,7 @@ func (b *builder) chain(c Certificate, filters []*listenerv3.Filter) *listenerv3
 	}
 }
 
-// socketOfAll is socket, but that of all addresses of IPv6 includes those of IPv4, as with other servers.
+// dualStackAddress is like socketAddress, but makes [::] accept IPv4 connections too, as other servers do.
 func socketOfAll(addr netip.AddrPort) *corev3.Address {
 	address := socket(addr)
 	address.GetSocketAddress().Ipv4Compat = addr.Addr() == netip.IPv6Unspecified()

@@ -11,13 +11,13 @@ import (
 // API is the transport by which Envoy gets endpoints from the EDS servers.
 type API string
 
-// The APIs of an EDS server.
+// The transports that an EDS server supports.
 const (
-	REST     API = "rest"      // polls over HTTP
-	GRPC     API = "grpc"      // one state-of-the-world stream for each cluster
-	Delta    API = "delta"     // one incremental stream for each cluster
-	ADS      API = "ads"       // one state-of-the-world stream for all clusters
-	DeltaADS API = "delta-ads" // one incremental stream for all clusters
+	REST     API = "rest"      // Polling over HTTP.
+	GRPC     API = "grpc"      // One state-of-the-world stream per cluster.
+	Delta    API = "delta"     // One incremental stream per cluster.
+	ADS      API = "ads"       // One state-of-the-world stream for all clusters.
+	DeltaADS API = "delta-ads" // One incremental stream for all clusters.
 )
 
 // APIs returns every API.
@@ -49,50 +49,51 @@ const (
 	DefaultInitialFetchTimeout = 15 * time.Second
 )
 
-// Options describe a bootstrap. Zero fields have defaults, except API.
+// Options describe a bootstrap. API is required, and the other fields have defaults.
 type Options struct {
 	API      API
-	EDS      []string // the EDS servers, host:port; a host is an IP address or a DNS name
-	Services []string // the first gets requests for any Host, the others those for their name
+	EDS      []string // EDS servers as host:port, where host is an IP address or a DNS name.
+	Services []string // Services to route to by Host header. The first also gets requests for any other host.
 
-	// Dynamic makes Envoy get its clusters, routes and listener from the EDS servers too, over
-	// ADS or DeltaADS. Each service that they know gets the requests for its name. Services and
-	// NoRetries must be unset. With HTTPS the listener is not theirs; without, AccessLog must be unset, too.
+	// Dynamic makes Envoy also get its clusters, routes and listener from the EDS servers, which requires ADS or
+	// DeltaADS. Every service is then reachable under its name. Services and NoRetries must be unset. With HTTPS, the
+	// listener is defined locally instead. Without HTTPS, AccessLog must be unset too.
 	Dynamic bool
 
-	NodeID      string // id of this Envoy at the EDS servers; each should have its own
+	NodeID      string // Identifies this Envoy to the EDS servers. It should be unique.
 	NodeCluster string
 
-	// Region and Zone are where this Envoy runs, as upstreams name them. EDS servers may then send
-	// it the endpoints that are near first.
+	// Region and Zone are where this Envoy runs, and must match the names that upstreams use. EDS servers can then give
+	// nearby endpoints priority.
 	Region, Zone string
 
-	// Subsets are sets of tags by which requests may choose among the endpoints of a service, with a
-	// header such as x-rollcall-tag-version. Dynamic takes those of the EDS servers, but for an HTTPS listener.
+	// Subsets lists the sets of tags by which requests can select endpoints, with a header such as
+	// x-rollcall-tag-version. With Dynamic, the EDS servers' subset keys apply instead, except on an HTTPS listener.
 	Subsets [][]string
 
-	// LeanEndpoints has EDS servers leave out what this bootstrap does not use of the metadata of endpoints. A change of a large
-	// service then costs Envoy a quarter. For what you add, such as an access log with ids, list it in the node's metadata.
+	// LeanEndpoints asks the EDS servers to omit endpoint metadata that this bootstrap does not use, which cuts Envoy's
+	// cost of updating a large service to a quarter. If you add something that needs more metadata, such as an access
+	// log with IDs, list that metadata in the node's metadata.
 	LeanEndpoints bool
 
-	TLS      TLS      // to the EDS servers
-	Followed Followed // what changes of EDS and TLS while Envoy runs; zero: nothing
+	TLS      TLS      // Secures the connection to the EDS servers.
+	Followed Followed // Optional files through which the EDS and TLS settings can change while Envoy runs.
 
-	HTTPS *HTTPS // of the listener; nil: it speaks HTTP
+	HTTPS *HTTPS // Configures TLS on the listener. If nil, it serves plain HTTP.
 
-	Listener netip.AddrPort // port 0 takes any free port
-	Admin    netip.AddrPort // port 0 takes any free port
+	Listener netip.AddrPort // Address for requests. Port 0 picks a free port.
+	Admin    netip.AddrPort // Address of the admin interface. Port 0 picks a free port.
 
-	RefreshDelay   time.Duration // between two polls of REST, MinRefreshDelay to an hour; Envoy adds a random share of it
-	ConnectTimeout time.Duration // for a connection to an endpoint or an EDS server, 1 ms to a minute
+	RefreshDelay   time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
+	ConnectTimeout time.Duration // Timeout for connecting to an endpoint or an EDS server, from 1 ms to a minute.
 
-	// InitialFetchTimeout is how long Envoy waits for an EDS server before it opens its
-	// listener anyway, 1 ms to an hour. The default is longer than the 10 s that a starting
-	// EDS server may take to answer, so that the listener opens with endpoints.
+	// InitialFetchTimeout is how long Envoy waits for an EDS server before it opens its listener anyway, from 1 ms to
+	// an hour. The default is longer than the 10 s that a starting EDS server may take to respond, so that the listener
+	// opens with endpoints.
 	InitialFetchTimeout time.Duration
 
-	NoRetries bool // return every failure to the caller
-	AccessLog bool // one line for each request, on Envoy's standard output
+	NoRetries bool // Disables retries, so that callers see every failure.
+	AccessLog bool // Logs one line per request to Envoy's standard output.
 }
 
 // MinRefreshDelay is the shortest RefreshDelay.
@@ -125,7 +126,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// unmap returns an IPv4 address in IPv6 form as what it is: Envoy would listen with IPv6.
+// unmap converts an IPv4-mapped IPv6 address to plain IPv4. Otherwise Envoy would listen on IPv6.
 func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
 
 func fill[T comparable](v *T, def T) {

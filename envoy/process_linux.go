@@ -2,8 +2,8 @@ package envoy
 
 import "syscall"
 
-// sysProcAttr gives Envoy a process group of its own, so that Ctrl-C reaches it
-// through Run alone, and ends it when the process that runs it is killed.
+// sysProcAttr gives Envoy its own process group, so that Ctrl-C only reaches it through Run. The kernel kills Envoy if
+// this process dies.
 func sysProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

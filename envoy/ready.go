@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	readyWithin = time.Minute // longer than DefaultInitialFetchTimeout
+	readyWithin = time.Minute // Longer than DefaultInitialFetchTimeout.
 	readyEvery  = 50 * time.Millisecond
 )
 
-// awaitReady calls ready with the address of the admin interface once Envoy accepts requests, unless
-// ctx ends first. Envoy writes the address to file when it listens there: before that, another
-// Envoy may answer at the address.
+// awaitReady calls ready with the admin interface's address once Envoy accepts requests, unless ctx is done first. It
+// reads the address from file, which Envoy writes once it is listening, because until then another Envoy might respond
+// at the configured address.
 func awaitReady(ctx context.Context, file string, ready func(admin string)) {
 	asking := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second}
 	tick := time.NewTicker(readyEvery)

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	challengePath    = "/.well-known/acme-challenge/" // RFC 8555, section 8.3
-	challengeCluster = "acme challenge"               // no service has a name with a space
-	challengeTimeout = time.Second                    // to connect
+	challengePath    = "/.well-known/acme-challenge/" // See RFC 8555, section 8.3.
+	challengeCluster = "acme challenge"               // The space prevents a collision with a service name.
+	challengeTimeout = time.Second                    // Connect timeout.
 )
 
-// DefaultChallenges is where certbot and lego are to answer the challenges of ACME.
+// DefaultChallenges is the default address at which certbot or lego responds to ACME challenges.
 const DefaultChallenges = "127.0.0.1:8402"
 
-// redirect sends those who ask by HTTP to HTTPS. Whoever issues certificates asks by HTTP, before there is one.
+// redirectListener returns the listener that redirects HTTP to HTTPS. It forwards ACME challenges instead, because a CA
+// sends those over HTTP before any certificate exists.
 func (b *builder) redirect() *listenerv3.Listener {
 	challenge := envoyconfig.Route(challengeCluster)
 	challenge.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: challengePath}
@@ -39,7 +40,7 @@ func (b *builder) redirect() *listenerv3.Listener {
 	return listener
 }
 
-// toHTTPS keeps the method of a request, and its body.
+// redirectRoute redirects to HTTPS with status 308, which preserves the request's method and body.
 func toHTTPS() *routev3.Route {
 	route := envoyconfig.Route("")
 	route.Action = &routev3.Route_Redirect{Redirect: &routev3.RedirectAction{
@@ -49,7 +50,8 @@ func toHTTPS() *routev3.Route {
 	return route
 }
 
-// toPort is for those who name a port: they see the ports of this Envoy. The others see 80 and 443, whatever ports these lead to.
+// redirectRouteWithPort redirects requests whose Host header has a port, because those callers use Envoy's real ports.
+// Other callers use 80 and 443, which may be mapped to any ports.
 func toPort(port uint32) *routev3.Route {
 	route := toHTTPS()
 	route.GetRedirect().PortRedirect = port
@@ -57,7 +59,7 @@ func toPort(port uint32) *routev3.Route {
 	return route
 }
 
-// challenges is the cluster of what answers the challenges of ACME.
+// acmeCluster returns the cluster for the process that responds to ACME challenges.
 func challenges(at netip.AddrPort) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
 		Name:                 challengeCluster,

@@ -21,36 +21,36 @@ import (
 
 // The defaults of RunOptions.
 const (
-	DefaultLogLevel    = "warning" // info has more than a hundred lines at each start
+	DefaultLogLevel    = "warning" // At info, Envoy logs more than a hundred lines on each start.
 	DefaultStopTimeout = 10 * time.Second
 )
 
-// LogLevels returns what Envoy takes as its log level.
+// LogLevels returns the log levels that Envoy accepts.
 func LogLevels() []string {
 	return []string{"trace", "debug", "info", "warning", "warn", "error", "critical", "off"}
 }
 
 // RunOptions configure Run.
 type RunOptions struct {
-	Path string // the binary, from Find
+	Path string // Path of the Envoy binary, as returned by Find.
 
-	// Exactly one of these: the YAML, or a file with it.
+	// Set exactly one of these: the YAML itself, or the path of a file that contains it.
 	Bootstrap     []byte
 	BootstrapFile string
 
-	LogLevel    string        // one of LogLevels; default DefaultLogLevel
-	Stdout      io.Writer     // access log; nil discards it
-	Stderr      io.Writer     // Envoy's own log; nil discards it
-	StopTimeout time.Duration // between SIGTERM and SIGKILL; default DefaultStopTimeout
+	LogLevel    string        // One of LogLevels. The default is DefaultLogLevel.
+	Stdout      io.Writer     // Receives the access log. Nil discards it.
+	Stderr      io.Writer     // Receives Envoy's own log. Nil discards it.
+	StopTimeout time.Duration // Time between SIGTERM and SIGKILL. The default is DefaultStopTimeout.
 
-	// Ready is called once when Envoy accepts requests, within a minute of its start, with
-	// the address of its admin interface; nil: not called.
+	// Ready is called once, with the admin interface's address, if Envoy starts accepting requests within a minute. It
+	// may be nil.
 	Ready func(admin string)
 }
 
-// Run runs Envoy until it ends or ctx does. When ctx ends, Envoy gets SIGTERM, and
-// SIGKILL after StopTimeout. The error is nil if Envoy ended with code 0 or by SIGTERM; it wraps
-// an *exec.ExitError if Envoy failed or had to be killed. Several Envoys may run at the same time.
+// Run runs Envoy until it exits or ctx is done. When ctx is done, Envoy gets SIGTERM, and then SIGKILL after
+// StopTimeout. The error is nil if Envoy exited with code 0 or because of that SIGTERM. It wraps an *exec.ExitError if
+// Envoy failed or had to be killed. Several Envoys may run at the same time.
 func Run(ctx context.Context, o RunOptions) (err error) {
 	fill(&o.LogLevel, DefaultLogLevel)
 	fill(&o.StopTimeout, DefaultStopTimeout)
@@ -64,7 +64,7 @@ func Run(ctx context.Context, o RunOptions) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	file := o.BootstrapFile
 	if file == "" {
-		file = filepath.Join(dir, "bootstrap.yaml") // Envoy reads the format from the suffix
+		file = filepath.Join(dir, "bootstrap.yaml") // Envoy infers the format from the extension.
 		if err := os.WriteFile(file, o.Bootstrap, 0o600); err != nil {
 			return fmt.Errorf("write envoy bootstrap: %w", err)
 		}
@@ -86,7 +86,7 @@ func (o RunOptions) check() error {
 	return nil
 }
 
-// run starts Envoy, which writes the address of its admin interface to the file admin.
+// run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to the path admin.
 func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	if o.Ready != nil {
 		waiting, cancel := context.WithTimeout(ctx, readyWithin)
@@ -95,11 +95,11 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 		defer cancel()
 		asking.Go(func() { awaitReady(waiting, admin, o.Ready) })
 	}
-	// The death signal of sysProcAttr is tied to the thread that starts the process.
+	// The kernel sends Pdeathsig when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
-	// Hot restart would tie Envoys with the same base id together.
+	// Hot restart is disabled because it would link all Envoys that have the same base ID.
 	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file, "--admin-address-path", admin, "--log-level", o.LogLevel, "--disable-hot-restart")
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
@@ -112,7 +112,8 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	return o.outcome(ctx, cmd.ProcessState, err)
 }
 
-// outcome returns the error for how Envoy ended; err is the error of Cmd.
+// exitError returns the error that describes how Envoy exited, or nil for a clean exit. err is the error from running
+// the command.
 func (o RunOptions) outcome(ctx context.Context, state *os.ProcessState, err error) error {
 	status, _ := state.Sys().(syscall.WaitStatus)
 	exit := &exec.ExitError{ProcessState: state}
@@ -124,7 +125,7 @@ func (o RunOptions) outcome(ctx context.Context, state *os.ProcessState, err err
 	case ctx.Err() == nil:
 		return fmt.Errorf("envoy ended by itself: see its log above: %w", exit)
 	case status.Signaled() && status.Signal() == syscall.SIGTERM:
-		return nil // it was asked to stop before it had set up its handler
+		return nil // Envoy got the signal before it had installed its handler.
 	case status.Signaled() && status.Signal() == syscall.SIGKILL:
 		return fmt.Errorf("envoy did not stop within %s: %w", o.StopTimeout, exit)
 	default:

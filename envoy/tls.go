@@ -13,14 +13,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// TLS says how Envoy speaks to the EDS servers, over gRPC and REST alike. The
-// paths are Envoy's: it reads the files itself, when it starts.
+// TLS secures Envoy's connections to the EDS servers, over both gRPC and REST. Envoy reads the files itself at startup,
+// so the paths must be valid where Envoy runs.
 type TLS struct {
-	CA        string // PEM certificates of those who sign the servers' certificates; "" for no TLS
-	Cert, Key string // PEM certificate chain and key that Envoy shows; both or neither
+	CA        string // PEM file with the CAs that sign the servers' certificates. Empty disables TLS.
+	Cert, Key string // PEM files with Envoy's client certificate chain and key. Set both or neither.
 
-	// Name is what the servers' certificates must be for, a DNS name or an IP
-	// address; "" for the host of one of Options.EDS.
+	// Name is the DNS name or IP address that the servers' certificates must contain. If it is empty, any host in
+	// Options.EDS is accepted.
 	Name string
 }
 
@@ -42,17 +42,17 @@ func (t TLS) check() error {
 	return nil
 }
 
-// transportSocket is nil without TLS.
+// transportSocket returns the TLS configuration for the EDS servers' cluster, or nil without TLS.
 func (b *builder) transportSocket() *corev3.TransportSocket {
 	if b.TLS.CA == "" {
 		return nil
 	}
-	protocol := "h2" // a gRPC server refuses a client that does not say so
+	protocol := "h2" // gRPC servers reject clients that do not offer h2 through ALPN.
 	if b.API == REST {
 		protocol = "http/1.1"
 	}
 	common := &tlsv3.CommonTlsContext{
-		// Envoy's clients negotiate TLS 1.2 at most by default.
+		// By default, Envoy negotiates at most TLS 1.2 as a client.
 		TlsParams:     &tlsv3.TlsParameters{TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
 		AlpnProtocols: []string{protocol},
 		ValidationContextType: &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
@@ -72,7 +72,7 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 	}
 }
 
-// serverNames are the names of which a server's certificate must have one.
+// serverNameMatchers returns the names of which a server's certificate must contain at least one.
 func (b *builder) serverNames() (names []*tlsv3.SubjectAltNameMatcher) {
 	for _, host := range b.serverHosts() {
 		kind := tlsv3.SubjectAltNameMatcher_DNS
@@ -95,17 +95,17 @@ func (b *builder) serverHosts() []string {
 	}
 	var hosts []string
 	for _, s := range b.EDS {
-		host, _, _ := splitServer(s) // check has split it before
+		host, _, _ := splitServer(s) // check has already validated the address.
 		hosts = append(hosts, withoutDot(host))
 	}
 	return hosts
 }
 
-// withoutDot returns a DNS name as certificates and SNI have it: without the dot that may end it.
+// trimTrailingDot returns a DNS name without its trailing dot, which is the form used in certificates and SNI.
 func withoutDot(name string) string { return strings.TrimSuffix(name, ".") }
 
-// sni is the one DNS name that all servers have; an IP address must not be sent
-// (RFC 6066, section 3).
+// sni returns the DNS name that all servers share, or "" if there is none. An IP address must not be sent as SNI (RFC
+// 6066, section 3).
 func (b *builder) sni() string {
 	hosts := b.serverHosts()
 	for _, host := range hosts {
