@@ -57,25 +57,25 @@ type builder struct {
 
 func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 	boot := &bootstrapv3.Bootstrap{
-		Node:  &corev3.Node{Id: b.NodeID, Cluster: b.NodeCluster, Metadata: b.metadata()},
-		Admin: &bootstrapv3.Admin{Address: socket(b.Admin)},
+		Node:  &corev3.Node{Id: b.NodeID, Cluster: b.NodeCluster, Metadata: b.nodeMetadata()},
+		Admin: &bootstrapv3.Admin{Address: socketAddress(b.Admin)},
 		StaticResources: &bootstrapv3.Bootstrap_StaticResources{
 			Clusters: []*clusterv3.Cluster{b.xdsCluster()},
 		},
-		OverloadManager: b.overload(),
+		OverloadManager: b.overloadManager(),
 	}
-	if b.located() {
+	if b.hasLocality() {
 		boot.Node.Locality = &corev3.Locality{Region: b.Region, Zone: b.Zone}
 	}
 	if b.API == ADS || b.API == DeltaADS {
 		boot.DynamicResources = &bootstrapv3.Bootstrap_DynamicResources{AdsConfig: b.apiConfig()}
 	}
 	if b.API != REST {
-		boot.ClusterManager = &bootstrapv3.ClusterManager{LoadStatsConfig: reportConfig()}
+		boot.ClusterManager = &bootstrapv3.ClusterManager{LoadStatsConfig: loadReportConfig()}
 	}
-	b.listen(boot)
+	b.addListeners(boot)
 	if b.HTTPS != nil && b.HTTPS.Redirect.IsValid() {
-		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, challenges(b.HTTPS.Challenges))
+		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, acmeCluster(b.HTTPS.Challenges))
 	}
 	if b.Dynamic {
 		boot.DynamicResources.CdsConfig = b.edsConfig()
@@ -92,31 +92,31 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 //     remain listed as unhealthy until its requests finish, so that Envoy keeps reporting them.
 //   - listen, with Dynamic, gives the addresses for the listener that the servers supply.
 //   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
-func (b *builder) metadata() *structpb.Struct {
-	said := map[string]any{"panic_threshold": 0}
+func (b *builder) nodeMetadata() *structpb.Struct {
+	fields := map[string]any{"panic_threshold": 0}
 	if b.Dynamic && b.HTTPS == nil {
-		said["listen"] = []any{b.Options.Listener.String()}
+		fields["listen"] = []any{b.Options.Listener.String()}
 	}
 	if b.LeanEndpoints {
 		used := []any{}
 		for _, tag := range slices.Concat(b.Subsets...) {
 			used = append(used, tag)
 		}
-		said["endpoint_metadata"] = used
+		fields["endpoint_metadata"] = used
 	}
-	metadata, err := structpb.NewStruct(map[string]any{"rollcall": said})
+	metadata, err := structpb.NewStruct(map[string]any{"rollcall": fields})
 	b.Err = errors.Join(b.Err, err)
 	return metadata
 }
 
 // addListeners configures where Envoy gets its listeners: from the bootstrap, a watched file or the EDS servers.
-func (b *builder) listen(boot *bootstrapv3.Bootstrap) {
+func (b *builder) addListeners(boot *bootstrapv3.Bootstrap) {
 	switch {
 	case b.HTTPS != nil && b.Followed.Listeners != "":
 		if boot.DynamicResources == nil {
 			boot.DynamicResources = &bootstrapv3.Bootstrap_DynamicResources{}
 		}
-		boot.DynamicResources.LdsConfig = followedFile(b.Followed.Listeners)
+		boot.DynamicResources.LdsConfig = watchedFileSource(b.Followed.Listeners)
 	case b.HTTPS != nil:
 		boot.StaticResources.Listeners = b.httpsListeners()
 	case b.Dynamic:
@@ -134,7 +134,7 @@ func clusterName(i int, service string) string {
 	return service
 }
 
-func (b *builder) overload() *overloadv3.OverloadManager {
+func (b *builder) overloadManager() *overloadv3.OverloadManager {
 	return &overloadv3.OverloadManager{ResourceMonitors: []*overloadv3.ResourceMonitor{{
 		Name: "envoy.resource_monitors.global_downstream_max_connections",
 		ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: b.Any(
@@ -143,6 +143,6 @@ func (b *builder) overload() *overloadv3.OverloadManager {
 	}}}
 }
 
-func socket(addr netip.AddrPort) *corev3.Address {
+func socketAddress(addr netip.AddrPort) *corev3.Address {
 	return envoyconfig.Socket(addr.Addr().String(), addr.Port())
 }

@@ -30,9 +30,9 @@ func (o Options) check() error {
 		o.checkDynamic(),
 		o.HTTPS.check(),
 		o.checkSubsets(),
-		between("refresh delay", o.RefreshDelay, MinRefreshDelay, time.Hour),
-		between("connect timeout", o.ConnectTimeout, time.Millisecond, time.Minute),
-		between("initial fetch timeout", o.InitialFetchTimeout, time.Millisecond, time.Hour),
+		checkRange("refresh delay", o.RefreshDelay, MinRefreshDelay, time.Hour),
+		checkRange("connect timeout", o.ConnectTimeout, time.Millisecond, time.Minute),
+		checkRange("initial fetch timeout", o.InitialFetchTimeout, time.Millisecond, time.Hour),
 	)
 }
 
@@ -144,7 +144,7 @@ func checkText(what, s string) error {
 	return nil
 }
 
-func between(what string, d, low, high time.Duration) error {
+func checkRange(what string, d, low, high time.Duration) error {
 	if d < low || d > high {
 		return fmt.Errorf("%s is %s: want %s to %s", what, d, low, high)
 	}

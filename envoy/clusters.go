@@ -35,7 +35,7 @@ const (
 // serviceCluster returns a cluster that gets its endpoints from the EDS servers.
 func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
 	cluster := envoyconfig.Cluster(name, service, b.edsConfig(), b.ConnectTimeout)
-	if b.located() {
+	if b.hasLocality() {
 		envoyconfig.EnableLocalityWeights(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, b.Subsets)
@@ -43,7 +43,7 @@ func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
 }
 
 // hasLocality reports whether this Envoy has a region or a zone.
-func (b *builder) located() bool { return b.Region != "" || b.Zone != "" }
+func (b *builder) hasLocality() bool { return b.Region != "" || b.Zone != "" }
 
 func (b *builder) edsConfig() *corev3.ConfigSource {
 	if b.API == ADS || b.API == DeltaADS {
@@ -71,16 +71,16 @@ func (b *builder) apiConfig() *corev3.ApiConfigSource {
 		source.ApiType = corev3.ApiConfigSource_DELTA_GRPC
 	}
 	source.SetNodeOnFirstMessageOnly = true
-	source.GrpcServices = edsServers()
+	source.GrpcServices = edsGRPCServices()
 	return source
 }
 
 // loadReportConfig tells Envoy to send its load reports to the EDS servers.
-func reportConfig() *corev3.ApiConfigSource {
-	return &corev3.ApiConfigSource{ApiType: corev3.ApiConfigSource_GRPC, TransportApiVersion: corev3.ApiVersion_V3, GrpcServices: edsServers()}
+func loadReportConfig() *corev3.ApiConfigSource {
+	return &corev3.ApiConfigSource{ApiType: corev3.ApiConfigSource_GRPC, TransportApiVersion: corev3.ApiVersion_V3, GrpcServices: edsGRPCServices()}
 }
 
-func edsServers() []*corev3.GrpcService {
+func edsGRPCServices() []*corev3.GrpcService {
 	return []*corev3.GrpcService{{
 		TargetSpecifier: &corev3.GrpcService_EnvoyGrpc_{EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{
 			ClusterName: fleet.XDSCluster,
@@ -118,10 +118,10 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 	cluster.LoadAssignment.Endpoints = []*endpointv3.LocalityLbEndpoints{{LbEndpoints: endpoints}}
 	switch {
 	case b.API == REST && (len(endpoints) > 1 || cluster.GetType() == clusterv3.Cluster_STRICT_DNS):
-		pollReady(cluster)
+		pollOnlyReadyServers(cluster)
 	case b.API != REST:
 		if b.Followed.Servers != "" {
-			followServers(cluster, b.Followed.Servers)
+			watchServersFile(cluster, b.Followed.Servers)
 		}
 		b.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{ConnectionKeepalive: &corev3.KeepaliveSettings{
 			Interval: durationpb.New(pingInterval),
@@ -133,7 +133,7 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 
 // pollOnlyReadyServers adds a health check so that Envoy avoids hung EDS servers, where each poll would take
 // pollTimeout. If no server is ready, Envoy polls all of them.
-func pollReady(c *clusterv3.Cluster) {
+func pollOnlyReadyServers(c *clusterv3.Cluster) {
 	c.HealthChecks = []*corev3.HealthCheck{{
 		Interval: durationpb.New(pingInterval), NoTrafficInterval: durationpb.New(pingInterval), Timeout: durationpb.New(pingTimeout),
 		UnhealthyThreshold: wrapperspb.UInt32(1), HealthyThreshold: wrapperspb.UInt32(1),

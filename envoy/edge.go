@@ -27,28 +27,28 @@ const (
 
 	// idleTimeout closes connections that have no requests. Load balancers in front of Envoy keep idle connections for
 	// up to 10 minutes, and can lose a request if Envoy closes one first.
-	unusedTimeout = 15 * time.Minute
+	idleTimeout = 15 * time.Minute
 
 	// These match Go's HTTP/2 server. With Envoy's defaults, one connection can buffer 24 MiB when a service is slow.
-	maxStreams = 250
-	window     = 1 << 20
+	maxStreams      = 250
+	http2WindowSize = 1 << 20
 )
 
 // accessLogFormat records the caller, the request and the endpoint that handled it. Envoy's default format has neither
 // the scheme nor the caller's TCP address.
-const accessLine = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
+const accessLogFormat = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
 	"%PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%\n"
 
 // edgeConnectionManager returns a connection manager, without routes, for untrusted callers. A caller's address is
 // taken from its connection and never from X-Forwarded-For. Services receive that address as the last entry of the
 // header.
-func (b *builder) edge() *hcmv3.HttpConnectionManager {
+func (b *builder) edgeConnectionManager() *hcmv3.HttpConnectionManager {
 	manager := b.ConnectionManager()
-	manager.CommonHttpProtocolOptions = &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(unusedTimeout)}
+	manager.CommonHttpProtocolOptions = &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(idleTimeout)}
 	manager.Http2ProtocolOptions = &corev3.Http2ProtocolOptions{
 		MaxConcurrentStreams:        wrapperspb.UInt32(maxStreams),
-		InitialStreamWindowSize:     wrapperspb.UInt32(window),
-		InitialConnectionWindowSize: wrapperspb.UInt32(window),
+		InitialStreamWindowSize:     wrapperspb.UInt32(http2WindowSize),
+		InitialConnectionWindowSize: wrapperspb.UInt32(http2WindowSize),
 	}
 	// Route /api/../admin as /admin, because that is how a service would interpret it.
 	manager.NormalizePath = wrapperspb.Bool(true)
@@ -60,7 +60,7 @@ func (b *builder) edge() *hcmv3.HttpConnectionManager {
 			ConfigType: &accesslogv3.AccessLog_TypedConfig{TypedConfig: b.Any(&streamv3.StdoutAccessLog{
 				AccessLogFormat: &streamv3.StdoutAccessLog_LogFormat{LogFormat: &corev3.SubstitutionFormatString{
 					Format: &corev3.SubstitutionFormatString_TextFormatSource{TextFormatSource: &corev3.DataSource{
-						Specifier: &corev3.DataSource_InlineString{InlineString: accessLine},
+						Specifier: &corev3.DataSource_InlineString{InlineString: accessLogFormat},
 					}},
 				}},
 			})},
@@ -70,7 +70,7 @@ func (b *builder) edge() *hcmv3.HttpConnectionManager {
 }
 
 // addOptionalFilters prepends the HSTS and gRPC-Web filters if they are enabled.
-func (b *builder) switched(manager *hcmv3.HttpConnectionManager) {
+func (b *builder) addOptionalFilters(manager *hcmv3.HttpConnectionManager) {
 	var filters []*hcmv3.HttpFilter
 	add := func(name string, config proto.Message) {
 		filters = append(filters, &hcmv3.HttpFilter{Name: name, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)}})
@@ -91,7 +91,7 @@ func (b *builder) switched(manager *hcmv3.HttpConnectionManager) {
 }
 
 // proxyProtocolFilters returns the listener filter that reads the caller's address from the PROXY protocol, if enabled.
-func (b *builder) callers() []*listenerv3.ListenerFilter {
+func (b *builder) proxyProtocolFilters() []*listenerv3.ListenerFilter {
 	if !b.HTTPS.ProxyProtocol {
 		return nil
 	}

@@ -15,10 +15,10 @@ const Version = "1.40.0"
 // explicit or $ENVOY is set but is not an executable, Find returns an error instead of moving on.
 func Find(explicit string) (string, error) {
 	if explicit != "" {
-		return program(opterr.Name("Path"), explicit)
+		return lookUpBinary(opterr.Name("Path"), explicit)
 	}
 	if path := os.Getenv("ENVOY"); path != "" {
-		return program("$ENVOY", path)
+		return lookUpBinary("$ENVOY", path)
 	}
 	if path, err := exec.LookPath("envoy"); err == nil {
 		return path, nil
@@ -33,7 +33,7 @@ func Find(explicit string) (string, error) {
 	return cached, nil
 }
 
-func program(origin any, path string) (string, error) {
+func lookUpBinary(origin any, path string) (string, error) {
 	found, err := exec.LookPath(path)
 	if err != nil {
 		return "", opterr.Errorf("%s=%s is not a program (%w): set it to an Envoy binary, or unset %s and $ENVOY to use the one on PATH or in the cache of make envoy", origin, path, err, opterr.Name("Path"))

@@ -39,7 +39,7 @@ func Listeners(o Options) ([]byte, error) {
 	for _, l := range b.httpsListeners() {
 		resources = append(resources, l)
 	}
-	return b.discovered(resources...)
+	return b.encodeDiscoveryResponse(resources...)
 }
 
 // CertificateFile returns the content of the file Certificate.Followed, which will be stored at path. It contains the
@@ -48,15 +48,15 @@ func Listeners(o Options) ([]byte, error) {
 // The content makes Envoy watch the directory of path, which should contain nothing else. By default Envoy would watch
 // the key, and would load a renewed key before the matching chain has been written.
 func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
-	return new(builder).discovered(&tlsv3.Secret{Name: certificateSecret, Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
+	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret, Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
 		CertificateChain: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: chain}},
-		PrivateKey:       file(key),
+		PrivateKey:       fileSource(key),
 		WatchedDirectory: &corev3.WatchedDirectory{Path: filepath.Dir(path)},
 	}}})
 }
 
 // encodeDiscoveryResponse encodes resources in the format of the files that Envoy watches.
-func (b *builder) discovered(resources ...proto.Message) ([]byte, error) {
+func (b *builder) encodeDiscoveryResponse(resources ...proto.Message) ([]byte, error) {
 	response := &discoveryv3.DiscoveryResponse{}
 	for _, r := range resources {
 		response.Resources = append(response.Resources, b.Any(r))
@@ -74,7 +74,7 @@ const (
 	caSecret          = "ca"
 )
 
-func followedFile(path string) *corev3.ConfigSource {
+func watchedFileSource(path string) *corev3.ConfigSource {
 	return &corev3.ConfigSource{
 		ResourceApiVersion:    corev3.ApiVersion_V3,
 		ConfigSourceSpecifier: &corev3.ConfigSource_PathConfigSource{PathConfigSource: &corev3.PathConfigSource{Path: path}},
@@ -83,20 +83,20 @@ func followedFile(path string) *corev3.ConfigSource {
 
 // watchServersFile makes the EDS servers' own cluster load its endpoints from a file, which is the only kind of EDS
 // that Envoy allows for that cluster.
-func followServers(c *clusterv3.Cluster, path string) {
+func watchServersFile(c *clusterv3.Cluster, path string) {
 	c.ClusterDiscoveryType, c.LoadAssignment = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS}, nil
-	c.EdsClusterConfig = &clusterv3.Cluster_EdsClusterConfig{EdsConfig: followedFile(path)}
+	c.EdsClusterConfig = &clusterv3.Cluster_EdsClusterConfig{EdsConfig: watchedFileSource(path)}
 }
 
 // watchSecrets makes Envoy load its certificate and CAs from the watched files in f, where those are set.
-func (f Followed) followSecrets(c *tlsv3.CommonTlsContext) {
+func (f Followed) watchSecrets(c *tlsv3.CommonTlsContext) {
 	if f.Certificate != "" {
 		c.TlsCertificates = nil
-		c.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{{Name: certificateSecret, SdsConfig: followedFile(f.Certificate)}}
+		c.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{{Name: certificateSecret, SdsConfig: watchedFileSource(f.Certificate)}}
 	}
 	if f.CA != "" {
 		c.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContextSdsSecretConfig{
-			ValidationContextSdsSecretConfig: &tlsv3.SdsSecretConfig{Name: caSecret, SdsConfig: followedFile(f.CA)},
+			ValidationContextSdsSecretConfig: &tlsv3.SdsSecretConfig{Name: caSecret, SdsConfig: watchedFileSource(f.CA)},
 		}
 	}
 }

@@ -23,11 +23,11 @@ const (
 // restrictHosts makes manager accept only requests for the given certificate names or for IP addresses. The EDS
 // servers' routes also expose every service under its own name. That is meant for internal callers, but anyone could
 // send such a Host header.
-func (b *builder) onlyFor(manager *hcmv3.HttpConnectionManager, names []string) {
-	allowed := []*rulesv3.Permission{authority(regex(ipAuthority))}
+func (b *builder) restrictHosts(manager *hcmv3.HttpConnectionManager, names []string) {
+	allowed := []*rulesv3.Permission{authorityPermission(regexMatcher(ipAuthority))}
 	if len(names) > 0 {
 		allowed = append(allowed, &rulesv3.Permission{Rule: &rulesv3.Permission_AndRules{AndRules: &rulesv3.Permission_Set{
-			Rules: []*rulesv3.Permission{authority(regex(nameAuthority)), anyOf(names)},
+			Rules: []*rulesv3.Permission{authorityPermission(regexMatcher(nameAuthority)), anyHostPermission(names)},
 		}}})
 	}
 	filter := &hcmv3.HttpFilter{Name: "envoy.filters.http.rbac", ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(&rbacv3.RBAC{
@@ -36,12 +36,12 @@ func (b *builder) onlyFor(manager *hcmv3.HttpConnectionManager, names []string) 
 		}}},
 	})}}
 	manager.HttpFilters = append([]*hcmv3.HttpFilter{filter}, manager.HttpFilters...)
-	manager.LocalReplyConfig = misdirected()
+	manager.LocalReplyConfig = misdirectedReplyConfig()
 }
 
 // anyHostPermission matches any of the names, with or without a port. It avoids a regular expression because Envoy
 // rejects long ones.
-func anyOf(names []string) *rulesv3.Permission {
+func anyHostPermission(names []string) *rulesv3.Permission {
 	var rules []*rulesv3.Permission
 	for _, name := range names {
 		bare := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}
@@ -49,26 +49,26 @@ func anyOf(names []string) *rulesv3.Permission {
 		if below, wildcard := strings.CutPrefix(name, "*"); wildcard {
 			bare.MatchPattern, port.MatchPattern = &matcherv3.StringMatcher_Suffix{Suffix: below}, &matcherv3.StringMatcher_Contains{Contains: below + ":"}
 		}
-		rules = append(rules, authority(bare), authority(port))
+		rules = append(rules, authorityPermission(bare), authorityPermission(port))
 	}
 	return &rulesv3.Permission{Rule: &rulesv3.Permission_OrRules{OrRules: &rulesv3.Permission_Set{Rules: rules}}}
 }
 
-func regex(text string) *matcherv3.StringMatcher {
+func regexMatcher(text string) *matcherv3.StringMatcher {
 	return &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: text}}}
 }
 
-func authorityIs(m *matcherv3.StringMatcher) *routev3.HeaderMatcher {
+func authorityMatcher(m *matcherv3.StringMatcher) *routev3.HeaderMatcher {
 	return &routev3.HeaderMatcher{Name: ":authority", HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: m}}
 }
 
-func authority(m *matcherv3.StringMatcher) *rulesv3.Permission {
-	return &rulesv3.Permission{Rule: &rulesv3.Permission_Header{Header: authorityIs(m)}}
+func authorityPermission(m *matcherv3.StringMatcher) *rulesv3.Permission {
+	return &rulesv3.Permission{Rule: &rulesv3.Permission_Header{Header: authorityMatcher(m)}}
 }
 
 // misdirectedReplyConfig turns Envoy's own 403 responses, but not those of services, into 421. A browser that reused
 // another host's connection then opens a new one (RFC 9110, section 15.5.20).
-func misdirected() *hcmv3.LocalReplyConfig {
+func misdirectedReplyConfig() *hcmv3.LocalReplyConfig {
 	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{
 		Filter: &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{
 			Comparison: &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusForbidden, RuntimeKey: "rollcall.refused"}},

@@ -78,57 +78,57 @@ func (h *HTTPS) check() error {
 // httpsListeners returns the redirect and TLS listeners that Options.HTTPS describes.
 func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 	if b.HTTPS.Redirect.IsValid() {
-		all = append(all, b.redirect())
+		all = append(all, b.redirectListener())
 	}
 	if len(b.HTTPS.Certificates) > 0 {
-		all = append(all, b.encrypted())
+		all = append(all, b.tlsListener())
 	}
 	return all
 }
 
 // httpsFilters returns the network filters for the filter chain that serves the given host names.
-func (b *builder) managed(names []string) []*listenerv3.Filter {
-	manager := b.edge()
-	b.switched(manager)
+func (b *builder) httpsFilters(names []string) []*listenerv3.Filter {
+	manager := b.edgeConnectionManager()
+	b.addOptionalFilters(manager)
 	b.SelectByHeader(manager, b.Subsets)
 	if b.Dynamic {
 		envoyconfig.UseRDS(manager)
-		b.onlyFor(manager, names)
+		b.restrictHosts(manager, names)
 	} else {
 		manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}
 	}
 	return b.Filters(manager)
 }
 
-func (b *builder) encrypted() *listenerv3.Listener {
+func (b *builder) tlsListener() *listenerv3.Listener {
 	listener := &listenerv3.Listener{
 		Name:            "https",
-		Address:         socketOfAll(b.Options.Listener),
-		ListenerFilters: append(b.callers(), b.tlsInspector()),
+		Address:         dualStackAddress(b.Options.Listener),
+		ListenerFilters: append(b.proxyProtocolFilters(), b.tlsInspector()),
 	}
 	// Each certificate has its own filter chain, so adding one does not close the connections of the others.
 	var all []string
 	for _, c := range b.HTTPS.Certificates {
 		if all = append(all, c.Names...); len(c.Names) > 0 {
-			chain := b.chain(c, b.managed(c.Names))
+			chain := b.tlsFilterChain(c, b.httpsFilters(c.Names))
 			chain.FilterChainMatch = &listenerv3.FilterChainMatch{ServerNames: c.Names}
 			listener.FilterChains = append(listener.FilterChains, chain)
 		}
 	}
 	// Load balancers send no server name.
-	listener.DefaultFilterChain = b.chain(b.HTTPS.Certificates[0], b.managed(all))
+	listener.DefaultFilterChain = b.tlsFilterChain(b.HTTPS.Certificates[0], b.httpsFilters(all))
 	return listener
 }
 
-func (b *builder) chain(c Certificate, filters []*listenerv3.Filter) *listenerv3.FilterChain {
+func (b *builder) tlsFilterChain(c Certificate, filters []*listenerv3.Filter) *listenerv3.FilterChain {
 	common := &tlsv3.CommonTlsContext{
 		TlsParams:     &tlsv3.TlsParameters{TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
 		AlpnProtocols: []string{"h2", "http/1.1"},
 	}
 	if c.Followed == "" {
-		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: file(c.Chain), PrivateKey: file(c.Key)}}
+		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)}}
 	}
-	Followed{Certificate: c.Followed}.followSecrets(common)
+	Followed{Certificate: c.Followed}.watchSecrets(common)
 	return &listenerv3.FilterChain{
 		Filters:                       filters,
 		TransportSocketConnectTimeout: durationpb.New(handshakeTimeout),
@@ -140,8 +140,8 @@ func (b *builder) chain(c Certificate, filters []*listenerv3.Filter) *listenerv3
 }
 
 // dualStackAddress is like socketAddress, but makes [::] accept IPv4 connections too, as other servers do.
-func socketOfAll(addr netip.AddrPort) *corev3.Address {
-	address := socket(addr)
+func dualStackAddress(addr netip.AddrPort) *corev3.Address {
+	address := socketAddress(addr)
 	address.GetSocketAddress().Ipv4Compat = addr.Addr() == netip.IPv6Unspecified()
 	return address
 }

@@ -109,27 +109,27 @@ func (o Options) withDefaults() Options {
 	if len(o.Services) == 0 && !o.Dynamic {
 		o.Services = []string{DefaultService}
 	}
-	fill(&o.NodeID, DefaultNodeID)
-	fill(&o.NodeCluster, DefaultNodeCluster)
-	fill(&o.Listener, netip.MustParseAddrPort(DefaultListener))
-	fill(&o.Admin, netip.MustParseAddrPort(DefaultAdmin))
+	setDefault(&o.NodeID, DefaultNodeID)
+	setDefault(&o.NodeCluster, DefaultNodeCluster)
+	setDefault(&o.Listener, netip.MustParseAddrPort(DefaultListener))
+	setDefault(&o.Admin, netip.MustParseAddrPort(DefaultAdmin))
 	o.Listener, o.Admin = unmap(o.Listener), unmap(o.Admin)
 	if o.HTTPS != nil {
 		https := *o.HTTPS
-		fill(&https.Challenges, netip.MustParseAddrPort(DefaultChallenges))
+		setDefault(&https.Challenges, netip.MustParseAddrPort(DefaultChallenges))
 		https.Redirect, https.Challenges = unmap(https.Redirect), unmap(https.Challenges)
 		o.HTTPS = &https
 	}
-	fill(&o.RefreshDelay, DefaultRefreshDelay)
-	fill(&o.ConnectTimeout, DefaultConnectTimeout)
-	fill(&o.InitialFetchTimeout, DefaultInitialFetchTimeout)
+	setDefault(&o.RefreshDelay, DefaultRefreshDelay)
+	setDefault(&o.ConnectTimeout, DefaultConnectTimeout)
+	setDefault(&o.InitialFetchTimeout, DefaultInitialFetchTimeout)
 	return o
 }
 
 // unmap converts an IPv4-mapped IPv6 address to plain IPv4. Otherwise Envoy would listen on IPv6.
 func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
 
-func fill[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def

@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	readyWithin = time.Minute // Longer than DefaultInitialFetchTimeout.
-	readyEvery  = 50 * time.Millisecond
+	readyTimeout      = time.Minute // Longer than DefaultInitialFetchTimeout.
+	readyPollInterval = 50 * time.Millisecond
 )
 
 // awaitReady calls ready with the admin interface's address once Envoy accepts requests, unless ctx is done first. It
 // reads the address from file, which Envoy writes once it is listening, because until then another Envoy might respond
 // at the configured address.
 func awaitReady(ctx context.Context, file string, ready func(admin string)) {
-	asking := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second}
-	tick := time.NewTicker(readyEvery)
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second}
+	tick := time.NewTicker(readyPollInterval)
 	defer tick.Stop()
 	for {
 		b, err := os.ReadFile(file)
-		if admin := strings.TrimSpace(string(b)); err == nil && answersReady(ctx, asking, admin) {
+		if admin := strings.TrimSpace(string(b)); err == nil && isReady(ctx, client, admin) {
 			ready(admin)
 			return
 		}
@@ -34,12 +34,12 @@ func awaitReady(ctx context.Context, file string, ready func(admin string)) {
 	}
 }
 
-func answersReady(ctx context.Context, asking *http.Client, admin string) bool {
+func isReady(ctx context.Context, client *http.Client, admin string) bool {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/ready", http.NoBody)
 	if err != nil {
 		return false
 	}
-	resp, err := asking.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return false
 	}

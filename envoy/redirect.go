@@ -25,23 +25,23 @@ const DefaultChallenges = "127.0.0.1:8402"
 
 // redirectListener returns the listener that redirects HTTP to HTTPS. It forwards ACME challenges instead, because a CA
 // sends those over HTTP before any certificate exists.
-func (b *builder) redirect() *listenerv3.Listener {
+func (b *builder) redirectListener() *listenerv3.Listener {
 	challenge := envoyconfig.Route(challengeCluster)
 	challenge.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: challengePath}
-	manager := b.edge()
+	manager := b.edgeConnectionManager()
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
 		Name: "redirect",
 		VirtualHosts: []*routev3.VirtualHost{{Name: "all", Domains: []string{"*"}, Routes: []*routev3.Route{
-			challenge, toPort(uint32(b.Options.Listener.Port())), toHTTPS(),
+			challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
 		}}},
 	}}
-	listener := b.Packer.Listener("http", socketOfAll(b.HTTPS.Redirect), manager)
-	listener.ListenerFilters = b.callers()
+	listener := b.Packer.Listener("http", dualStackAddress(b.HTTPS.Redirect), manager)
+	listener.ListenerFilters = b.proxyProtocolFilters()
 	return listener
 }
 
 // redirectRoute redirects to HTTPS with status 308, which preserves the request's method and body.
-func toHTTPS() *routev3.Route {
+func redirectRoute() *routev3.Route {
 	route := envoyconfig.Route("")
 	route.Action = &routev3.Route_Redirect{Redirect: &routev3.RedirectAction{
 		SchemeRewriteSpecifier: &routev3.RedirectAction_HttpsRedirect{HttpsRedirect: true},
@@ -52,21 +52,21 @@ func toHTTPS() *routev3.Route {
 
 // redirectRouteWithPort redirects requests whose Host header has a port, because those callers use Envoy's real ports.
 // Other callers use 80 and 443, which may be mapped to any ports.
-func toPort(port uint32) *routev3.Route {
-	route := toHTTPS()
+func redirectRouteWithPort(port uint32) *routev3.Route {
+	route := redirectRoute()
 	route.GetRedirect().PortRedirect = port
-	route.Match.Headers = []*routev3.HeaderMatcher{authorityIs(regex(".*:[0-9]+"))}
+	route.Match.Headers = []*routev3.HeaderMatcher{authorityMatcher(regexMatcher(".*:[0-9]+"))}
 	return route
 }
 
 // acmeCluster returns the cluster for the process that responds to ACME challenges.
-func challenges(at netip.AddrPort) *clusterv3.Cluster {
+func acmeCluster(at netip.AddrPort) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
 		Name:                 challengeCluster,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
 		ConnectTimeout:       durationpb.New(challengeTimeout),
 		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: challengeCluster, Endpoints: []*endpointv3.LocalityLbEndpoints{{
-			LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: socket(at)}}}},
+			LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: socketAddress(at)}}}},
 		}}},
 	}
 }

@@ -52,8 +52,8 @@ type RunOptions struct {
 // StopTimeout. The error is nil if Envoy exited with code 0 or because of that SIGTERM. It wraps an *exec.ExitError if
 // Envoy failed or had to be killed. Several Envoys may run at the same time.
 func Run(ctx context.Context, o RunOptions) (err error) {
-	fill(&o.LogLevel, DefaultLogLevel)
-	fill(&o.StopTimeout, DefaultStopTimeout)
+	setDefault(&o.LogLevel, DefaultLogLevel)
+	setDefault(&o.StopTimeout, DefaultStopTimeout)
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -89,11 +89,11 @@ func (o RunOptions) check() error {
 // run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to the path admin.
 func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	if o.Ready != nil {
-		waiting, cancel := context.WithTimeout(ctx, readyWithin)
-		var asking sync.WaitGroup
-		defer asking.Wait()
+		waiting, cancel := context.WithTimeout(ctx, readyTimeout)
+		var wg sync.WaitGroup
+		defer wg.Wait()
 		defer cancel()
-		asking.Go(func() { awaitReady(waiting, admin, o.Ready) })
+		wg.Go(func() { awaitReady(waiting, admin, o.Ready) })
 	}
 	// The kernel sends Pdeathsig when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
@@ -109,12 +109,12 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	if cmd.ProcessState == nil {
 		return fmt.Errorf("start envoy: %w", err)
 	}
-	return o.outcome(ctx, cmd.ProcessState, err)
+	return o.exitError(ctx, cmd.ProcessState, err)
 }
 
 // exitError returns the error that describes how Envoy exited, or nil for a clean exit. err is the error from running
 // the command.
-func (o RunOptions) outcome(ctx context.Context, state *os.ProcessState, err error) error {
+func (o RunOptions) exitError(ctx context.Context, state *os.ProcessState, err error) error {
 	status, _ := state.Sys().(syscall.WaitStatus)
 	exit := &exec.ExitError{ProcessState: state}
 	switch {

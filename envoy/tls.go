@@ -56,14 +56,14 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 		TlsParams:     &tlsv3.TlsParameters{TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
 		AlpnProtocols: []string{protocol},
 		ValidationContextType: &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
-			TrustedCa:                 file(b.TLS.CA),
-			MatchTypedSubjectAltNames: b.serverNames(),
+			TrustedCa:                 fileSource(b.TLS.CA),
+			MatchTypedSubjectAltNames: b.serverNameMatchers(),
 		}},
 	}
 	if b.TLS.Cert != "" {
-		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: file(b.TLS.Cert), PrivateKey: file(b.TLS.Key)}}
+		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: fileSource(b.TLS.Cert), PrivateKey: fileSource(b.TLS.Key)}}
 	}
-	b.Followed.followSecrets(common)
+	b.Followed.watchSecrets(common)
 	return &corev3.TransportSocket{
 		Name: "envoy.transport_sockets.tls",
 		ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: b.Any(
@@ -73,7 +73,7 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 }
 
 // serverNameMatchers returns the names of which a server's certificate must contain at least one.
-func (b *builder) serverNames() (names []*tlsv3.SubjectAltNameMatcher) {
+func (b *builder) serverNameMatchers() (names []*tlsv3.SubjectAltNameMatcher) {
 	for _, host := range b.serverHosts() {
 		kind := tlsv3.SubjectAltNameMatcher_DNS
 		if _, err := netip.ParseAddr(host); err == nil {
@@ -91,18 +91,18 @@ func (b *builder) serverHosts() []string {
 		return []string{ip.Unmap().String()}
 	}
 	if b.TLS.Name != "" {
-		return []string{withoutDot(b.TLS.Name)}
+		return []string{trimTrailingDot(b.TLS.Name)}
 	}
 	var hosts []string
 	for _, s := range b.EDS {
 		host, _, _ := splitServer(s) // check has already validated the address.
-		hosts = append(hosts, withoutDot(host))
+		hosts = append(hosts, trimTrailingDot(host))
 	}
 	return hosts
 }
 
 // trimTrailingDot returns a DNS name without its trailing dot, which is the form used in certificates and SNI.
-func withoutDot(name string) string { return strings.TrimSuffix(name, ".") }
+func trimTrailingDot(name string) string { return strings.TrimSuffix(name, ".") }
 
 // sni returns the DNS name that all servers share, or "" if there is none. An IP address must not be sent as SNI (RFC
 // 6066, section 3).
@@ -116,6 +116,6 @@ func (b *builder) sni() string {
 	return hosts[0]
 }
 
-func file(path string) *corev3.DataSource {
+func fileSource(path string) *corev3.DataSource {
 	return &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: path}}
 }
