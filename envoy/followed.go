@@ -32,7 +32,7 @@ func Listeners(o Options) ([]byte, error) {
 		return nil, err
 	}
 	if o.HTTPS == nil {
-		return nil, errors.New("listeners that Envoy follows are those of HTTPS, which is not set")
+		return nil, errors.New("watched listeners require HTTPS, which is not set")
 	}
 	b := &builder{Options: o}
 	var resources []proto.Message
@@ -63,7 +63,7 @@ func (b *builder) encodeDiscoveryResponse(resources ...proto.Message) ([]byte, e
 	}
 	json, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(response)
 	if err = errors.Join(b.Err, err); err != nil {
-		return nil, fmt.Errorf("encode what envoy follows: %w", err)
+		return nil, fmt.Errorf("encode a watched file for envoy: %w", err)
 	}
 	return json, nil
 }

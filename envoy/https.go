@@ -60,7 +60,7 @@ func (h *HTTPS) check() error {
 	seen := make(map[string]bool)
 	for _, c := range h.Certificates {
 		if c.Followed == "" && (c.Chain == "" || c.Key == "") {
-			return errors.New("https: a certificate lacks its file or that of its key")
+			return errors.New("https: a certificate lacks its chain file or its key file")
 		}
 		for _, name := range c.Names {
 			if !fleet.IsHostName(strings.TrimPrefix(name, "*.")) || name != strings.ToLower(name) {

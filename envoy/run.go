@@ -59,7 +59,7 @@ func Run(ctx context.Context, o RunOptions) (err error) {
 	}
 	dir, err := os.MkdirTemp("", "rollcall-envoy-*")
 	if err != nil {
-		return fmt.Errorf("make a folder for envoy: %w", err)
+		return fmt.Errorf("create a directory for envoy: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	file := o.BootstrapFile
@@ -123,12 +123,12 @@ func (o RunOptions) exitError(ctx context.Context, state *os.ProcessState, err e
 	case state.Success():
 		return fmt.Errorf("copy envoy's output: %w", err)
 	case ctx.Err() == nil:
-		return fmt.Errorf("envoy ended by itself: see its log above: %w", exit)
+		return fmt.Errorf("envoy exited unexpectedly: see its log above: %w", exit)
 	case status.Signaled() && status.Signal() == syscall.SIGTERM:
 		return nil // Envoy got the signal before it had installed its handler.
 	case status.Signaled() && status.Signal() == syscall.SIGKILL:
 		return fmt.Errorf("envoy did not stop within %s: %w", o.StopTimeout, exit)
 	default:
-		return fmt.Errorf("envoy failed while it stopped: %w", exit)
+		return fmt.Errorf("envoy failed while stopping: %w", exit)
 	}
 }

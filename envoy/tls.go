@@ -26,7 +26,7 @@ type TLS struct {
 
 func (t TLS) check() error {
 	if t.CA == "" && t != (TLS{}) {
-		return errors.New("tls: no CA is given, so that any server would be believed")
+		return errors.New("tls: no CA is given, so any server would be trusted")
 	}
 	if (t.Cert == "") != (t.Key == "") {
 		return errors.New("tls: only one of certificate and key is set: want both or none")
