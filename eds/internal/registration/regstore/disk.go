@@ -13,32 +13,33 @@ import (
 )
 
 const (
-	saveEvery   = 100 * time.Millisecond // between two writes to disk for which no request waits
-	saveLeast   = 2 * time.Millisecond   // between any two: the disk has other writers
-	saveAgain   = time.Second            // after one that has failed
-	savedWithin = time.Second            // a disk that takes longer does not keep programs from being served
+	saveEvery   = 100 * time.Millisecond // Delay between two disk writes when no request is waiting.
+	saveLeast   = 2 * time.Millisecond   // Minimum delay between writes, because the database has other writers.
+	saveAgain   = time.Second            // Delay after a failed write.
+	savedWithin = time.Second            // How long a request waits for a slow disk before it is answered anyway.
 )
 
-// Unreadable is the kind of a registration on disk that cannot be read.
+// Unreadable is the kind that is passed to Options.Unreadable for a stored registration that cannot be decoded.
 const Unreadable = "registration"
 
-// Bucket is where a Store keeps its records.
+// Bucket is the database bucket that holds the registrations.
 const Bucket = "registrations"
 
-var table = database.Table[Registration]{Bucket: Bucket} // by address
+var table = database.Table[Registration]{Bucket: Bucket} // Keyed by address.
 
-// write is what goes to disk at once.
+// pendingWrite is a set of addresses whose registrations are written in one transaction.
 type write struct {
 	addrs map[netip.AddrPort]bool
-	done  chan struct{} // closed once it has been tried
+	done  chan struct{} // Closed once the write has succeeded or failed.
 }
 
 func newWrite() write {
 	return write{addrs: make(map[netip.AddrPort]bool), done: make(chan struct{})}
 }
 
-// Saved waits until Run has tried to write what is known of an address, for a second at most. A program that has its answer comes
-// again in up to a minute, and one that has left never: a crash of this server must not undo either.
+// WaitSaved waits until Run has tried to write the current state of addr to disk, for at most saveWaitTimeout. Handlers
+// call it before they respond, so that a crash of this server does not undo the request: an application may take a
+// minute to renew, and never repeats a deregistration.
 func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
 	var done <-chan struct{}
 	s.mu.Lock()
@@ -60,7 +61,8 @@ func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
 	}
 }
 
-// keep writes what changes until ctx ends. What has failed is part of each later write.
+// saveLoop writes changes to disk until ctx is done. Addresses that could not be written are retried with every later
+// write.
 func (s *Store) keep(ctx context.Context) {
 	var failed map[netip.AddrPort]bool
 	for {
@@ -77,7 +79,7 @@ func (s *Store) keep(ctx context.Context) {
 		}
 		failed = s.save(failed)
 		time.Sleep(saveLeast)
-		select { // changes of the next moment are written together
+		select { // Wait, so that the next changes are coalesced into one write.
 		case <-time.After(saveEvery - saveLeast):
 		case <-s.awaited:
 		case <-ctx.Done():
@@ -85,7 +87,8 @@ func (s *Store) keep(ctx context.Context) {
 	}
 }
 
-// save writes what has changed, and what has failed before. It returns what has failed now, which it logs once.
+// save writes the changed addresses and those that failed before. It returns the addresses that failed this time, and
+// logs only the first of consecutive failures.
 func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 	addrs, put, forget := s.beginWrite(failed)
 	defer s.endWrite()
@@ -106,7 +109,8 @@ func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 	return nil
 }
 
-// beginWrite returns the addresses to be written: the registrations that they have, and those that are forgotten.
+// beginWrite starts a write. It returns the affected addresses, split into the registrations to store and the keys to
+// delete.
 func (s *Store) beginWrite(failed map[netip.AddrPort]bool) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,7 +128,7 @@ func (s *Store) beginWrite(failed map[netip.AddrPort]bool) (addrs map[netip.Addr
 	return addrs, put, forget
 }
 
-// endWrite lets those go on that wait for the write under way.
+// endWrite wakes the requests that are waiting for the current write.
 func (s *Store) endWrite() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,25 +13,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Unlimited is the Life of a registration that nobody renews.
+// Unlimited is the TTL of a registration that is never renewed.
 const Unlimited time.Duration = -1
 
-// maxLease limits the names and the note of a registration, in bytes.
+// maxLeaseBytes limits the combined size of a Lease's names and note.
 const maxLease = 8 << 10
 
-// Lease is how a program keeps a registration that has learned to do so elsewhere: by names of its own, and at intervals
-// that it chooses. It does not come again because its port has refused, so that this is an outage and no end.
+// Lease holds the extra state of a registration that is made through another protocol, such as Consul's API. Those
+// applications refer to their registration by names of their own and choose their own TTL. They do not register again
+// after their port has refused connections, so a refusal is treated as an outage and does not end the registration at
+// once.
 type Lease struct {
-	Names []string        `json:"Names,omitempty"` // by which it is found; a later registration with one of them takes that over
-	Life  time.Duration   `json:"Life,omitempty"`  // since the last request, until it is late; 0: as Terms say
-	Note  json.RawMessage `json:"Note,omitempty"`  // what its program wants to have back
+	// Names for Store.Find. A later registration with the same name takes the name over.
+	Names []string `json:"Names,omitempty"`
+	// Time from the last request until the registration is overdue. Zero means LeaseTerms.TTL.
+	Life time.Duration `json:"Life,omitempty"`
+	// Opaque data that the registering API stores with the registration.
+	Note json.RawMessage `json:"Note,omitempty"`
 }
 
 func (l Lease) equal(o Lease) bool {
 	return l.Life == o.Life && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note)
 }
 
-// name is what its program calls the endpoint; "" if it has no name.
+// name returns the application's own name for the endpoint, or "" if it has none.
 func (l Lease) name() string {
 	if len(l.Names) == 0 {
 		return ""
@@ -54,13 +59,14 @@ func (l Lease) length() int {
 	return n
 }
 
-// renewed notes a request of its program.
+// markRenewed records a renewal request, which restarts the lease.
 func (e *entry) renewed(now time.Time, terms Terms) {
 	e.heard, e.came, e.term, e.refused = now, now, terms.Expires, time.Time{}
 }
 
-// life is for how long e stands without a request, where others do so for usual: a program comes when it was told to, though
-// there are fewer by now. The agent of a machine comes at once where it has lost its EDS server, if it did not end with that.
+// ttl returns how long e may go without a renewal before it is overdue. A TTL that was granted earlier still applies
+// when defaultTTL has since shrunk, because the application renews when it was told to. Agents get a short TTL, because
+// a running agent reconnects at once when it loses its EDS server.
 func (e *entry) life(usual time.Duration) time.Duration {
 	if e.Watched {
 		return agentLife
@@ -68,14 +74,14 @@ func (e *entry) life(usual time.Duration) time.Duration {
 	return cmp.Or(e.Life, max(usual, e.term))
 }
 
-// agentLife is for how long what an agent has registered stands when no EDS server hears it.
+// agentTTL is how long an agent's registrations last when the agent is not connected to any EDS server.
 const agentLife = 10 * time.Second
 
-// refusedSince reports whether the port has refused since the last request.
+// refusedSinceRenewal reports whether the port has refused a connection since the last renewal.
 func (e *entry) refusedSince() bool { return !e.refused.IsZero() }
 
-// index makes e the entry that its names stand for, where no other one has more right to them. Those of agents are found by Of. The
-// caller holds mu.
+// indexNames points each of e's names at e, unless another entry has a stronger claim to it. An agent's registrations
+// are not indexed, because AgentRegistrations finds them. The caller holds mu.
 func (s *Store) index(e *entry) {
 	if e.Watched {
 		return
@@ -87,7 +93,8 @@ func (s *Store) index(e *entry) {
 	}
 }
 
-// right is that of e to its names: a program that has moved keeps them, whatever becomes of the address that it has left.
+// namePriority ranks entries that have the same name. An application that moved to a new address keeps its names,
+// whatever happens to the old address.
 func (e *entry) right() int {
 	switch e.State {
 	case Leaving, Left:
@@ -107,10 +114,11 @@ func (s *Store) unindex(e *entry) {
 	}
 }
 
-// known reports whether its program may still speak of e, which a request has not ended.
+// isRegistered reports whether e exists and has not been deregistered, so that its application may still refer to it.
 func (e *entry) known() bool { return e != nil && !e.State.requested() }
 
-// Find returns the registration that has a name, as the registry sees it, unless a request has ended it.
+// Find returns the registration with the given name, and the member that the registry sees for it. It reports false if
+// there is none or it was deregistered.
 func (s *Store) Find(name string) (Registration, *fleet.Member, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +129,7 @@ func (s *Store) Find(name string) (Registration, *fleet.Member, bool) {
 	return e.Registration, e.member, true
 }
 
-// List returns the registrations whose first name begins with prefix, by that name.
+// List returns the registrations whose first name starts with prefix, sorted by that name.
 func (s *Store) List(prefix string) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +142,7 @@ func (s *Store) List(prefix string) (list []Registration) {
 	return list
 }
 
-// Name returns what its program calls an endpoint; "" if it has no name.
+// Name returns the application's own name for an endpoint, or "" if it has none.
 func (s *Store) Name(endpoint probe.Key) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

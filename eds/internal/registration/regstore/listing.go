@@ -8,9 +8,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// listing has members by id. It sorts only those that are new: to sort 100,000 takes longer than all else that follows a change.
+// memberList keeps members sorted by ID. It sorts only new members and merges them in, because sorting 100,000 members
+// would take longer than all the other work after a change.
 type listing struct {
-	sorted         []*fleet.Member // replaced, never written
+	sorted         []*fleet.Member // Copy-on-write, because callers keep the slice.
 	added, removed map[*fleet.Member]bool
 }
 
@@ -32,7 +33,7 @@ func (l *listing) remove(m *fleet.Member) {
 	l.removed[m] = true
 }
 
-// members returns the same slice until something changes.
+// members returns the sorted members. The slice stays the same until something changes.
 func (l *listing) members() []*fleet.Member {
 	if len(l.removed) > 0 {
 		l.sorted = slices.DeleteFunc(slices.Clone(l.sorted), func(m *fleet.Member) bool { return l.removed[m] })

@@ -1,11 +1,12 @@
-// Package regstore keeps the endpoints that programs register with a request over HTTP. EDS servers share them as
-// they share overrides: one record for each address, of which the latest counts everywhere, in the form of a member's
-// metadata. For the registry each is a member whose registrar speaks for it, so that guard, routes and history need
-// know nothing of requests.
+// Package regstore stores the endpoints that are registered over HTTP, through Consul's API or by agents. It is a
+// last-writer-wins map with one record per address, which package antientropy replicates among the EDS servers. The
+// registry sees each registration as a member that somebody else announces, so the guard, routes and history need not
+// know how an endpoint was registered.
 //
-// Programs renew their registration by the same request. The server that hears it keeps the time, and tells the others
-// only what changes: that a program has moved to another server, that it comes no more, or that it has left. Silence is
-// no death: an endpoint that is late counts as one whose registrar is lost, which is served for as long as it answers.
+// A registration is a lease, which the application renews by repeating its request. Only the server that receives the
+// renewals tracks their times. It replicates just the changes: the application moved to another server, stopped
+// renewing, or deregistered. A missed renewal is not evidence of death, so an overdue endpoint is served for as long as
+// it passes its health check.
 package regstore
 
 import (
@@ -23,54 +24,62 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// State says whether a registration stands.
+// State is the stage of a registration's lifecycle.
 type State string
 
-// The states.
+// The states of a registration. Renewed and Overdue are active, and the others have ended.
 const (
-	Renewed State = ""        // it is renewed in time
-	Late    State = "late"    // it is not, which proves nothing
-	Refused State = "refused" // its port refuses: whoever answers there later is another program
-	Lost    State = "lost"    // nothing was heard of it for long
-	Leaving State = "leaving" // a request has ended it: clients send nothing new, and finish what they have begun
-	Left    State = "left"    // and have finished
+	Renewed State = ""     // The lease is renewed in time.
+	Late    State = "late" // The lease was not renewed in time, but the process may be alive.
+	// The port refused connections. Whatever listens there later counts as another process.
+	Refused State = "refused"
+	Lost    State = "lost"    // The endpoint has been unreachable for a long time.
+	Leaving State = "leaving" // Deregistered. Clients send no new requests and finish those in flight.
+	Left    State = "left"    // Deregistered, and clients have finished their requests.
 )
 
-// ended reports whether nothing but another request brings the endpoint back.
+// isEnded reports whether only a new request can bring the endpoint back.
 func (s State) ended() bool { return s.found() || s.requested() }
 
-// requested reports whether a request has ended the registration.
+// isDeregistered reports whether a request ended the registration.
 func (s State) requested() bool { return s == Leaving || s == Left }
 
-// found reports whether that was found out, and no request has said so: the program may live.
+// isPresumedDead reports whether an EDS server ended the registration because of what it observed. The application may
+// still be alive.
 func (s State) found() bool { return s == Refused || s == Lost }
 
-// Registration is an endpoint that was registered by a request. It is immutable.
+// Registration is the replicated record of a registered endpoint. It is immutable.
 type Registration struct {
-	Addr     netip.AddrPort    `json:"Addr"`  // its key
-	ID       uuid.UUID         `json:"ID"`    // of its process
-	Stamp    replica.Stamp     `json:"Stamp"` // its server hears when the registration is renewed
-	State    State             `json:"State,omitempty"`
-	Since    time.Time         `json:"Since"`         // of State and Announces
-	Came     time.Time         `json:"Came,omitzero"` // its last request, once it is not renewed; zero: the server that heard it is gone
-	Announce json.RawMessage   `json:"Announce"`      // its metadata, as fleet.Encode has it, but for the tags, which may be longer
+	Addr  netip.AddrPort `json:"Addr"`  // The key of the record.
+	ID    uuid.UUID      `json:"ID"`    // Identifies the process.
+	Stamp replica.Stamp  `json:"Stamp"` // Stamp.Server is the EDS server that receives the renewals.
+	State State          `json:"State,omitempty"`
+	Since time.Time      `json:"Since"` // When State or Metadata last changed.
+	// Set only once State is not Renewed. Zero if the server that received the renewals is gone.
+	Came time.Time `json:"Came,omitzero"`
+	// Encoded by fleet.Encode, without the tags, which may exceed its size limit.
+	Announce json.RawMessage   `json:"Announce"`
 	Tags     map[string]string `json:"Tags,omitempty"`
-	Asked    uint16            `json:"Asked,omitempty"` // the port that is checked; 0: that of Addr
-	By       string            `json:"By"`              // see fleet.Registered
+	Asked    uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
+	By       string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
 	Named    bool              `json:"Named,omitempty"`
-	Instance string            `json:"Instance,omitempty"` // what its program calls this start of itself; may be empty
-	Watched  bool              `json:"Watched,omitempty"`  // by the agent of its machine, which says what it finds: EDS servers look seldom
-	Vanished bool              `json:"Vanished,omitempty"` // while it is late: nothing of its machine is heard
-	Session  int64             `json:"Session,omitempty"`  // in which its agent has said so; a later one has a higher number
+	// The application's own ID for this run of itself. May be empty.
+	Instance string `json:"Instance,omitempty"`
+	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
+	Watched bool `json:"Watched,omitempty"`
+	// The registration is overdue and its whole machine is unreachable.
+	Vanished bool `json:"Vanished,omitempty"`
+	// The agent session that made the registration. Later sessions have higher numbers.
+	Session int64 `json:"Session,omitempty"`
 	Lease
 }
 
-// Version implements share.Record.
+// Version implements antientropy.Record.
 func (r Registration) Version() (id string, made replica.Stamp) {
 	return replica.FormatID(hashOf(r.Addr)), r.Stamp
 }
 
-// Length implements share.Record.
+// Length implements antientropy.Record.
 func (r Registration) Length() int {
 	n := 300 + len(r.Announce) + len(r.By) + len(r.Instance) + r.length()
 	for key, value := range r.Tags {
@@ -79,19 +88,19 @@ func (r Registration) Length() int {
 	return n
 }
 
-// Later implements share.Record.
+// NeedsExtendedFormat implements antientropy.Record.
 func (r Registration) Later() bool { return false }
 
 func hashOf(addr netip.AddrPort) uint64 {
-	b, _ := addr.MarshalBinary() // never fails
+	b, _ := addr.MarshalBinary() // Marshaling an address never fails.
 	sum := sha256.Sum256(b)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// maxInstance limits the length of an Instance in bytes.
+// maxInstanceBytes limits the length of Registration.Instance.
 const maxInstance = 200
 
-// Member returns r as the registry sees it, and the first problem of r.
+// Member validates r and converts it to the member that the registry sees.
 func (r Registration) Member() (*fleet.Member, error) {
 	if err := r.Stamp.Check(); err != nil {
 		return nil, err
@@ -99,7 +108,7 @@ func (r Registration) Member() (*fleet.Member, error) {
 	return r.decoded()
 }
 
-// decoded is Member for a registration that may have no stamp yet.
+// decodeMember is like Member, but accepts a registration that has no stamp yet.
 func (r Registration) decoded() (*fleet.Member, error) {
 	m, err := fleet.Decode(r.Announce)
 	if err == nil {
@@ -121,7 +130,7 @@ func (r Registration) decoded() (*fleet.Member, error) {
 		m.Endpoint.Tags = r.Tags
 	}
 	if r.Watched && r.State != Renewed {
-		m.Probe.Interval = 0 // that of the EDS servers, who are alone with it
+		m.Probe.Interval = 0 // The agent no longer checks the endpoint, so use the EDS server's default interval.
 		if m.Probe.Kind == fleet.ProbeNone {
 			m.Probe.Kind = fleet.ProbeTCP
 		}
@@ -141,10 +150,10 @@ func (r Registration) decoded() (*fleet.Member, error) {
 	return &m, nil
 }
 
-// Encode writes registrations for another EDS server.
+// Encode encodes registrations for another EDS server.
 func Encode(list []Registration) ([]byte, error) { return json.Marshal(list) }
 
-// Decode reads registrations of another EDS server. The error names those that are left out.
+// Decode decodes registrations from another EDS server. It skips invalid ones and reports them in the error.
 func Decode(b []byte) ([]Registration, error) {
 	var sent []json.RawMessage
 	if err := json.Unmarshal(b, &sent); err != nil {

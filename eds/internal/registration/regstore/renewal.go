@@ -10,15 +10,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// Renewal is when a registration was renewed last.
+// Renewal describes the last renewal of a registration.
 type Renewal struct {
-	By     string    // who has registered it
-	At     time.Time // zero where another server hears it, or did until it was gone
-	Server uuid.UUID // that hears it
+	By     string    // Who registered the endpoint.
+	At     time.Time // Zero if another server receives the renewals, or did until it went away.
+	Server uuid.UUID // The EDS server that receives the renewals.
 	Late   bool
 }
 
-// Renewal returns what is known of the registration of an endpoint.
+// Renewal returns the last renewal of an endpoint's registration, and false if there is no registration.
 func (s *Store) Renewal(endpoint probe.Key) (Renewal, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,7 +34,8 @@ var (
 	descLate          = prometheus.NewDesc("rollcall_registration_late_seconds", "Time since the last renewal of registrations that are late, by who has registered them: the longest.", []string{"service", "by"}, nil)
 )
 
-// Metrics count the registrations. Only late ones of programs have series of their own: those of agents may be ten times as many.
+// Metrics returns collectors that count the registrations. Only overdue registrations by applications get their own
+// series, because agents may have ten times as many.
 func (s *Store) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{metric.Set{Of: []*prometheus.Desc{descRegistrations, descLate}, Read: func(w metric.Writer) {
 		renewed, late, longest := s.lateness(time.Now())
@@ -48,6 +49,8 @@ func (s *Store) Metrics() []prometheus.Collector {
 
 type registrar struct{ service, by string }
 
+// countOverdue counts the renewed and the overdue registrations, and finds the longest time without a renewal for each
+// service and registrar.
 func (s *Store) lateness(now time.Time) (renewed, late int, longest map[registrar]time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

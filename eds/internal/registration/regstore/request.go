@@ -12,28 +12,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Request is what a request says of an endpoint.
+// Request is a request to register or renew an endpoint.
 type Request struct {
-	Member   fleet.Member // what it announces; its id, start and revision are the Store's
+	Member   fleet.Member // The endpoint's metadata. The Store sets its ID, start time and revision.
 	By       fleet.Registered
 	Instance string
-	Watched  bool  // see Registration
-	Session  int64 // likewise
+	Watched  bool  // See Registration.ViaAgent.
+	Session  int64 // See Registration.Session.
 	Lease
 }
 
-// The errors of a Store that callers tell apart.
+// Errors that callers of a Store can test for.
 var (
 	ErrFull  = errors.New("too many registrations: end some, or have them expire")
 	ErrEnded = errors.New("this instance has ended its registration: start another one, with another name for it")
 	ErrLater = errors.New("its agent has said something else since")
 )
 
-// TakenError is returned for an address that another one has registered, who renews it.
+// TakenError is returned when an address belongs to another registration that is still being renewed.
 type TakenError struct {
 	Addr    netip.AddrPort
 	By      string
-	Service string // set where it is the same one, for another service
+	Service string // Set if the same registrar has the address for another service.
 }
 
 func (e TakenError) Error() string {
@@ -43,7 +43,8 @@ func (e TakenError) Error() string {
 	return fmt.Sprintf("%s is registered by %s, who renews it: only %[2]s or an operator may end it", e.Addr, e.By)
 }
 
-// who has registered r, in words. The programs of a machine do not speak for its agent, nor that for them, though both have its address.
+// registrarName describes who made r. An agent and the applications on its machine share an IP address, but count as
+// different registrars.
 func (r Registration) who() string {
 	if r.Watched {
 		return "the agent of " + r.By
@@ -51,7 +52,8 @@ func (r Registration) who() string {
 	return r.By
 }
 
-// CheckEnd refuses that by ends r if another one has registered it, who renews it. "" stands for an operator, who may end any.
+// CheckDeregister returns an error if by may not deregister r, because somebody else registered it and still renews it.
+// An empty by means an operator, who may deregister anything.
 func (r Registration) CheckEnd(by string) error {
 	if by != "" && (by != r.By || r.Watched) && r.State == Renewed {
 		return TakenError{Addr: r.Addr, By: r.who()}
@@ -59,10 +61,10 @@ func (r Registration) CheckEnd(by string) error {
 	return nil
 }
 
-// owns reports whether its address is that of e: its program renews it, and its port has not refused since. e may be nil.
+// ownsAddress reports whether e is renewed in time and its port has not refused a connection since. e may be nil.
 func (e *entry) owns() bool { return e != nil && e.State == Renewed && !e.refusedSince() }
 
-// refuses returns why c may not have the address of e; nil if it may. e may be nil.
+// checkConflict returns an error if req may not take over the address of e. e may be nil.
 func (e *entry) refuses(c Request) error {
 	switch {
 	case e.owns() && (e.By != c.By.By || e.Watched != c.Watched):
@@ -75,19 +77,20 @@ func (e *entry) refuses(c Request) error {
 	return nil
 }
 
-// rivals reports whether c is for another service, of a program that may run beside the one that e is about: each would take
-// the other out with its next renewal.
+// competesWith reports whether req is for another service whose process may be running alongside that of e. If both
+// were accepted, each renewal would replace the other registration.
 func (e *entry) rivals(c Request) bool {
 	return e.member.Service != c.Member.Service && e.Instance == c.Instance && e.name() == "" && c.name() == ""
 }
 
-// continues reports whether c comes from the process that was registered before. What was found out about one that has ended
-// says nothing of it, even if it has lived on behind a port that refused.
+// isSameProcess reports whether req comes from the process that registered e. After a registration has ended, the next
+// one counts as a new process even if the old one survived, so that earlier observations do not apply to it.
 func (e *entry) continues(c Request) bool {
 	return e.member.Service == c.Member.Service && e.Instance == c.Instance && e.name() == c.name() && !e.State.ended()
 }
 
-// registration returns c as it is stored. A process that was registered at the address before keeps its id and its start.
+// toRegistration converts the request to its stored form. A process that is already registered at the address keeps its
+// ID and start time.
 func (c Request) registration(now time.Time, was *entry) (Registration, error) {
 	m := c.Member
 	r := Registration{
@@ -113,15 +116,17 @@ func (c Request) registration(now time.Time, was *entry) (Registration, error) {
 	return r, err
 }
 
-// says reports whether r changes nothing about the endpoint.
+// hasSameContent reports whether storing r would change nothing about the endpoint.
 func (e *entry) says(r Registration) bool {
 	return string(r.Announce) == string(e.Announce) && maps.Equal(r.Tags, e.Tags) && r.Asked == e.Asked && r.By == e.By && r.Named == e.Named && r.Watched == e.Watched && r.equal(e.Lease)
 }
 
-// announces reports whether m is what e announces: to encode it again takes as long as the rest of a renewal.
+// hasSameMetadata reports whether m equals the metadata of e. It saves encoding m again, which would double the cost of
+// a renewal.
 func (e *entry) announces(m fleet.Member) bool {
 	next := *e.member
 	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint, m.Probe, m.Routes, m.Protocol, m.Signature
-	next.Endpoint.Tags, next.Probe.Port = e.member.Endpoint.Tags, e.member.Probe.Port // which it does not have
+	// The encoded metadata omits these fields.
+	next.Endpoint.Tags, next.Probe.Port = e.member.Endpoint.Tags, e.member.Probe.Port
 	return next.Equal(e.member)
 }

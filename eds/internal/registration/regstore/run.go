@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	lookEvery = time.Second // for registrations that are late
+	lookEvery = time.Second // How often the store checks for overdue registrations.
 
-	// leavesMost is after how long an endpoint that leaves is taken from clients, whatever they have begun there.
+	// maxDrainTime is how long an endpoint may stay in the Leaving state, even if clients still have requests in
+	// flight.
 	leavesMost = 10 * time.Minute
 )
 
-// New returns a Store with the registrations on disk. Each has a full term from now to be renewed.
+// New returns a Store with the registrations that are on disk. Each gets a full TTL, starting now.
 func New(opts Options) (*Store, error) {
 	s := &Store{
 		opts: opts, changed: latest.NewSignal(), urgent: latest.NewSignal(), made: latest.NewSignal(), dirty: latest.NewSignal(), awaited: latest.NewSignal(), refusal: latest.NewSignal(),
@@ -50,9 +51,9 @@ func New(opts Options) (*Store, error) {
 	return s, nil
 }
 
-// Run notes which registrations are late, and keeps all on disk, until ctx ends.
+// Run marks overdue registrations and saves changes to disk until ctx is done.
 func (s *Store) Run(ctx context.Context) {
-	var writing sync.WaitGroup // a disk that hangs keeps nothing from being late
+	var writing sync.WaitGroup // Saving runs separately, so that a hung disk does not stop leases from expiring.
 	defer writing.Wait()
 	writing.Go(func() { s.keep(ctx) })
 	tick := time.NewTicker(lookEvery)
@@ -67,25 +68,28 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// Servers says which EDS servers gossip reaches: they hear the registrations that have their stamps.
+// SetLiveServers tells the store which EDS servers are alive. A live server is responsible for the leases of the
+// registrations that carry its stamp.
 func (s *Store) Servers(alive map[uuid.UUID]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.alive = alive
 }
 
-// look notes what is late, and forgets what has ended long ago.
+// sweep expires leases and deletes old tombstones.
 func (s *Store) look(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	expires, late := s.terms().Expires, 0
-	paused := max(0, now.Sub(s.looked)-2*lookEvery) // requests may have waited for as long
+	// If this process was paused, renewals may have been waiting that long.
+	paused := max(0, now.Sub(s.looked)-2*lookEvery)
 	s.looked = now
 	for addr, e := range s.all {
 		e.heard = e.heard.Add(paused)
-		elsewhere := e.Stamp.Server != s.opts.Self && s.alive[e.Stamp.Server] // which would say so
+		elsewhere := e.Stamp.Server != s.opts.Self && s.alive[e.Stamp.Server] // That server tracks the lease.
 		switch {
-		case e.State == Leaving && now.Sub(e.Since) > leavesMost && !elsewhere: // nobody has waited for its clients
+		case e.State == Leaving && now.Sub(e.Since) > leavesMost && !elsewhere:
+			// Nobody waited for the drain to finish.
 			s.become(now, e, Left)
 		case e.State.ended():
 			if ago := now.Sub(e.Since); ago > keepEnded {
@@ -96,14 +100,15 @@ func (s *Store) look(now time.Time) {
 		case e.State != Renewed:
 		case elsewhere:
 			if e.heard = now; e.Life != Unlimited && now.Sub(e.refused) > e.life(expires) {
-				e.refused = time.Time{} // its program has come there since
+				e.refused = time.Time{} // The application must have renewed at the other server since.
 			}
 		case s.held[probe.Key{ID: e.ID, Addr: addr}] > 0:
-			if e.Stamp.Server != s.opts.Self { // which heard another process of the program, and is gone
+			// The stamp is from a server that served another process of the application and is gone, so take over.
+			if e.Stamp.Server != s.opts.Self {
 				s.change(now, e.Registration)
 			}
 		case e.Life == Unlimited || now.Sub(e.heard) <= e.life(expires):
-		case e.refusedSince(): // another program may have the port by now
+		case e.refusedSince(): // Another process may have the port by now.
 			s.become(now, e, Refused)
 		default:
 			s.become(now, e, Late)
@@ -115,8 +120,8 @@ func (s *Store) look(now time.Time) {
 	}
 }
 
-// room reports whether there is room for another address. Where there was none, the oldest tenth of those that have ended is
-// forgotten. The caller holds mu.
+// makeRoom reports whether another address fits in the store. If the store is full, it first deletes the oldest 10% of
+// the ended registrations. The caller holds mu.
 func (s *Store) room() bool {
 	most := 2*s.most() + s.watched
 	if len(s.all) < most {
@@ -135,7 +140,7 @@ func (s *Store) room() bool {
 	return len(s.all) < most
 }
 
-// forget drops an entry. The caller holds mu.
+// remove deletes the entry for addr from memory and from disk. The caller holds mu.
 func (s *Store) forget(addr netip.AddrPort) {
 	s.count(s.all[addr], -1)
 	s.unindex(s.all[addr])
@@ -145,8 +150,9 @@ func (s *Store) forget(addr netip.AddrPort) {
 	s.dirty.Set()
 }
 
-// Refuse ends the registration of a process whose port has refused: another program may answer there by now. If the
-// first one lives, its next renewal brings it back. One with a lease ends with that.
+// MarkRefused ends a registration whose port refused a connection, because another process may be listening there by
+// now. If the application is alive, its next renewal registers it again. A renewed registration with its own TTL ends
+// only when that TTL expires.
 func (s *Store) Refuse(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,8 +165,8 @@ func (s *Store) Refuse(endpoint probe.Key) {
 	}
 }
 
-// Forget ends the registration of an endpoint that is late, and of which nothing was heard for long: its machine may be gone. An EDS
-// server that hears its program says otherwise.
+// MarkLost ends an overdue registration whose endpoint has been unreachable for a long time, because its machine may be
+// gone. An EDS server that still receives its renewals will restore it.
 func (s *Store) Forget(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

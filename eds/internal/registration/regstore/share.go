@@ -11,25 +11,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// What share.Store asks for.
+// This file implements antientropy.Store.
 
-// Server returns the id in the stamps of this store.
+// Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.opts.Self }
 
-// Digest has checksums of all registrations, ended ones included.
+// Digest returns the checksums of all registrations, including ended ones.
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sums
 }
 
-// sumOf is the part of r in the checksum of its bucket.
+// checksumOf returns the value that r contributes to the checksum of its bucket.
 func sumOf(r Registration) uint64 {
 	sum := sha256.Sum256([]byte(r.Addr.String() + "\x00" + r.Stamp.String()))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Held returns the latest registrations in the buckets that wanted selects, unsorted.
+// Records returns the registrations in the buckets that wanted selects, in no particular order.
 func (s *Store) Held(wanted func(bucket byte) bool) (held []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,17 +39,19 @@ func (s *Store) Held(wanted func(bucket byte) bool) (held []Registration) {
 			all = append(all, e)
 		}
 	}
-	held = make([]Registration, len(all)) // to grow it would take several times its memory
+	held = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
 	for i, e := range all {
 		held[i] = e.Registration
 	}
 	return held
 }
 
-// Restamp does nothing: no server refuses a stamp that is ahead, and the next one is later.
+// Restamp does nothing, because servers accept registrations whose stamps are in the future, and the next stamp is
+// always later.
 func (s *Store) Restamp() {}
 
-// Merge takes registrations of other servers, of which the latest for each address counts. It returns those that were new.
+// Merge applies registrations from other servers, using last-writer-wins for each address. It returns those that it
+// accepted.
 func (s *Store) Merge(others []Registration) (news []Registration, err error) {
 	now := time.Now()
 	s.mu.Lock()
@@ -63,7 +65,8 @@ func (s *Store) Merge(others []Registration) (news []Registration, err error) {
 		s.clock.Observe(r.Stamp)
 		if was != nil && was.overrules(r) {
 			if was.Stamp.Server == s.opts.Self || !s.alive[was.Stamp.Server] {
-				_ = s.make(now, was.Registration) // what was valid before stays so
+				// Restamp our version so that it wins. It was valid before, so this cannot fail.
+				_ = s.make(now, was.Registration)
 			}
 			continue
 		}
@@ -71,30 +74,32 @@ func (s *Store) Merge(others []Registration) (news []Registration, err error) {
 			return news, err
 		}
 		news = append(news, r)
-		if (r.State == Late || r.State == Lost) && was != nil && was.ID == r.ID && s.hears(was) { // who says so does not reach this server
+		// The sender is wrong: the renewals arrive here.
+		if (r.State == Late || r.State == Lost) && was != nil && was.ID == r.ID && s.hears(was) {
 			s.become(now, s.all[r.Addr], Renewed)
 		}
 	}
 	return news, nil
 }
 
-// overrules reports whether e counts although r has a later stamp: the server that made r did not know of e.
+// supersedes reports whether e wins although r has a later stamp, because the server that made r did not know about e.
 func (e *entry) overrules(r Registration) bool {
 	if r.Watched {
 		return e.Watched && r.Session < e.Session && r.agent() == e.agent()
 	}
-	return e.Instance != "" && e.ID == r.ID && !e.known() && !r.State.requested() // a renewal was under way when its instance left
+	// A renewal raced with the deregistration of its instance.
+	return e.Instance != "" && e.ID == r.ID && !e.known() && !r.State.requested()
 }
 
-// hears reports whether the program of e comes to this server, in time. The caller holds mu.
+// receivesRenewals reports whether the application of e renews in time at this server. The caller holds mu.
 func (s *Store) hears(e *entry) bool {
 	return e.State == Renewed && (e.Stamp.Server == s.opts.Self || s.held[probe.Key{ID: e.ID, Addr: e.Addr}] > 0)
 }
 
-// Made receives after a registration has changed at this server.
+// OutboxReady is signaled after this server has changed a registration.
 func (s *Store) Made() <-chan struct{} { return s.made }
 
-// TakeMade returns the changes since the last call, the latest ones if there are many.
+// DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them.
 func (s *Store) TakeMade() []Registration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

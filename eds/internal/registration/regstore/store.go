@@ -19,67 +19,72 @@ import (
 
 // The limits of a Store.
 const (
-	DefaultMost = 20_000             // registrations of programs that stand, and as many that have ended
-	watchedMost = 200_000            // those of agents, of which each may bring so many
-	keepEnded   = 3 * 24 * time.Hour // so that a server that was away does not bring them back
-	maxMade     = 4096               // changes that wait to be shared; those dropped are found by comparing
+	// Active registrations by applications. As many ended ones are kept in addition.
+	DefaultMost = 20_000
+	watchedMost = 200_000 // Active registrations by all agents together.
+	// Long enough that a server that was offline does not restore ended registrations.
+	keepEnded = 3 * 24 * time.Hour
+	maxMade   = 4096 // Changes waiting to be replicated. Anti-entropy repairs any that are dropped.
 )
 
 // Options configure a Store.
 type Options struct {
-	Self       uuid.UUID           // this EDS server, in the pool
-	DB         database.Transactor // keeps the registrations
-	Forget     time.Duration       // for how long an endpoint that has ended is known
-	Most       int                 // 0 stands for DefaultMost
-	Unreadable func(kind string)   // called for each record on disk that is skipped
+	Self       uuid.UUID // The member ID of this EDS server.
+	DB         database.Transactor
+	Forget     time.Duration     // How long an ended registration stays in Members.
+	Most       int               // Zero means DefaultMaxActive.
+	Unreadable func(kind string) // Called for each stored record that cannot be decoded.
 	Logger     *slog.Logger
 }
 
-// Store has the registrations of all EDS servers. Any goroutine may call its methods, but Run and TakeMade, which have one
-// caller.
+// Store holds the registrations of all EDS servers. It is safe for concurrent use, except that Run and DrainOutbox must
+// each have a single caller.
 type Store struct {
 	opts    Options
 	changed latest.Signal
 	urgent  latest.Signal
 	made    latest.Signal
 	dirty   latest.Signal
-	awaited latest.Signal // a request waits for the next write
+	awaited latest.Signal // Signaled when a request is waiting for the next disk write.
 	refusal latest.Signal
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // Guards the fields below.
 	clock    replica.Clock
 	all      map[netip.AddrPort]*entry
-	named    map[string]*entry  // by the names of their leases
-	stand    int                // entries that have not ended, but for those that agents watch
-	watched  int                // these
-	machines map[netip.Addr]int // part of stand, by machine
+	named    map[string]*entry  // Keyed by Lease.Names.
+	stand    int                // Active registrations made by applications.
+	watched  int                // Active registrations made by agents.
+	machines map[netip.Addr]int // activeDirect, broken down by the endpoint's IP address.
 	sessions map[agent]*session
 	sums     replica.Digest
-	listing  listing            // of all that stand, or have ended lately
-	fresh    []Registration     // made here, not yet taken by TakeMade
-	unsaved  write              // the next one
-	saving   write              // the one under way, if any
-	held     map[probe.Key]int  // requests that programs keep open here
-	refused  []probe.Key        // held ones whose ports have refused, not yet taken by TakeRefusals
-	looked   time.Time          // for late ones
-	alive    map[uuid.UUID]bool // EDS servers that gossip reaches; replaced, never written
+	listing  listing           // Active and recently ended registrations.
+	fresh    []Registration    // Local changes that DrainOutbox has not returned yet.
+	unsaved  write             // The next disk write.
+	saving   write             // The disk write in progress, if any.
+	held     map[probe.Key]int // Number of long-lived requests to this server, by endpoint. See Hold.
+	refused  []probe.Key       // Endpoints that DrainRefusals has not returned yet.
+	looked   time.Time
+	// EDS servers that are alive according to gossip. The map is replaced, never modified.
+	alive map[uuid.UUID]bool
 }
 
-// entry is the latest registration at an address.
+// entry is the latest registration for an address, plus state that is local to this server.
 type entry struct {
 	Registration
-	member  *fleet.Member
-	listed  bool          // its member is
-	heard   time.Time     // when it was renewed last; or when the server that hears it was last seen
-	came    time.Time     // its last request; zero where another server hears it, or did
-	term    time.Duration // that its program was given then
-	refused time.Time     // when its port did so since, for one with a lease; zero: it has not
+	member *fleet.Member
+	listed bool // Whether member is in Store.members.
+	// The last renewal, or the last time that the server which receives the renewals was seen alive.
+	heard time.Time
+	came  time.Time     // Zero if another server receives or received the renewals.
+	term  time.Duration // The TTL that the application was given at its last renewal.
+	// When the port refused a connection after the last renewal, or zero. Only set if Lease.TTL is.
+	refused time.Time
 }
 
-// Terms say when a program is to come again.
+// LeaseTerms tell an application how often to renew, and how long its registration lasts without a renewal.
 type Terms struct{ Again, Expires time.Duration }
 
-// Put registers an endpoint, renews its registration, or changes it. It reports the id of its process.
+// Put registers an endpoint, or renews or updates its registration. It returns the ID of the endpoint's process.
 func (s *Store) Put(c Request) (uuid.UUID, Terms, error) {
 	now, addr := time.Now(), c.Member.Endpoint.Addr
 	s.mu.Lock()
@@ -106,7 +111,7 @@ func (s *Store) Put(c Request) (uuid.UUID, Terms, error) {
 		if was.Stamp.Server == s.clock.Server && was.Session == r.Session {
 			return r.ID, s.terms(), nil
 		}
-		r.Since = was.Since // it is only heard by another server now, or in another session
+		r.Since = was.Since // Only the receiving server or the agent's session has changed.
 	}
 	if err := s.make(now, r); err != nil {
 		return uuid.Nil, Terms{}, err
@@ -115,7 +120,7 @@ func (s *Store) Put(c Request) (uuid.UUID, Terms, error) {
 	return r.ID, s.terms(), nil
 }
 
-// Check returns why Put would refuse c, unless that is for lack of room. It changes nothing.
+// Check returns the error that Put would return for req, ignoring the capacity limits. It changes nothing.
 func (s *Store) Check(c Request) error {
 	r, err := c.registration(time.Now(), nil)
 	if err == nil {
@@ -131,20 +136,20 @@ func (s *Store) Check(c Request) error {
 
 func (s *Store) most() int { return cmp.Or(s.opts.Most, DefaultMost) }
 
-// full reports whether as many stand as may. Each user of a machine may register programs there, and may take a quarter of the places. The
-// caller holds mu.
+// isFull reports whether accepting req would exceed a limit on active registrations. Any user of a machine can register
+// endpoints, so one machine may use only a quarter of the capacity. The caller holds mu.
 func (s *Store) full(c Request) bool {
 	if c.Watched {
 		return s.watched >= watchedMost
 	}
 	if e := s.named[c.name()]; e.known() && !e.State.ended() {
-		return false // its program has moved, and ends that one next
+		return false // The application has moved, and its old registration is about to end.
 	}
 	return s.stand >= s.most() || s.machines[c.Member.Endpoint.Addr.Addr()] >= s.most()/4
 }
 
-// End begins the end of the registration at an address: Gone completes it. By is "" for an operator, who may end any. It
-// returns the registration as it was, and false if there was none for this service.
+// Deregister starts draining the registration at addr, and MarkLeft completes it. An empty by means an operator, who
+// may deregister anything. Deregister returns the previous registration, and false if the service has none at addr.
 func (s *Store) End(service string, addr netip.AddrPort, by string) (was Registration, known bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,7 +169,7 @@ func (s *Store) End(service string, addr netip.AddrPort, by string) (was Registr
 	return was, true, nil
 }
 
-// Gone notes that no client has a request for an endpoint that leaves.
+// MarkLeft completes a deregistration, once no client has a request in flight to the endpoint.
 func (s *Store) Gone(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +178,8 @@ func (s *Store) Gone(endpoint probe.Key) {
 	}
 }
 
-// at returns the entry of a process, if it has its address. The caller holds mu.
+// entryOf returns the entry of an endpoint, or nil if its address is unknown or belongs to another process. The caller
+// holds mu.
 func (s *Store) at(endpoint probe.Key) *entry {
 	if e := s.all[endpoint.Addr]; e != nil && e.ID == endpoint.ID {
 		return e
@@ -181,7 +187,8 @@ func (s *Store) at(endpoint probe.Key) *entry {
 	return nil
 }
 
-// Hold notes that the program of an endpoint keeps a request open, until release is called: for as long it is not late.
+// Hold records that an endpoint's application or agent keeps a request open to this server. The registration does not
+// become overdue until release is called.
 func (s *Store) Hold(endpoint probe.Key) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,7 +205,8 @@ func (s *Store) Hold(endpoint probe.Key) (release func()) {
 	}
 }
 
-// Renew renews the registration of an endpoint as it is. It reports false if that has ended, or another one has its address.
+// Renew renews an endpoint's registration without changing it. It reports false if the registration has ended or
+// another process has the address.
 func (s *Store) Renew(endpoint probe.Key) (Terms, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,8 +222,8 @@ func (s *Store) Renew(endpoint probe.Key) (Terms, bool) {
 	return terms, true
 }
 
-// Known reports whether an endpoint is registered here and has not ended, and whether its program keeps a request open: the one of an
-// agent says nothing of the program.
+// Status reports whether an endpoint's registration is active, and whether its application keeps a request open to this
+// server. An agent's request does not count, because it does not prove that the application is alive.
 func (s *Store) Known(endpoint probe.Key) (stands, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +231,8 @@ func (s *Store) Known(endpoint probe.Key) (stands, held bool) {
 	return e != nil && !e.State.ended(), s.held[endpoint] > 0 && !(e != nil && e.Watched)
 }
 
-// Since returns when the registration of an endpoint changed last, as its member has it. It reports false if there is none.
+// ChangedAt returns when an endpoint's registration last changed, which equals the Since field of its member. It
+// reports false if there is no registration.
 func (s *Store) Since(endpoint probe.Key) (time.Time, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,7 +242,7 @@ func (s *Store) Since(endpoint probe.Key) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// Stands reports whether an address is registered for a service, and has not ended.
+// IsActive reports whether service has a registration at addr that has not ended.
 func (s *Store) Stands(service string, addr netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -241,27 +250,27 @@ func (s *Store) Stands(service string, addr netip.AddrPort) bool {
 	return e != nil && e.member.Service == service && !e.State.ended()
 }
 
-// become notes another state of a registration. The caller holds mu.
+// setState moves a registration to another state. The caller holds mu.
 func (s *Store) become(now time.Time, e *entry, state State) {
 	r := e.Registration
 	r.State, r.Since, r.Vanished = state, now.UTC(), false
 	if state == Refused && e.refusedSince() {
-		r.Since = e.refused.UTC() // what has answered since then may be another program
+		r.Since = e.refused.UTC() // Anything that answered after the refusal may be another process.
 	}
 	s.change(now, r)
 }
 
-// change stores another form of a registration: what was valid before stays so. The caller holds mu.
+// update stores a modified copy of a registration. The original was valid, so this cannot fail. The caller holds mu.
 func (s *Store) change(now time.Time, r Registration) { _ = s.make(now, r) }
 
-// make stores a change that is made here. The caller holds mu.
+// putLocal stamps a change made at this server, stores it and queues it for replication. The caller holds mu.
 func (s *Store) make(now time.Time, r Registration) error {
 	var came time.Time
 	if was := s.at(probe.Key{ID: r.ID, Addr: r.Addr}); was != nil {
 		came = was.came
 	}
 	r.Stamp, r.Came = s.clock.Next(now), time.Time{}
-	if r.State != Renewed { // else other servers would have to hear of each renewal
+	if r.State != Renewed { // Otherwise every renewal would have to be replicated.
 		r.Came = came.UTC()
 	}
 	if err := s.put(now, r); err != nil {
@@ -274,7 +283,7 @@ func (s *Store) make(now time.Time, r Registration) error {
 	return nil
 }
 
-// put replaces what is known of an address. The caller holds mu.
+// put replaces the entry for r's address, and updates the indexes and counters. The caller holds mu.
 func (s *Store) put(now time.Time, r Registration) error {
 	m, err := r.Member()
 	if err != nil {
@@ -284,7 +293,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	if was != nil {
 		s.unindex(was)
 		if was.member.Equal(m) {
-			m = was.member // only its server is another
+			m = was.member // Keep the pointer, because nothing that the registry sees has changed.
 		}
 	}
 	e := &entry{Registration: r, member: m, heard: now, came: r.Came, term: s.terms().Expires}
@@ -309,7 +318,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	return nil
 }
 
-// list says whether the member of e is among Members. The caller holds mu.
+// setListed adds the member of e to the result of Members, or removes it. The caller holds mu.
 func (s *Store) list(e *entry, listed bool) {
 	switch {
 	case listed == e.listed:
@@ -323,7 +332,7 @@ func (s *Store) list(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// count adds e to what is counted, or removes it. The caller holds mu.
+// count adds e to the digest and the counters if delta is 1, and removes it if delta is -1. The caller holds mu.
 func (s *Store) count(e *entry, by int) {
 	id := hashOf(e.Addr)
 	s.sums[byte(id)] ^= sumOf(e.Registration)
@@ -342,35 +351,39 @@ func (s *Store) count(e *entry, by int) {
 	}
 }
 
-// Terms returns when programs are to come again.
+// LeaseTerms returns the current renewal interval and TTL.
 func (s *Store) Terms() Terms {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.terms()
 }
 
-// terms are the same for all programs: they come less often where there are many. The caller holds mu.
+// leaseTerms computes the terms, which are the same for all applications. The interval grows with the number of
+// registrations, to limit the rate of renewals. The caller holds mu.
 func (s *Store) terms() Terms {
 	again := min(max(leastAgain, time.Duration(s.stand)*time.Second/renewalsPerSecond), mostAgain).Round(time.Second)
 	return Terms{Again: again, Expires: missed * again}
 }
 
 const (
-	leastAgain        = 10 * time.Second
-	mostAgain         = time.Minute
-	renewalsPerSecond = 100 // of all programs together, while that allows them to come once a minute
-	missed            = 3   // renewals that may be lost before one is late
+	leastAgain = 10 * time.Second
+	mostAgain  = time.Minute
+	// Target rate for all applications together, until the interval reaches maxRenewInterval.
+	renewalsPerSecond = 100
+	missed            = 3 // A registration is overdue after this many missed renewals.
 )
 
-// Members returns the endpoints as members, sorted by id: the same slice until something changes. Callers must not modify it.
+// Members returns the registered endpoints as members, sorted by ID. The slice stays the same until something changes,
+// and callers must not modify it.
 func (s *Store) Members() []*fleet.Member {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listing.members()
 }
 
-// Changed receives after Members would return something else.
+// Changed is signaled when the result of Members has changed.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// Urgent receives as well after an endpoint has ended, leaves, is late, is replaced or is not healthy.
+// Urgent is signaled, in addition to Changed, when an endpoint may have to stop receiving traffic: it has ended, is
+// draining, is overdue, was replaced or is not healthy.
 func (s *Store) Urgent() <-chan struct{} { return s.urgent }

@@ -10,21 +10,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// What the agents of machines have registered.
+// This file handles the registrations that agents make.
 
-// An agent that has lost its EDS server speaks with another one, or with the same one again. What it said before may arrive later: the
-// server was paused, or the network has kept it. So each of its sessions has a number, and what an earlier one says counts no more.
+// An agent that loses its connection starts a new session, with the same or another EDS server. Messages from the old
+// session may still arrive later, because a server was paused or the network delayed them. Sessions are therefore
+// numbered, and messages from an earlier session are ignored.
 
-// agent is that of a machine which follows a container engine.
+// agentKey identifies an agent by its machine and the container engine that it watches.
 type agent struct{ by, engine string }
 
-// session is the latest one of an agent, of which there are registrations.
+// session holds the number of an agent's latest session, and all of that agent's registrations.
 type session struct {
 	number        int64
 	registrations map[*entry]bool
 }
 
-// latest returns its number; s may be nil.
+// latest returns the session number, or 0 if s is nil.
 func (s *session) latest() int64 {
 	if s == nil {
 		return 0
@@ -34,14 +35,14 @@ func (s *session) latest() int64 {
 
 func (r Registration) agent() agent { return agent{r.By, string(r.Note)} }
 
-// Session returns the number of the latest session of an agent, as far as is known.
+// LatestSession returns the highest session number that is known for an agent.
 func (s *Store) Session(by string, engine json.RawMessage) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sessions[agent{by, string(engine)}].latest()
 }
 
-// Of returns the registrations of an agent, unsorted, unless a request has ended them.
+// AgentRegistrations returns an agent's registrations that have not been deregistered, in no particular order.
 func (s *Store) Of(by string, engine json.RawMessage) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +56,7 @@ func (s *Store) Of(by string, engine json.RawMessage) (list []Registration) {
 	return list
 }
 
-// countSession adds e to the registrations of its agent, or removes it. The caller holds mu.
+// countSession adds e to its agent's registrations if delta is positive, and otherwise removes it. The caller holds mu.
 func (s *Store) countSession(e *entry, by int) {
 	last := s.sessions[e.agent()]
 	if last == nil {
@@ -69,8 +70,8 @@ func (s *Store) countSession(e *entry, by int) {
 	}
 }
 
-// Leave begins the end of what was registered for an instance, as End does. It reports false if its address was never registered
-// for it, or is another one's by now.
+// DeregisterInstance is like Deregister, but only for the instance in req. It reports false if the address was never
+// registered for that instance or now belongs to another.
 func (s *Store) Leave(c Request) (id uuid.UUID, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,8 +85,9 @@ func (s *Store) Leave(c Request) (id uuid.UUID, known bool) {
 	return e.ID, true
 }
 
-// Lose notes that the agent is silent that watches an endpoint: all EDS servers look at it until that is back. Vanished says that
-// nothing else of its machine is heard either. Whoever holds the endpoint speaks for it by then.
+// MarkAgentUnreachable marks an endpoint as overdue because its agent has stopped responding. All EDS servers then
+// check the endpoint themselves until the agent is back. vanished means that the whole machine is unreachable. Nothing
+// changes if another request holds the endpoint by now.
 func (s *Store) Lose(endpoint probe.Key, vanished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,8 +98,8 @@ func (s *Store) Lose(endpoint probe.Key, vanished bool) {
 	}
 }
 
-// Expel ends what agents have registered that are silent: a gossip key was removed, and they have not shown that they have
-// another one.
+// ExpelUnreachableAgents ends the registrations of agents that are not connected. It is called after a gossip key was
+// removed, because those agents have not proved that they have another key.
 func (s *Store) Expel() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,14 +110,14 @@ func (s *Store) Expel() {
 	}
 }
 
-// A port may refuse for a moment: its program opens it again, or the container engine restarts that has published it. A program
-// that keeps a request open learns that its registration has ended, and makes another one. The agent of a machine does not: who
-// hears it does so in its place.
+// A port may refuse connections briefly, for example while the application reopens it or the container engine restarts.
+// An application that keeps a request open learns that its registration has ended, and registers again. An agent does
+// not, so the EDS server that it is connected to uses the methods below to do so on its behalf.
 
-// Refusals receives after the registration of an endpoint has ended that is held here, without a request.
+// Refusals is signaled when an endpoint that is held at this server (see Hold) has been marked as refused or lost.
 func (s *Store) Refusals() <-chan struct{} { return s.refusal }
 
-// TakeRefusals returns those endpoints since the last call.
+// DrainRefusals returns the held endpoints that were marked as refused or lost since the last call.
 func (s *Store) TakeRefusals() []probe.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,7 +126,7 @@ func (s *Store) TakeRefusals() []probe.Key {
 	return refused
 }
 
-// notice notes whether the registration of a held endpoint has ended. The caller holds mu.
+// queueRefusal queues r for DrainRefusals if it is held and presumed dead. The caller holds mu.
 func (s *Store) notice(r Registration) {
 	if endpoint := (probe.Key{ID: r.ID, Addr: r.Addr}); r.State.found() && s.held[endpoint] > 0 {
 		s.refused = append(s.refused, endpoint)
@@ -132,7 +134,8 @@ func (s *Store) notice(r Registration) {
 	}
 }
 
-// Refused returns what was registered of an endpoint whose port has refused, or that was lost. It reports false if that is not how it ended.
+// RefusedRequest returns a request that registers a refused or lost endpoint again. It reports false if the
+// registration is in any other state.
 func (s *Store) Refused(endpoint probe.Key) (c Request, refused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
