@@ -138,7 +138,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		Self: self.ID, Store: overrides, Logger: slog.New(slog.DiscardHandler),
 		Send: func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) },
 	})
-	s.programs, err = regstore.New(regstore.Options{Self: self.ID, DB: db, Forget: gossip.DefaultForget, Logger: slog.New(slog.DiscardHandler)})
+	s.programs, err = regstore.New(regstore.Options{Self: self.ID, DB: db, ListEndedFor: gossip.DefaultForget, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		w.t.Fatal(err)
 	}

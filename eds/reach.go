@@ -76,7 +76,7 @@ func isRegisteredAlive(ctx context.Context, endpoint probe.Key, registered *regs
 		return false
 	}
 	reached, tried := otherServers.Reaches(ctx, endpoint)
-	_, held := registered.Known(endpoint)
+	_, held := registered.Status(endpoint)
 	return reached || !tried && held
 }
 

@@ -20,7 +20,7 @@ func TestClientsAreBelievedUntilEachProgramHasHadTheTimeToRegisterAgain(t *testi
 		{"beside a server that knows them all", 30 * time.Second, time.Minute, 10 * time.Second},
 		{"beside one that has just started, too", 30 * time.Second, time.Second, 30 * time.Second},
 	} {
-		until := trustClientsUntil(start, func() regstore.Terms { return regstore.Terms{Expires: tt.term} }, func(t time.Time) bool {
+		until := trustClientsUntil(start, func() regstore.LeaseTerms { return regstore.LeaseTerms{TTL: tt.term} }, func(t time.Time) bool {
 			return tt.other > 0 && start.Add(-tt.other).Before(t)
 		})
 		if got := until().Sub(start); got != tt.want {

@@ -121,7 +121,7 @@ func newRig(t testing.TB) *rig {
 	}
 	logger := slog.New(slog.DiscardHandler)
 	disk := databasetest.New(t)
-	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: disk, Forget: time.Hour, Logger: logger})
+	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: disk, ListEndedFor: time.Hour, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}

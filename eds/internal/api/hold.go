@@ -18,7 +18,7 @@ import (
 // holdRegistration serves PUT /register?hold=true. It keeps the request open, renews the registration on the
 // application's behalf, and sends a line of JSON whenever the endpoint's state changes. When the process exits, the
 // kernel closes the connection, which triggers an immediate check of the endpoint.
-func (a *apiHandler) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.Terms, watch *lifecycle.Watch, state lifecycle.Standing) error {
+func (a *apiHandler) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.LeaseTerms, watch *lifecycle.Watch, state lifecycle.Standing) error {
 	slot := holdSlot{acquire: func() (func(), bool) { return a.Lifecycle.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
 	if !slot.resume() {
 		a.OnLimitReached(limitHeldRegistrations)
@@ -35,7 +35,7 @@ func (a *apiHandler) holdRegistration(w http.ResponseWriter, r *http.Request, ke
 	defer beat.Stop()
 	view := func() []byte {
 		// Tell the application to register again soon after this stream ends.
-		terms.Again = quickRetrySeconds * time.Second
+		terms.RenewEvery = quickRetrySeconds * time.Second
 		line, _ := json.Marshal(a.viewRegistration(r, state, terms)) // Encoding this type cannot fail.
 		return line
 	}

@@ -90,7 +90,7 @@ func TestProgramRenewsWhereTooManyRequestsAreHeld(t *testing.T) {
 func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 	r, db := newRig(t), databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: r.opts.Logger})
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: r.opts.Logger})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,11 +27,11 @@ import (
 
 // Registrations is the store of endpoints that applications register over HTTP.
 type Registrations interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.Terms, error)
-	Saved(ctx context.Context, addr netip.AddrPort)
+	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
+	WaitSaved(ctx context.Context, addr netip.AddrPort)
 	Check(c regstore.Request) error
-	Stands(service string, addr netip.AddrPort) bool
-	Renew(endpoint probe.Key) (terms regstore.Terms, stands bool)
+	IsActive(service string, addr netip.AddrPort) bool
+	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, stands bool)
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
@@ -82,7 +82,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	if c.Member, err = body.member(service, addr); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	active := a.Registrations.Stands(service, addr)
+	active := a.Registrations.IsActive(service, addr)
 	if !active {
 		if err := a.Registrations.Check(c); err != nil {
 			return registrationProblem(err)
@@ -108,7 +108,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	key := probe.Key{ID: id, Addr: addr}
 	watch := a.Lifecycle.Watch(service, key)
 	defer watch.Close()
-	a.Registrations.Saved(r.Context(), addr)
+	a.Registrations.WaitSaved(r.Context(), addr)
 	state := watch.Decided(r.Context())
 	if hold {
 		return a.holdRegistration(w, r, key, terms, watch, state)
@@ -136,9 +136,9 @@ func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 	return &client.Registered{By: r.By, Renewed: r.At.UTC().Truncate(time.Millisecond), Late: r.Late, Server: r.Server.String()}
 }
 
-func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.Standing, terms regstore.Terms) client.Registration {
+func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.Standing, terms regstore.LeaseTerms) client.Registration {
 	v := client.Registration{
-		Served: state.Served, Again: int(terms.Again / time.Second), Expires: int(terms.Expires / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.LegacyServers(),
+		Served: state.Served, Again: int(terms.RenewEvery / time.Second), Expires: int(terms.TTL / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.LegacyServers(),
 	}
 	if !state.Served {
 		v.Cause = state.Cause
@@ -193,7 +193,7 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	case !known:
 		return problemf(http.StatusNotFound, "%s is not registered for %s", addr, service)
 	}
-	a.Registrations.Saved(r.Context(), addr)
+	a.Registrations.WaitSaved(r.Context(), addr)
 	if wait == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return nil

@@ -77,7 +77,7 @@ func TestWhatAProgramIsAnsweredSurvivesACrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return restarted.Stands("shop", addr)
+		return restarted.IsActive("shop", addr)
 	}
 	for port := range uint16(5) {
 		addr := netip.AddrPortFrom(r.opts.GossipIP, 9000+port)

@@ -125,7 +125,7 @@ func (a *agent) refused(endpoint probe.Key) {
 
 // bringBack has an endpoint registered again whose registration has ended because its port refused. The caller holds mu.
 func (a *agent) bringBack(at *endpoint) {
-	if c, refused := a.Store.Refused(at.key); refused {
+	if c, refused := a.Store.RefusedRequest(at.key); refused {
 		a.await(at, c)
 	}
 }

@@ -72,9 +72,9 @@ func (a *agent) hear(e agentproto.Entry) error {
 	if a.ctx.Err() != nil {
 		return a.ctx.Err()
 	}
-	if later := a.Store.Session(a.by, a.engine); later > a.session {
+	if later := a.Store.LatestSession(a.by, a.engine); later > a.session {
 		a.say(agentproto.Said{Session: later})
-		return regstore.ErrLater
+		return regstore.ErrStaleSession
 	}
 	switch e.State {
 	case agentproto.Runs:
@@ -106,7 +106,7 @@ func (a *agent) runs(e agentproto.Entry) {
 		a.say(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Cause: err.Error()})
 		return
 	}
-	if a.Store.Stands(c.Member.Service, e.Addr) && a.put(at, c) == nil {
+	if a.Store.IsActive(c.Member.Service, e.Addr) && a.put(at, c) == nil {
 		return
 	}
 	a.await(at, c)
@@ -122,7 +122,7 @@ func (a *agent) starts(e agentproto.Entry) {
 		return
 	}
 	at.release()
-	a.Store.Lose(at.key, false)
+	a.Store.MarkAgentUnreachable(at.key, false)
 	at.key, at.release = probe.Key{}, nil
 	delete(a.undecided, e.Addr)
 }
@@ -197,8 +197,8 @@ func (a *agent) forget(addr netip.AddrPort) {
 	at := a.at[addr]
 	at.rest()
 	if at.release != nil {
-		a.Store.Gone(at.key) // if it was to leave
-		a.Store.Refuse(at.key)
+		a.Store.MarkLeft(at.key) // if it was to leave
+		a.Store.MarkRefused(at.key)
 		at.release()
 	}
 	delete(a.at, addr)
@@ -220,7 +220,7 @@ func (a *agent) leaves(e agentproto.Entry) {
 	}
 	delete(a.undecided, e.Addr)
 	ctx := at.begin(a.ctx)
-	id, known := a.Store.Leave(c)
+	id, known := a.Store.DeregisterInstance(c)
 	if !known { // it was never served
 		a.say(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: true})
 		return
@@ -250,7 +250,7 @@ func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 			continue // it has waited
 		}
 		if len(gone.Unsure) == 0 {
-			a.Store.Gone(key)
+			a.Store.MarkLeft(key)
 			return
 		}
 		select {
@@ -265,9 +265,9 @@ func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 func (a *agent) all() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, r := range a.Store.Of(a.by, a.engine) {
+	for _, r := range a.Store.AgentRegistrations(a.by, a.engine) {
 		if !a.has(r) {
-			a.Store.Refuse(probe.Key{ID: r.ID, Addr: r.Addr})
+			a.Store.MarkRefused(probe.Key{ID: r.ID, Addr: r.Addr})
 		}
 	}
 }
@@ -292,6 +292,6 @@ func (a *agent) leave() {
 		return
 	}
 	for _, key := range held {
-		a.Store.Lose(key, false)
+		a.Store.MarkAgentUnreachable(key, false)
 	}
 }

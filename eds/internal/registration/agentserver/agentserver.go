@@ -40,21 +40,21 @@ const (
 
 // Store has the registrations.
 type Store interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.Terms, error)
-	Leave(c regstore.Request) (id uuid.UUID, known bool)
-	Gone(endpoint probe.Key)
-	Refuse(endpoint probe.Key)
+	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
+	DeregisterInstance(c regstore.Request) (id uuid.UUID, known bool)
+	MarkLeft(endpoint probe.Key)
+	MarkRefused(endpoint probe.Key)
 	Refusals() <-chan struct{}
-	TakeRefusals() []probe.Key
-	Refused(endpoint probe.Key) (c regstore.Request, refused bool)
-	Lose(endpoint probe.Key, vanished bool)
-	Renew(endpoint probe.Key) (terms regstore.Terms, stands bool)
-	Expel()
+	DrainRefusals() []probe.Key
+	RefusedRequest(endpoint probe.Key) (c regstore.Request, refused bool)
+	MarkAgentUnreachable(endpoint probe.Key, vanished bool)
+	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, stands bool)
+	ExpelUnreachableAgents()
 	Hold(endpoint probe.Key) (release func())
-	Stands(service string, addr netip.AddrPort) bool
-	Since(endpoint probe.Key) (changed time.Time, known bool)
-	Of(by string, engine json.RawMessage) []regstore.Registration
-	Session(by string, engine json.RawMessage) (latest int64)
+	IsActive(service string, addr netip.AddrPort) bool
+	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
+	AgentRegistrations(by string, engine json.RawMessage) []regstore.Registration
+	LatestSession(by string, engine json.RawMessage) (latest int64)
 }
 
 // Options are the parts of Machines.
@@ -177,7 +177,7 @@ func (a *agent) request(e agentproto.Entry) (c regstore.Request, err error) {
 		return c, err
 	}
 	return regstore.Request{
-		Member: m, By: fleet.Registered{By: a.by}, Instance: e.Instance, Watched: true, Session: a.session,
+		Member: m, By: fleet.Registered{By: a.by}, Instance: e.Instance, ViaAgent: true, Session: a.session,
 		Lease: regstore.Lease{Names: []string{nameOf(a.from, e.Addr)}, Note: a.engine},
 	}, nil
 }

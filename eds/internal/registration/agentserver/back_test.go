@@ -37,7 +37,7 @@ func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
 		defer end()
 		r.hear(a, r.entry(agentproto.Runs, "a"))
 		r.hears(agentproto.Said{Instance: "a", Served: true})
-		r.store.Refuse(probe.KeyOf(r.registration()))
+		r.store.MarkRefused(probe.KeyOf(r.registration()))
 		r.hears(agentproto.Said{Instance: "a", Served: true})
 		r.becomes("back", time.Minute, func(m *fleet.Member) bool { return m.Liveness == fleet.Alive })
 	})
@@ -51,14 +51,14 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.By.By, c.Names, c.Watched = "alice", nil, false // a program on the same machine, with a token of its own
+		c.By.By, c.Names, c.ViaAgent = "alice", nil, false // a program on the same machine, with a token of its own
 		if _, _, err := r.store.Put(c); err != nil {
 			t.Fatal(err)
 		}
 		r.hear(a, r.entry(agentproto.Runs, "a"))
 		r.hears(agentproto.Said{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error()})
 		time.Sleep(time.Minute) // it is said once
-		r.store.Refuse(probe.KeyOf(r.registration()))
+		r.store.MarkRefused(probe.KeyOf(r.registration()))
 		r.hears(agentproto.Said{Instance: "a", Served: true})
 	})
 }
@@ -117,7 +117,7 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Names, c.Watched, c.Instance = nil, false, "another" // which has registered by itself
+		c.Names, c.ViaAgent, c.Instance = nil, false, "another" // which has registered by itself
 		if _, _, err := r.store.Put(c); err != nil {
 			t.Fatal(err)
 		}

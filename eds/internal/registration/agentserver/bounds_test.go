@@ -90,6 +90,6 @@ func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 // nothing is a Store without registrations.
 type nothing struct{ Store }
 
-func (nothing) Stands(string, netip.AddrPort) bool { return false }
+func (nothing) IsActive(string, netip.AddrPort) bool { return false }
 
-func (nothing) Session(string, json.RawMessage) int64 { return 0 }
+func (nothing) LatestSession(string, json.RawMessage) int64 { return 0 }

@@ -46,7 +46,7 @@ func play(t *testing.T, f func(r *rig)) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		logger := slog.New(slog.DiscardHandler)
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: logger})
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: logger})
 		if err != nil {
 			t.Fatal(err)
 		}

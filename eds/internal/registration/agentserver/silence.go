@@ -57,13 +57,13 @@ func (m *Machines) Run(ctx context.Context) {
 		case snap = <-m.latest:
 			m.each(func(a *agent) { a.decided(snap) })
 		case <-m.Store.Refusals():
-			for _, endpoint := range m.Store.TakeRefusals() {
+			for _, endpoint := range m.Store.DrainRefusals() {
 				m.each(func(a *agent) { a.refused(endpoint) })
 			}
 		case <-m.KeyRemoved: // the pool has ended all tunnels: agents are to show that they have another one
 			expel.Reset(provenAgain)
 		case <-expel.C:
-			m.Store.Expel()
+			m.Store.ExpelUnreachableAgents()
 		case now := <-tick.C:
 			m.each(func(a *agent) {
 				if a.asks.Load() { // what is as it was before the agent came makes no Snapshot
@@ -129,7 +129,7 @@ func (a *agent) decided(snap *registry.Snapshot) {
 	for addr, told := range a.undecided {
 		at := a.at[addr]
 		m, known := snap.Member(at.key.ID)
-		if changed, _ := a.Store.Since(at.key); !known || !m.Since.Equal(changed) { // the registry has not seen it yet as it is
+		if changed, _ := a.Store.ChangedAt(at.key); !known || !m.Since.Equal(changed) { // the registry has not seen it yet as it is
 			continue
 		}
 		s := agentproto.Said{Addr: addr, Instance: at.instance, Served: snap.Serves(m)}
@@ -171,7 +171,7 @@ func (a *agent) fallSilent(ctx context.Context) {
 	}
 	a.Logger.Warn("agent of a machine is silent: all EDS servers look at its endpoints", "address", a.from, "vanished", vanished)
 	for _, key := range a.release() {
-		a.Store.Lose(key, vanished)
+		a.Store.MarkAgentUnreachable(key, vanished)
 	}
 	a.Machines.mu.Lock()
 	defer a.Machines.mu.Unlock()

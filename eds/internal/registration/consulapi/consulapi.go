@@ -32,10 +32,10 @@ import (
 
 // Store has the registrations.
 type Store interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.Terms, error)
-	Saved(ctx context.Context, addr netip.AddrPort)
-	End(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
-	Gone(endpoint probe.Key)
+	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
+	WaitSaved(ctx context.Context, addr netip.AddrPort)
+	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
+	MarkLeft(endpoint probe.Key)
 	Find(name string) (regstore.Registration, *fleet.Member, bool)
 	List(prefix string) []regstore.Registration
 	Name(endpoint probe.Key) string
@@ -183,7 +183,7 @@ func (a *Agent) change(r *http.Request, home netip.Addr, name string, unknown er
 func (a *Agent) changeOnDisk(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) error {
 	key, err := a.change(r, home, name, unknown, edit)
 	if err == nil {
-		a.opts.Store.Saved(r.Context(), key.Addr)
+		a.opts.Store.WaitSaved(r.Context(), key.Addr)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func play(t *testing.T, f func(r *rig)) {
 	t.Helper()
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +195,7 @@ func TestServiceWithoutATTLComesBackAfterAnOutage(t *testing.T) {
 			t.Errorf("it is checked by %+v", p)
 		}
 		id := r.only().ID
-		r.store.Refuse(probe.Key{ID: id, Addr: r.only().Endpoint.Addr})
+		r.store.MarkRefused(probe.Key{ID: id, Addr: r.only().Endpoint.Addr})
 		time.Sleep(24 * time.Hour)
 		r.serves("10.0.0.7:80", 1)
 		if r.only().ID != id {
@@ -228,7 +228,7 @@ func TestServiceThatWentSilentAfterARefusalIsDeregistered(t *testing.T) {
 	play(t, func(r *rig) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TTL":"10s","Status":"passing","DeregisterCriticalServiceAfter":"1m"}}`)
 		r.dead.Store(true)
-		r.store.Refuse(probe.KeyOf(r.only()))
+		r.store.MarkRefused(probe.KeyOf(r.only()))
 		time.Sleep(30 * time.Second)
 		if _, text := r.ask(one, http.MethodGet, "services", ""); !strings.Contains(text, `"web"`) {
 			t.Errorf("it is gone before its time: %s", text)

@@ -73,10 +73,10 @@ func (a *Agent) failing(snap *registry.Snapshot, h *registry.Endpoint, key probe
 }
 
 func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
-	if _, _, err := a.opts.Store.End(service, key.Addr, ""); err != nil {
+	if _, _, err := a.opts.Store.Deregister(service, key.Addr, ""); err != nil {
 		return // it is tried again
 	}
-	a.opts.Store.Gone(key)
+	a.opts.Store.MarkLeft(key)
 	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow", "service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
 }
 

@@ -102,10 +102,10 @@ func (r *record) lease(home netip.Addr) (l regstore.Lease, err error) {
 	l.Names = []string{serviceName(home, r.Service.ID)}
 	for _, c := range r.Checks {
 		l.Names = append(l.Names, checkName(home, c.ID))
-		l.Life = max(l.Life, c.TTL) // any of them shows that the program lives
+		l.TTL = max(l.TTL, c.TTL) // any of them shows that the program lives
 	}
-	if l.Life == 0 {
-		l.Life = regstore.Unlimited
+	if l.TTL == 0 {
+		l.TTL = regstore.Unlimited
 	}
 	l.Note, err = json.Marshal(r)
 	return l, err

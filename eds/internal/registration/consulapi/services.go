@@ -43,8 +43,8 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.opts.Store.Saved(r.Context(), addr); before.Addr != addr {
-		a.opts.Store.Saved(r.Context(), before.Addr) // it has moved, and ended there
+	if a.opts.Store.WaitSaved(r.Context(), addr); before.Addr != addr {
+		a.opts.Store.WaitSaved(r.Context(), before.Addr) // it has moved, and ended there
 	}
 	return nil, a.admitted(r.Context(), d.Name, key)
 }
@@ -128,7 +128,7 @@ func (a *Agent) ender(r *http.Request, was regstore.Registration) (service strin
 	if by, err = sender.RegistrarOf(r, m.Service, a.opts.Home); err != nil {
 		return "", by, err
 	}
-	if err := was.CheckEnd(by.DeregisterAs()); err != nil {
+	if err := was.CheckDeregister(by.DeregisterAs()); err != nil {
 		return "", by, problem.Errorf(http.StatusForbidden, "%v", err)
 	}
 	return m.Service, by, nil
@@ -156,7 +156,7 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.opts.Store.Saved(r.Context(), key.Addr)
+	a.opts.Store.WaitSaved(r.Context(), key.Addr)
 	ctx, cancel := context.WithTimeout(r.Context(), finishWithin)
 	defer cancel()
 	a.opts.Registered.Leave(ctx, key)

@@ -19,7 +19,7 @@ type program struct {
 	member fleet.Member
 }
 
-func (p *program) Since(endpoint probe.Key) (time.Time, bool) {
+func (p *program) ChangedAt(endpoint probe.Key) (time.Time, bool) {
 	return p.member.Since, endpoint == probe.KeyOf(&p.member)
 }
 

@@ -22,7 +22,7 @@ import (
 // End begins the end of the registration at an address, in the name of by; Leave waits for clients to finish there. It reports
 // false if none was registered there for this service.
 func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar) (endpoint probe.Key, known bool, err error) {
-	was, known, err := f.Store.End(service, addr, by.DeregisterAs())
+	was, known, err := f.Store.Deregister(service, addr, by.DeregisterAs())
 	endpoint = probe.Key{ID: was.ID, Addr: addr}
 	if err != nil || !known || was.State == regstore.Leaving || was.State == regstore.Left {
 		return endpoint, known, err
@@ -32,8 +32,8 @@ func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar)
 		return endpoint, true, nil
 	}
 	reason := "it was registered by " + was.By
-	if !was.Came.IsZero() {
-		reason += ", and renewed at " + was.Came.Format(time.RFC3339)
+	if !was.LastRequest.IsZero() {
+		reason += ", and renewed at " + was.LastRequest.Format(time.RFC3339)
 	}
 	f.note(override.Done{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason})
 	return endpoint, true, nil
@@ -110,7 +110,7 @@ func (f *Follower) forgotten(endpoint probe.Key) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, known := f.snap.Member(endpoint.ID)
-	stands, _ := f.Store.Known(endpoint)
+	stands, _ := f.Store.Status(endpoint)
 	return !known && !stands
 }
 
@@ -132,7 +132,7 @@ func (f *Follower) Leave(ctx context.Context, endpoint probe.Key) Gone {
 			behind = "requests may be in flight: only an EDS server on the program's machine sees its connections"
 		}
 		if behind == "" {
-			f.Store.Gone(endpoint)
+			f.Store.MarkLeft(endpoint)
 			return Gone{Gone: true}
 		}
 		select {
@@ -170,6 +170,6 @@ func (f *Follower) Reported(ctx context.Context, endpoint probe.Key) Gone {
 
 // Reaches reports whether the port of a registered endpoint accepts a connection from here.
 func (f *Follower) Reaches(ctx context.Context, endpoint probe.Key) bool {
-	stands, _ := f.Store.Known(endpoint)
+	stands, _ := f.Store.Status(endpoint)
 	return stands && f.Accepts(ctx, endpoint.Addr)
 }

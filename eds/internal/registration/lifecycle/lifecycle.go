@@ -39,15 +39,15 @@ const (
 
 // Store has the registrations.
 type Store interface {
-	Refuse(endpoint probe.Key)
-	Forget(endpoint probe.Key)
-	Gone(endpoint probe.Key)
-	Servers(alive map[uuid.UUID]bool)
-	Known(endpoint probe.Key) (stands, held bool)
-	Stands(service string, addr netip.AddrPort) bool
-	Since(endpoint probe.Key) (changed time.Time, known bool)
+	MarkRefused(endpoint probe.Key)
+	MarkLost(endpoint probe.Key)
+	MarkLeft(endpoint probe.Key)
+	SetLiveServers(alive map[uuid.UUID]bool)
+	Status(endpoint probe.Key) (stands, held bool)
+	IsActive(service string, addr netip.AddrPort) bool
+	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
 	Hold(endpoint probe.Key) (release func())
-	End(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
+	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
 }
 
 // Options are the dependencies of a Follower.
@@ -184,7 +184,7 @@ func (f *Follower) Run(ctx context.Context) {
 		case snap := <-f.latest:
 			if now := serversOf(snap); !maps.Equal(now, servers) {
 				servers = now
-				f.Store.Servers(now)
+				f.Store.SetLiveServers(now)
 			}
 			f.refuse(snap)
 		}
@@ -209,7 +209,7 @@ func (f *Follower) refuse(snap *registry.Snapshot) {
 		}
 		for h := range now.Each() {
 			if h.State == registry.StateDead {
-				f.Store.Refuse(probe.Key{ID: h.ID, Addr: h.Addr})
+				f.Store.MarkRefused(probe.Key{ID: h.ID, Addr: h.Addr})
 			}
 		}
 	})
@@ -228,7 +228,7 @@ func (f *Follower) forget(now time.Time) {
 	for _, s := range snap.Services {
 		for h := range s.Each() {
 			if h.State == registry.StateSilent && !h.Served && now.Sub(h.Since) >= f.Forget {
-				f.Store.Forget(probe.Key{ID: h.ID, Addr: h.Addr})
+				f.Store.MarkLost(probe.Key{ID: h.ID, Addr: h.Addr})
 			}
 		}
 	}
@@ -262,7 +262,7 @@ func (f *Follower) tellAll() {
 // tell tells w what is new, from when on the registry has decided about the registration as it is. The caller holds mu.
 func (f *Follower) tell(w *Watch, standings ledger.ServiceAcks) {
 	m, seen := f.snap.Member(w.key.ID)
-	if changed, known := f.Store.Since(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
+	if changed, known := f.Store.ChangedAt(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
 		return
 	}
 	now := Standing{Decided: true, Cause: "its address is registered for another program"}

@@ -37,7 +37,7 @@ func play(t *testing.T, f func(r *rig)) {
 	t.Helper()
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Forget: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func TestARefusalEndsTheRegistration(t *testing.T) {
 	play(t, func(r *rig) {
 		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Now()}
 		r.decide()
-		if stands, _ := r.store.Known(r.key); stands {
+		if stands, _ := r.store.Status(r.key); stands {
 			r.t.Error("it stands although its port refuses")
 		}
 		r.evidence[r.key] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: time.Now()} // of the next program at that port
@@ -123,7 +123,7 @@ func TestARefusalEndsTheRegistration(t *testing.T) {
 
 func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
 	play(t, func(r *rig) {
-		if _, _, err := r.store.End("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
 		r.decide()
@@ -172,7 +172,7 @@ func TestAProgramThatLeavesHearsWhoHoldsItUp(t *testing.T) {
 // leave ends the registration, and returns what the program hears within so long.
 func (r *rig) leave(within time.Duration) <-chan Gone {
 	r.t.Helper()
-	if _, _, err := r.store.End("shop", r.key.Addr, "alice"); err != nil {
+	if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 		r.t.Fatal(err)
 	}
 	r.decide()
@@ -221,11 +221,11 @@ func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 
 func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 	play(t, func(r *rig) {
-		if _, _, err := r.store.End("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
 		r.key.ID = r.put() // the next program
-		if _, _, err := r.store.End("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
 		said := make(chan Gone, 1)
@@ -240,10 +240,10 @@ func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 
 func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
 	play(t, func(r *rig) {
-		if _, _, err := r.store.End("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
-		r.store.Gone(r.key)
+		r.store.MarkLeft(r.key)
 		time.Sleep(2 * time.Hour)
 		if said := <-r.leave(5 * time.Second); !said.Gone {
 			r.t.Errorf("it hears %+v", said)
@@ -258,11 +258,11 @@ func TestTheEndOfAHeldRequestHasThePortLookedAt(t *testing.T) {
 		if _, second := r.Hold(party, r.key); !ok || second {
 			r.t.Fatalf("places for one address: %v, %v", ok, second)
 		}
-		if _, held := r.store.Known(r.key); !held {
+		if _, held := r.store.Status(r.key); !held {
 			r.t.Error("it is not held")
 		}
 		release()
-		if _, held := r.store.Known(r.key); held || r.checked != 1 {
+		if _, held := r.store.Status(r.key); held || r.checked != 1 {
 			r.t.Errorf("after its end it is held: %v, looked at %d times", held, r.checked)
 		}
 	})
@@ -275,7 +275,7 @@ func TestEndpointThatIsSilentForLongIsForgotten(t *testing.T) {
 		done := make(chan struct{})
 		go func() { r.store.Run(running); close(done) }()
 		defer func() { cancel(); <-done }()
-		stands := func() bool { stands, _ := r.store.Known(r.key); return stands }
+		stands := func() bool { stands, _ := r.store.Status(r.key); return stands }
 		for port := range uint16(3) { // others answer: this server is not cut off
 			id, _, err := r.store.Put(regstore.Request{
 				Member: fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(r.key.Addr.Addr(), port+1), Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},

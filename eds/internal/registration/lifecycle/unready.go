@@ -43,6 +43,6 @@ func (f *Follower) Unready() []status.UnreadyEndpoint {
 // forgetUnready forgets programs that have given up, or that another EDS server has registered. The caller holds mu.
 func (f *Follower) forgetUnready(now time.Time) {
 	maps.DeleteFunc(f.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
-		return now.Sub(p.Last) > unreadyFor || f.Store.Stands(p.Service, p.Addr)
+		return now.Sub(p.Last) > unreadyFor || f.Store.IsActive(p.Service, p.Addr)
 	})
 }

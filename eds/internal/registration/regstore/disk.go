@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	saveEvery   = 100 * time.Millisecond // Delay between two disk writes when no request is waiting.
-	saveLeast   = 2 * time.Millisecond   // Minimum delay between writes, because the database has other writers.
-	saveAgain   = time.Second            // Delay after a failed write.
-	savedWithin = time.Second            // How long a request waits for a slow disk before it is answered anyway.
+	saveInterval    = 100 * time.Millisecond // Delay between two disk writes when no request is waiting.
+	minSaveInterval = 2 * time.Millisecond   // Minimum delay between writes, because the database has other writers.
+	saveRetryDelay  = time.Second            // Delay after a failed write.
+	saveWaitTimeout = time.Second            // How long a request waits for a slow disk before it is answered anyway.
 )
 
 // Unreadable is the kind that is passed to Options.Unreadable for a stored registration that cannot be decoded.
@@ -28,25 +28,25 @@ const Bucket = "registrations"
 var table = database.Table[Registration]{Bucket: Bucket} // Keyed by address.
 
 // pendingWrite is a set of addresses whose registrations are written in one transaction.
-type write struct {
+type pendingWrite struct {
 	addrs map[netip.AddrPort]bool
 	done  chan struct{} // Closed once the write has succeeded or failed.
 }
 
-func newWrite() write {
-	return write{addrs: make(map[netip.AddrPort]bool), done: make(chan struct{})}
+func newPendingWrite() pendingWrite {
+	return pendingWrite{addrs: make(map[netip.AddrPort]bool), done: make(chan struct{})}
 }
 
 // WaitSaved waits until Run has tried to write the current state of addr to disk, for at most saveWaitTimeout. Handlers
 // call it before they respond, so that a crash of this server does not undo the request: an application may take a
 // minute to renew, and never repeats a deregistration.
-func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
+func (s *Store) WaitSaved(ctx context.Context, addr netip.AddrPort) {
 	var done <-chan struct{}
 	s.mu.Lock()
 	switch {
 	case s.unsaved.addrs[addr]:
 		done = s.unsaved.done
-		s.awaited.Set()
+		s.saveWanted.Set()
 	case s.saving.addrs[addr]:
 		done = s.saving.done
 	}
@@ -56,32 +56,32 @@ func (s *Store) Saved(ctx context.Context, addr netip.AddrPort) {
 	}
 	select {
 	case <-done:
-	case <-time.After(savedWithin):
+	case <-time.After(saveWaitTimeout):
 	case <-ctx.Done():
 	}
 }
 
 // saveLoop writes changes to disk until ctx is done. Addresses that could not be written are retried with every later
 // write.
-func (s *Store) keep(ctx context.Context) {
+func (s *Store) saveLoop(ctx context.Context) {
 	var failed map[netip.AddrPort]bool
 	for {
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if len(failed) > 0 {
-			again = time.After(saveAgain)
+			retry = time.After(saveRetryDelay)
 		}
 		select {
 		case <-ctx.Done():
 			s.save(failed)
 			return
 		case <-s.dirty:
-		case <-again:
+		case <-retry:
 		}
 		failed = s.save(failed)
-		time.Sleep(saveLeast)
+		time.Sleep(minSaveInterval)
 		select { // Wait, so that the next changes are coalesced into one write.
-		case <-time.After(saveEvery - saveLeast):
-		case <-s.awaited:
+		case <-time.After(saveInterval - minSaveInterval):
+		case <-s.saveWanted:
 		case <-ctx.Done():
 		}
 	}
@@ -114,12 +114,12 @@ func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 func (s *Store) beginWrite(failed map[netip.AddrPort]bool) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.saving, s.unsaved = s.unsaved, newWrite()
+	s.saving, s.unsaved = s.unsaved, newPendingWrite()
 	addrs = maps.Clone(s.saving.addrs)
 	maps.Copy(addrs, failed)
 	put = make(map[string]Registration, len(addrs))
 	for addr := range addrs {
-		if e := s.all[addr]; e != nil {
+		if e := s.entries[addr]; e != nil {
 			put[addr.String()] = e.Registration
 		} else {
 			forget = append(forget, addr.String())
@@ -133,5 +133,5 @@ func (s *Store) endWrite() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.saving.done)
-	s.saving = write{}
+	s.saving = pendingWrite{}
 }

@@ -53,20 +53,20 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 	}{
 		"a quick disk":   {takes: quick, want: quick},
 		"a full one":     {takes: quick, full: true, want: quick},
-		"one that hangs": {takes: time.Hour, want: savedWithin},
+		"one that hangs": {takes: time.Hour, want: saveWaitTimeout},
 	} {
 		disk := &poorDisk{Transactor: databasetest.New(t), takes: tt.takes}
 		disk.full.Store(tt.full)
 		playOn(t, disk, func(t *testing.T, s *Store) {
 			waits := func(addr netip.AddrPort) time.Duration {
 				began := time.Now()
-				s.Saved(t.Context(), addr)
+				s.WaitSaved(t.Context(), addr)
 				return time.Since(began)
 			}
 			for _, port := range []uint16{1, 2} {
 				c := claim("shop", "alice", "")
 				c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
-				time.Sleep(saveLeast)
+				time.Sleep(minSaveInterval)
 				put(t, s, c)
 				if other := waits(addr); other != 0 {
 					t.Errorf("with %s a program waits %s for the write of another", name, other)

@@ -17,7 +17,7 @@ import (
 const Unlimited time.Duration = -1
 
 // maxLeaseBytes limits the combined size of a Lease's names and note.
-const maxLease = 8 << 10
+const maxLeaseBytes = 8 << 10
 
 // Lease holds the extra state of a registration that is made through another protocol, such as Consul's API. Those
 // applications refer to their registration by names of their own and choose their own TTL. They do not register again
@@ -27,13 +27,13 @@ type Lease struct {
 	// Names for Store.Find. A later registration with the same name takes the name over.
 	Names []string `json:"Names,omitempty"`
 	// Time from the last request until the registration is overdue. Zero means LeaseTerms.TTL.
-	Life time.Duration `json:"Life,omitempty"`
+	TTL time.Duration `json:"Life,omitempty"`
 	// Opaque data that the registering API stores with the registration.
 	Note json.RawMessage `json:"Note,omitempty"`
 }
 
 func (l Lease) equal(o Lease) bool {
-	return l.Life == o.Life && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note)
+	return l.TTL == o.TTL && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note)
 }
 
 // name returns the application's own name for the endpoint, or "" if it has none.
@@ -45,8 +45,8 @@ func (l Lease) name() string {
 }
 
 func (l Lease) check() error {
-	if n := l.length(); n > maxLease {
-		return fmt.Errorf("what is to be kept of it takes %d bytes, at most %d are allowed", n, maxLease)
+	if n := l.length(); n > maxLeaseBytes {
+		return fmt.Errorf("what is to be kept of it takes %d bytes, at most %d are allowed", n, maxLeaseBytes)
 	}
 	return nil
 }
@@ -60,42 +60,42 @@ func (l Lease) length() int {
 }
 
 // markRenewed records a renewal request, which restarts the lease.
-func (e *entry) renewed(now time.Time, terms Terms) {
-	e.heard, e.came, e.term, e.refused = now, now, terms.Expires, time.Time{}
+func (e *entry) markRenewed(now time.Time, terms LeaseTerms) {
+	e.leaseStart, e.lastRequest, e.grantedTTL, e.refusedAt = now, now, terms.TTL, time.Time{}
 }
 
 // ttl returns how long e may go without a renewal before it is overdue. A TTL that was granted earlier still applies
 // when defaultTTL has since shrunk, because the application renews when it was told to. Agents get a short TTL, because
 // a running agent reconnects at once when it loses its EDS server.
-func (e *entry) life(usual time.Duration) time.Duration {
-	if e.Watched {
-		return agentLife
+func (e *entry) ttl(defaultTTL time.Duration) time.Duration {
+	if e.ViaAgent {
+		return agentTTL
 	}
-	return cmp.Or(e.Life, max(usual, e.term))
+	return cmp.Or(e.TTL, max(defaultTTL, e.grantedTTL))
 }
 
 // agentTTL is how long an agent's registrations last when the agent is not connected to any EDS server.
-const agentLife = 10 * time.Second
+const agentTTL = 10 * time.Second
 
 // refusedSinceRenewal reports whether the port has refused a connection since the last renewal.
-func (e *entry) refusedSince() bool { return !e.refused.IsZero() }
+func (e *entry) refusedSinceRenewal() bool { return !e.refusedAt.IsZero() }
 
 // indexNames points each of e's names at e, unless another entry has a stronger claim to it. An agent's registrations
 // are not indexed, because AgentRegistrations finds them. The caller holds mu.
-func (s *Store) index(e *entry) {
-	if e.Watched {
+func (s *Store) indexNames(e *entry) {
+	if e.ViaAgent {
 		return
 	}
 	for _, name := range e.Names {
-		if other := s.named[name]; other == nil || cmp.Or(cmp.Compare(e.right(), other.right()), e.Stamp.Compare(other.Stamp)) > 0 {
-			s.named[name] = e
+		if other := s.byName[name]; other == nil || cmp.Or(cmp.Compare(e.namePriority(), other.namePriority()), e.Stamp.Compare(other.Stamp)) > 0 {
+			s.byName[name] = e
 		}
 	}
 }
 
 // namePriority ranks entries that have the same name. An application that moved to a new address keeps its names,
 // whatever happens to the old address.
-func (e *entry) right() int {
+func (e *entry) namePriority() int {
 	switch e.State {
 	case Leaving, Left:
 		return 0
@@ -106,24 +106,24 @@ func (e *entry) right() int {
 	}
 }
 
-func (s *Store) unindex(e *entry) {
+func (s *Store) unindexNames(e *entry) {
 	for _, name := range e.Names {
-		if s.named[name] == e {
-			delete(s.named, name)
+		if s.byName[name] == e {
+			delete(s.byName, name)
 		}
 	}
 }
 
 // isRegistered reports whether e exists and has not been deregistered, so that its application may still refer to it.
-func (e *entry) known() bool { return e != nil && !e.State.requested() }
+func (e *entry) isRegistered() bool { return e != nil && !e.State.isDeregistered() }
 
 // Find returns the registration with the given name, and the member that the registry sees for it. It reports false if
 // there is none or it was deregistered.
 func (s *Store) Find(name string) (Registration, *fleet.Member, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.named[name]
-	if !e.known() {
+	e := s.byName[name]
+	if !e.isRegistered() {
 		return Registration{}, nil, false
 	}
 	return e.Registration, e.member, true
@@ -133,8 +133,8 @@ func (s *Store) Find(name string) (Registration, *fleet.Member, bool) {
 func (s *Store) List(prefix string) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.all {
-		if name := e.name(); name != "" && strings.HasPrefix(name, prefix) && s.named[name] == e && e.known() {
+	for _, e := range s.entries {
+		if name := e.name(); name != "" && strings.HasPrefix(name, prefix) && s.byName[name] == e && e.isRegistered() {
 			list = append(list, e.Registration)
 		}
 	}
@@ -146,7 +146,7 @@ func (s *Store) List(prefix string) (list []Registration) {
 func (s *Store) Name(endpoint probe.Key) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.at(endpoint); e != nil {
+	if e := s.entryOf(endpoint); e != nil {
 		return e.name()
 	}
 	return ""

@@ -30,7 +30,7 @@ type State string
 // The states of a registration. Renewed and Overdue are active, and the others have ended.
 const (
 	Renewed State = ""     // The lease is renewed in time.
-	Late    State = "late" // The lease was not renewed in time, but the process may be alive.
+	Overdue State = "late" // The lease was not renewed in time, but the process may be alive.
 	// The port refused connections. Whatever listens there later counts as another process.
 	Refused State = "refused"
 	Lost    State = "lost"    // The endpoint has been unreachable for a long time.
@@ -39,14 +39,14 @@ const (
 )
 
 // isEnded reports whether only a new request can bring the endpoint back.
-func (s State) ended() bool { return s.found() || s.requested() }
+func (s State) isEnded() bool { return s.isPresumedDead() || s.isDeregistered() }
 
 // isDeregistered reports whether a request ended the registration.
-func (s State) requested() bool { return s == Leaving || s == Left }
+func (s State) isDeregistered() bool { return s == Leaving || s == Left }
 
 // isPresumedDead reports whether an EDS server ended the registration because of what it observed. The application may
 // still be alive.
-func (s State) found() bool { return s == Refused || s == Lost }
+func (s State) isPresumedDead() bool { return s == Refused || s == Lost }
 
 // Registration is the replicated record of a registered endpoint. It is immutable.
 type Registration struct {
@@ -56,17 +56,17 @@ type Registration struct {
 	State State          `json:"State,omitempty"`
 	Since time.Time      `json:"Since"` // When State or Metadata last changed.
 	// Set only once State is not Renewed. Zero if the server that received the renewals is gone.
-	Came time.Time `json:"Came,omitzero"`
+	LastRequest time.Time `json:"Came,omitzero"`
 	// Encoded by fleet.Encode, without the tags, which may exceed its size limit.
-	Announce json.RawMessage   `json:"Announce"`
-	Tags     map[string]string `json:"Tags,omitempty"`
-	Asked    uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
-	By       string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
-	Named    bool              `json:"Named,omitempty"`
+	Metadata  json.RawMessage   `json:"Announce"`
+	Tags      map[string]string `json:"Tags,omitempty"`
+	ProbePort uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
+	By        string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
+	Named     bool              `json:"Named,omitempty"`
 	// The application's own ID for this run of itself. May be empty.
 	Instance string `json:"Instance,omitempty"`
 	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
-	Watched bool `json:"Watched,omitempty"`
+	ViaAgent bool `json:"Watched,omitempty"`
 	// The registration is overdue and its whole machine is unreachable.
 	Vanished bool `json:"Vanished,omitempty"`
 	// The agent session that made the registration. Later sessions have higher numbers.
@@ -76,12 +76,12 @@ type Registration struct {
 
 // Version implements antientropy.Record.
 func (r Registration) Version() (id string, made replica.Stamp) {
-	return replica.FormatID(hashOf(r.Addr)), r.Stamp
+	return replica.FormatID(addrHash(r.Addr)), r.Stamp
 }
 
 // Length implements antientropy.Record.
 func (r Registration) Length() int {
-	n := 300 + len(r.Announce) + len(r.By) + len(r.Instance) + r.length()
+	n := 300 + len(r.Metadata) + len(r.By) + len(r.Instance) + r.length()
 	for key, value := range r.Tags {
 		n += len(key) + len(value)
 	}
@@ -91,26 +91,26 @@ func (r Registration) Length() int {
 // NeedsExtendedFormat implements antientropy.Record.
 func (r Registration) Later() bool { return false }
 
-func hashOf(addr netip.AddrPort) uint64 {
+func addrHash(addr netip.AddrPort) uint64 {
 	b, _ := addr.MarshalBinary() // Marshaling an address never fails.
 	sum := sha256.Sum256(b)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
 // maxInstanceBytes limits the length of Registration.Instance.
-const maxInstance = 200
+const maxInstanceBytes = 200
 
 // Member validates r and converts it to the member that the registry sees.
 func (r Registration) Member() (*fleet.Member, error) {
 	if err := r.Stamp.Check(); err != nil {
 		return nil, err
 	}
-	return r.decoded()
+	return r.decodeMember()
 }
 
 // decodeMember is like Member, but accepts a registration that has no stamp yet.
-func (r Registration) decoded() (*fleet.Member, error) {
-	m, err := fleet.Decode(r.Announce)
+func (r Registration) decodeMember() (*fleet.Member, error) {
+	m, err := fleet.Decode(r.Metadata)
 	if err == nil {
 		err = errors.Join(fleet.CheckTags(r.Tags), r.check())
 	}
@@ -119,17 +119,17 @@ func (r Registration) decoded() (*fleet.Member, error) {
 		return nil, err
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf || health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
 		return nil, fmt.Errorf("what it announces is not of an endpoint that is registered at %s", r.Addr)
-	case len(r.Instance) > maxInstance:
-		return nil, fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(r.Instance), maxInstance)
+	case len(r.Instance) > maxInstanceBytes:
+		return nil, fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(r.Instance), maxInstanceBytes)
 	case r.ID == uuid.Nil || r.By == "":
 		return nil, errors.New("it does not say whose it is")
 	}
-	m.Probe.Port = r.Asked
-	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{By: r.By, Named: r.Named, Refused: r.State.found(), Watched: r.Watched, Vanished: r.Vanished}
+	m.Probe.Port = r.ProbePort
+	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{By: r.By, Named: r.Named, Refused: r.State.isPresumedDead(), Watched: r.ViaAgent, Vanished: r.Vanished}
 	if len(r.Tags) > 0 {
 		m.Endpoint.Tags = r.Tags
 	}
-	if r.Watched && r.State != Renewed {
+	if r.ViaAgent && r.State != Renewed {
 		m.Probe.Interval = 0 // The agent no longer checks the endpoint, so use the EDS server's default interval.
 		if m.Probe.Kind == fleet.ProbeNone {
 			m.Probe.Kind = fleet.ProbeTCP
@@ -138,7 +138,7 @@ func (r Registration) decoded() (*fleet.Member, error) {
 	switch r.State {
 	case Renewed:
 		m.Liveness = fleet.Alive
-	case Late, Refused, Lost:
+	case Overdue, Refused, Lost:
 		m.Liveness = fleet.Dead
 	case Leaving:
 		m.Liveness, m.Endpoint.Health = fleet.Alive, fleet.Draining

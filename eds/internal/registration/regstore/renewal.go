@@ -22,11 +22,11 @@ type Renewal struct {
 func (s *Store) Renewal(endpoint probe.Key) (Renewal, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.at(endpoint)
+	e := s.entryOf(endpoint)
 	if e == nil {
 		return Renewal{}, false
 	}
-	return Renewal{By: e.By, At: e.came, Server: e.Stamp.Server, Late: e.State == Late}, true
+	return Renewal{By: e.By, At: e.lastRequest, Server: e.Stamp.Server, Late: e.State == Overdue}, true
 }
 
 var (
@@ -38,7 +38,7 @@ var (
 // series, because agents may have ten times as many.
 func (s *Store) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{metric.Set{Of: []*prometheus.Desc{descRegistrations, descLate}, Read: func(w metric.Writer) {
-		renewed, late, longest := s.lateness(time.Now())
+		renewed, late, longest := s.countOverdue(time.Now())
 		w.Gauge(descRegistrations, float64(renewed), "renewed")
 		w.Gauge(descRegistrations, float64(late), "late")
 		for of, ago := range longest {
@@ -51,22 +51,22 @@ type registrar struct{ service, by string }
 
 // countOverdue counts the renewed and the overdue registrations, and finds the longest time without a renewal for each
 // service and registrar.
-func (s *Store) lateness(now time.Time) (renewed, late int, longest map[registrar]time.Duration) {
+func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[registrar]time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	longest = make(map[registrar]time.Duration)
-	for _, e := range s.all {
-		if e.State != Late {
+	for _, e := range s.entries {
+		if e.State != Overdue {
 			continue
 		}
-		if late++; e.Watched {
+		if late++; e.ViaAgent {
 			continue
 		}
-		of, last := registrar{e.member.Service, e.By}, e.came
+		of, last := registrar{e.member.Service, e.By}, e.lastRequest
 		if last.IsZero() {
 			last = e.Since
 		}
 		longest[of] = max(longest[of], now.Sub(last))
 	}
-	return s.stand + s.watched - late, late, longest
+	return s.activeDirect + s.activeViaAgent - late, late, longest
 }

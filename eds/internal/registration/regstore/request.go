@@ -17,16 +17,16 @@ type Request struct {
 	Member   fleet.Member // The endpoint's metadata. The Store sets its ID, start time and revision.
 	By       fleet.Registered
 	Instance string
-	Watched  bool  // See Registration.ViaAgent.
+	ViaAgent bool  // See Registration.ViaAgent.
 	Session  int64 // See Registration.Session.
 	Lease
 }
 
 // Errors that callers of a Store can test for.
 var (
-	ErrFull  = errors.New("too many registrations: end some, or have them expire")
-	ErrEnded = errors.New("this instance has ended its registration: start another one, with another name for it")
-	ErrLater = errors.New("its agent has said something else since")
+	ErrFull         = errors.New("too many registrations: end some, or have them expire")
+	ErrEnded        = errors.New("this instance has ended its registration: start another one, with another name for it")
+	ErrStaleSession = errors.New("its agent has said something else since")
 )
 
 // TakenError is returned when an address belongs to another registration that is still being renewed.
@@ -45,8 +45,8 @@ func (e TakenError) Error() string {
 
 // registrarName describes who made r. An agent and the applications on its machine share an IP address, but count as
 // different registrars.
-func (r Registration) who() string {
-	if r.Watched {
+func (r Registration) registrarName() string {
+	if r.ViaAgent {
 		return "the agent of " + r.By
 	}
 	return r.By
@@ -54,24 +54,24 @@ func (r Registration) who() string {
 
 // CheckDeregister returns an error if by may not deregister r, because somebody else registered it and still renews it.
 // An empty by means an operator, who may deregister anything.
-func (r Registration) CheckEnd(by string) error {
-	if by != "" && (by != r.By || r.Watched) && r.State == Renewed {
-		return TakenError{Addr: r.Addr, By: r.who()}
+func (r Registration) CheckDeregister(by string) error {
+	if by != "" && (by != r.By || r.ViaAgent) && r.State == Renewed {
+		return TakenError{Addr: r.Addr, By: r.registrarName()}
 	}
 	return nil
 }
 
 // ownsAddress reports whether e is renewed in time and its port has not refused a connection since. e may be nil.
-func (e *entry) owns() bool { return e != nil && e.State == Renewed && !e.refusedSince() }
+func (e *entry) ownsAddress() bool { return e != nil && e.State == Renewed && !e.refusedSinceRenewal() }
 
 // checkConflict returns an error if req may not take over the address of e. e may be nil.
-func (e *entry) refuses(c Request) error {
+func (e *entry) checkConflict(req Request) error {
 	switch {
-	case e.owns() && (e.By != c.By.By || e.Watched != c.Watched):
-		return TakenError{Addr: e.Addr, By: e.who()}
-	case e.owns() && e.rivals(c):
+	case e.ownsAddress() && (e.By != req.By.By || e.ViaAgent != req.ViaAgent):
+		return TakenError{Addr: e.Addr, By: e.registrarName()}
+	case e.ownsAddress() && e.competesWith(req):
 		return TakenError{Addr: e.Addr, By: e.By, Service: e.member.Service}
-	case e != nil && !e.known() && c.Instance != "" && e.Instance == c.Instance:
+	case e != nil && !e.isRegistered() && req.Instance != "" && e.Instance == req.Instance:
 		return ErrEnded
 	}
 	return nil
@@ -79,51 +79,51 @@ func (e *entry) refuses(c Request) error {
 
 // competesWith reports whether req is for another service whose process may be running alongside that of e. If both
 // were accepted, each renewal would replace the other registration.
-func (e *entry) rivals(c Request) bool {
-	return e.member.Service != c.Member.Service && e.Instance == c.Instance && e.name() == "" && c.name() == ""
+func (e *entry) competesWith(req Request) bool {
+	return e.member.Service != req.Member.Service && e.Instance == req.Instance && e.name() == "" && req.name() == ""
 }
 
 // isSameProcess reports whether req comes from the process that registered e. After a registration has ended, the next
 // one counts as a new process even if the old one survived, so that earlier observations do not apply to it.
-func (e *entry) continues(c Request) bool {
-	return e.member.Service == c.Member.Service && e.Instance == c.Instance && e.name() == c.name() && !e.State.ended()
+func (e *entry) isSameProcess(req Request) bool {
+	return e.member.Service == req.Member.Service && e.Instance == req.Instance && e.name() == req.name() && !e.State.isEnded()
 }
 
 // toRegistration converts the request to its stored form. A process that is already registered at the address keeps its
 // ID and start time.
-func (c Request) registration(now time.Time, was *entry) (Registration, error) {
-	m := c.Member
+func (req Request) toRegistration(now time.Time, prev *entry) (Registration, error) {
+	m := req.Member
 	r := Registration{
-		Addr: m.Endpoint.Addr, Since: now.UTC(), Tags: m.Endpoint.Tags, Asked: m.Probe.Port,
-		By: c.By.By, Named: c.By.Named, Instance: c.Instance, Watched: c.Watched, Session: c.Session, Lease: c.Lease,
+		Addr: m.Endpoint.Addr, Since: now.UTC(), Tags: m.Endpoint.Tags, ProbePort: m.Probe.Port,
+		By: req.By.By, Named: req.By.Named, Instance: req.Instance, ViaAgent: req.ViaAgent, Session: req.Session, Lease: req.Lease,
 	}
 	m.Role, m.Started, m.Revision = fleet.RoleUpstream, now, 0
 	m.Probe.OnBehalf, m.Probe.Port, m.Endpoint.Tags = true, 0, nil
 	if h := m.Endpoint.Health; h != fleet.Unhealthy && h != fleet.Hanging {
 		m.Endpoint.Health = fleet.Healthy
 	}
-	if was != nil && was.continues(c) {
-		r.ID, m.Started = was.ID, was.member.Started
-		if was.announces(m) {
-			r.Announce = was.Announce
+	if prev != nil && prev.isSameProcess(req) {
+		r.ID, m.Started = prev.ID, prev.member.Started
+		if prev.hasSameMetadata(m) {
+			r.Metadata = prev.Metadata
 			return r, nil
 		}
 	} else {
 		r.ID = uuid.New()
 	}
 	var err error
-	r.Announce, err = fleet.Encode(m)
+	r.Metadata, err = fleet.Encode(m)
 	return r, err
 }
 
 // hasSameContent reports whether storing r would change nothing about the endpoint.
-func (e *entry) says(r Registration) bool {
-	return string(r.Announce) == string(e.Announce) && maps.Equal(r.Tags, e.Tags) && r.Asked == e.Asked && r.By == e.By && r.Named == e.Named && r.Watched == e.Watched && r.equal(e.Lease)
+func (e *entry) hasSameContent(r Registration) bool {
+	return string(r.Metadata) == string(e.Metadata) && maps.Equal(r.Tags, e.Tags) && r.ProbePort == e.ProbePort && r.By == e.By && r.Named == e.Named && r.ViaAgent == e.ViaAgent && r.equal(e.Lease)
 }
 
 // hasSameMetadata reports whether m equals the metadata of e. It saves encoding m again, which would double the cost of
 // a renewal.
-func (e *entry) announces(m fleet.Member) bool {
+func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next := *e.member
 	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint, m.Probe, m.Routes, m.Protocol, m.Signature
 	// The encoded metadata omits these fields.

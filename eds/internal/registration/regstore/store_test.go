@@ -32,7 +32,7 @@ func claim(service, by, instance string) Request {
 
 func open(t *testing.T, db database.Transactor, self byte) *Store {
 	t.Helper()
-	s, err := New(Options{Self: uuid.UUID{self}, DB: db, Forget: time.Hour, Unreadable: func(string) { t.Error("a record cannot be read") }, Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Options{Self: uuid.UUID{self}, DB: db, ListEndedFor: time.Hour, Unreadable: func(string) { t.Error("a record cannot be read") }, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,16 +104,16 @@ func TestTheSameRequestRegistersRenewsAndChanges(t *testing.T) {
 func TestSilenceMakesARegistrationLateAndNoMore(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		id, terms, err := s.Put(claim("shop", "alice", ""))
-		if err != nil || terms.Again < time.Second || terms.Expires < 2*terms.Again {
+		if err != nil || terms.RenewEvery < time.Second || terms.TTL < 2*terms.RenewEvery {
 			t.Fatalf("terms are %+v, %v", terms, err)
 		}
-		time.Sleep(terms.Expires - time.Second)
+		time.Sleep(terms.TTL - time.Second)
 		if only(t, s).Liveness != fleet.Alive {
 			t.Error("it is late before its time")
 		}
 		time.Sleep(3 * time.Second)
 		if m := only(t, s); m.Liveness != fleet.Dead || m.ID != id {
-			t.Errorf("after %s without a request it is %+v", terms.Expires, m)
+			t.Errorf("after %s without a request it is %+v", terms.TTL, m)
 		}
 		if put(t, s, claim("shop", "alice", "")) != id || only(t, s).Liveness != fleet.Alive {
 			t.Error("a late renewal makes another process of it")
@@ -128,14 +128,14 @@ func TestAnAddressBelongsToWhoRenewsIt(t *testing.T) {
 		if _, _, err := s.Put(claim("cart", "bob", "")); !errors.As(err, &taken) || taken.By != "alice" {
 			t.Errorf("another one may register it: %v", err)
 		}
-		if _, _, err := s.End("shop", addr, "bob"); !errors.As(err, &taken) {
+		if _, _, err := s.Deregister("shop", addr, "bob"); !errors.As(err, &taken) {
 			t.Errorf("another one may end it: %v", err)
 		}
-		time.Sleep(terms.Expires + 3*time.Second)
+		time.Sleep(terms.TTL + 3*time.Second)
 		if put(t, s, claim("cart", "bob", "")); only(t, s).Service != "cart" {
 			t.Error("what is late does not yield")
 		}
-		if _, known, err := s.End("cart", addr, ""); !known || err != nil {
+		if _, known, err := s.Deregister("cart", addr, ""); !known || err != nil {
 			t.Errorf("an operator may not end it: %v", err)
 		}
 	})
@@ -144,7 +144,7 @@ func TestAnAddressBelongsToWhoRenewsIt(t *testing.T) {
 func TestARenewalUnderWayDoesNotUndoTheEnd(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		first := put(t, s, claim("shop", "alice", "start-1"))
-		if _, _, err := s.End("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
+		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
 			t.Fatalf("after its end it is %+v, %v", only(t, s), err)
 		}
 		if _, _, err := s.Put(claim("shop", "alice", "start-1")); !errors.Is(err, ErrEnded) {
@@ -160,11 +160,11 @@ func TestAfterARefusalAnotherRequestBringsItBack(t *testing.T) {
 	for _, instance := range []string{"", "start-1"} {
 		play(t, func(t *testing.T, s *Store) {
 			id := put(t, s, claim("shop", "alice", instance))
-			s.Refuse(probe.Key{ID: uuid.New(), Addr: addr}) // of an earlier process
+			s.MarkRefused(probe.Key{ID: uuid.New(), Addr: addr}) // of an earlier process
 			if only(t, s).Liveness != fleet.Alive {
 				t.Error("the refusal of another process counts")
 			}
-			s.Refuse(probe.Key{ID: id, Addr: addr})
+			s.MarkRefused(probe.Key{ID: id, Addr: addr})
 			if only(t, s).Liveness != fleet.Dead {
 				t.Error("it stands after its port has refused")
 			}
@@ -194,7 +194,7 @@ func TestARestartLosesNoRegistration(t *testing.T) {
 		if m := only(t, again); m.ID != id || m.Liveness != fleet.Alive {
 			t.Fatalf("after a restart it is %+v", m)
 		}
-		time.Sleep(terms.Expires - time.Second)
+		time.Sleep(terms.TTL - time.Second)
 		if only(t, again).Liveness != fleet.Alive {
 			t.Error("its program has no full term to come again")
 		}
@@ -216,16 +216,16 @@ func TestAnotherServerTakesOverWhenTheOneThatHearsAProgramIsGone(t *testing.T) {
 		defer cancel()
 		running.Go(func() { b.Run(ctx) })
 		_, terms, _ := a.Put(claim("shop", "alice", ""))
-		b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+		b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 		if _, err := b.Merge(a.TakeMade()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * terms.Expires)
+		time.Sleep(10 * terms.TTL)
 		if only(t, b).Liveness != fleet.Alive {
 			t.Error("a server that does not hear the program says that it is late")
 		}
-		b.Servers(map[uuid.UUID]bool{{2}: true})
-		time.Sleep(terms.Expires - 2*time.Second)
+		b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
+		time.Sleep(terms.TTL - 2*time.Second)
 		if only(t, b).Liveness != fleet.Alive {
 			t.Error("the program has no full term to find another server")
 		}
@@ -252,10 +252,10 @@ func TestServersAgree(t *testing.T) {
 			c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), uint16(9000+r.IntN(5)))
 			switch r.IntN(5) {
 			case 0:
-				_, _, _ = s.End(c.Member.Service, c.Member.Endpoint.Addr, "")
+				_, _, _ = s.Deregister(c.Member.Service, c.Member.Endpoint.Addr, "")
 			case 1:
 				for _, m := range s.Members() {
-					s.Refuse(probe.KeyOf(m))
+					s.MarkRefused(probe.KeyOf(m))
 					break
 				}
 			default:
@@ -305,7 +305,7 @@ func TestWhatAnotherServerSendsIsChecked(t *testing.T) {
 // leased is what a program sends that keeps its registration by a name, for ten seconds each time.
 func leased(by string) Request {
 	c := claim("shop", by, "")
-	c.Lease = Lease{Names: []string{"shop-1", "check"}, Life: 10 * time.Second, Note: []byte(`{}`)}
+	c.Lease = Lease{Names: []string{"shop-1", "check"}, TTL: 10 * time.Second, Note: []byte(`{}`)}
 	return c
 }
 
@@ -325,7 +325,7 @@ func TestAProgramFindsItsRegistrationByName(t *testing.T) {
 		if next := put(t, s, moved); len(s.List("")) != 1 || s.List("")[0].ID != next {
 			t.Errorf("the later one does not have the name: %+v", s.List(""))
 		}
-		if _, _, err := s.End("shop", moved.Member.Endpoint.Addr, "alice"); err != nil {
+		if _, _, err := s.Deregister("shop", moved.Member.Endpoint.Addr, "alice"); err != nil {
 			t.Fatal(err)
 		}
 		if _, _, known := s.Find("shop-1"); known {
@@ -338,18 +338,18 @@ func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		id := put(t, s, leased("alice"))
 		time.Sleep(5 * time.Second)
-		s.Refuse(probe.Key{ID: id, Addr: addr})
+		s.MarkRefused(probe.Key{ID: id, Addr: addr})
 		if only(t, s).Liveness != fleet.Alive {
 			t.Error("a refusal ends it at once")
 		}
 		put(t, s, leased("alice"))
 		time.Sleep(12 * time.Second)
-		if r := s.List("")[0]; r.State != Late {
+		if r := s.List("")[0]; r.State != Overdue {
 			t.Errorf("after a silence it is %q", r.State)
 		}
 		put(t, s, leased("alice"))
 		time.Sleep(time.Second)
-		s.Refuse(probe.Key{ID: id, Addr: addr})
+		s.MarkRefused(probe.Key{ID: id, Addr: addr})
 		refused := time.Now()
 		time.Sleep(12 * time.Second)
 		if r := s.List("")[0]; r.State != Refused || !r.Since.Equal(refused) { // who answers there since then may be another program

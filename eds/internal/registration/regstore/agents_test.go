@@ -20,7 +20,7 @@ import (
 // watched is what the agent of a machine claims.
 func watched() Request {
 	c := claim("shop", "10.0.0.7", "a")
-	c.Watched, c.Names = true, []string{"agent 10.0.0.7 10.0.0.7:9000"}
+	c.ViaAgent, c.Names = true, []string{"agent 10.0.0.7 10.0.0.7:9000"}
 	return c
 }
 
@@ -31,12 +31,12 @@ func TestEndpointsOfAnAgentThatEndsWithItsServerAreLookedAtSoon(t *testing.T) {
 		a.Hold(probe.Key{ID: id, Addr: addr})
 		send()
 		time.Sleep(time.Minute)
-		b.Servers(map[uuid.UUID]bool{{2}: true})
-		time.Sleep(agentLife / 2)
+		b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
+		time.Sleep(agentTTL / 2)
 		if m := only(t, b); m.Liveness != fleet.Alive {
 			t.Error("its agent has no time to find another server")
 		}
-		time.Sleep(agentLife)
+		time.Sleep(agentTTL)
 		if m := only(t, b); m.Liveness != fleet.Dead || m.Probe.Interval != 0 {
 			t.Errorf("no server hears its agent, and it is %+v", m)
 		}
@@ -47,15 +47,15 @@ func TestOnlyAgentsThatAreNotBackAreExpelled(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
 		release := s.Hold(endpoint)
-		s.Lose(endpoint, false)
-		s.Expel()
-		if stands, _ := s.Known(endpoint); !stands {
+		s.MarkAgentUnreachable(endpoint, false)
+		s.ExpelUnreachableAgents()
+		if stands, _ := s.Status(endpoint); !stands {
 			t.Error("what an agent has registered that is heard has ended")
 		}
 		release()
-		s.Lose(endpoint, false)
-		s.Expel()
-		if stands, _ := s.Known(endpoint); stands {
+		s.MarkAgentUnreachable(endpoint, false)
+		s.ExpelUnreachableAgents()
+		if stands, _ := s.Status(endpoint); stands {
 			t.Error("what an agent has registered that is silent stands")
 		}
 	})
@@ -66,17 +66,17 @@ func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
 		endpoint := probe.Key{ID: put(t, a, watched()), Addr: addr}
 		defer a.Hold(endpoint)()
 		send()
-		b.Forget(endpoint)
-		if stands, _ := b.Known(endpoint); !stands {
+		b.MarkLost(endpoint)
+		if stands, _ := b.Status(endpoint); !stands {
 			t.Error("it is not even late, and forgotten")
 		}
-		b.Servers(map[uuid.UUID]bool{{2}: true}) // b is cut off
+		b.SetLiveServers(map[uuid.UUID]bool{{2}: true}) // b is cut off
 		time.Sleep(time.Hour)
-		b.Forget(endpoint)
+		b.MarkLost(endpoint)
 		if m := only(t, b); m.Liveness != fleet.Dead || !m.Registered.Refused {
 			t.Errorf("nothing is heard of it, and it is %+v", m)
 		}
-		b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+		b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 		send()
 		for _, s := range []*Store{a, b} {
 			if m := only(t, s); m.ID != endpoint.ID || m.Liveness != fleet.Alive {
@@ -95,10 +95,10 @@ func TestProgramTakesNoContainerOfItsMachineOut(t *testing.T) {
 		if _, _, err := s.Put(claim("another", by, "")); err == nil || !strings.Contains(err.Error(), "the agent of 10.0.0.7") {
 			t.Errorf("another service is registered in its place: %v", err)
 		}
-		if _, _, err := s.End("shop", addr, by); err == nil {
+		if _, _, err := s.Deregister("shop", addr, by); err == nil {
 			t.Error("a program ends it")
 		}
-		if _, _, err := s.End("shop", addr, ""); err != nil {
+		if _, _, err := s.Deregister("shop", addr, ""); err != nil {
 			t.Errorf("an operator: %v", err)
 		}
 	})
@@ -110,8 +110,8 @@ func TestAgentDoesNotVouchForAPortThatRefuses(t *testing.T) {
 		for _, c := range []Request{claim("shop", "alice", ""), watched().at(9001)} {
 			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
 			defer s.Hold(endpoint)()
-			if _, held := s.Known(endpoint); held == c.Watched {
-				t.Errorf("with a request that stays open, of an agent: %t, its program is said to live: %t", c.Watched, held)
+			if _, held := s.Status(endpoint); held == c.ViaAgent {
+				t.Errorf("with a request that stays open, of an agent: %t, its program is said to live: %t", c.ViaAgent, held)
 			}
 		}
 	})
@@ -129,7 +129,7 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 			t.Error("another session makes another program of it")
 		}
 		defer b.Hold(endpoint)()
-		a.Refuse(endpoint) // before it hears of that
+		a.MarkRefused(endpoint) // before it hears of that
 		for _, way := range [][2]*Store{{a, b}, {b, a}} {
 			if _, err := way[1].Merge(way[0].TakeMade()); err != nil {
 				t.Fatal(err)
@@ -142,7 +142,7 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 			t.Errorf("the other one has %+v", m)
 		}
 		c.Session = 1
-		if _, _, err := a.Put(c); !errors.Is(err, ErrLater) {
+		if _, _, err := a.Put(c); !errors.Is(err, ErrStaleSession) {
 			t.Errorf("the earlier session goes on: %v", err)
 		}
 	})
@@ -158,7 +158,7 @@ func TestAnotherSessionOfAnAgentChangesNoEndpoint(t *testing.T) {
 		if put(t, s, c); only(t, s) != before {
 			t.Errorf("it was %+v, and is %+v", before, only(t, s))
 		}
-		if got := s.Session(c.By.By, c.Note); got != c.Session {
+		if got := s.LatestSession(c.By.By, c.Note); got != c.Session {
 			t.Errorf("its session is %d, want %d", got, c.Session)
 		}
 	})
@@ -173,16 +173,16 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 			c.Instance = strconv.Itoa(random.IntN(3))
 			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
 			if random.IntN(2) == 0 {
-				s.Refuse(endpoint)
+				s.MarkRefused(endpoint)
 			}
 			if random.IntN(3) > 0 {
 				continue
 			}
 			time.Sleep(time.Duration(random.IntN(10)) * time.Minute)
-			s.look(time.Now())
+			s.sweep(time.Now())
 			var want []*fleet.Member
-			for _, e := range s.all {
-				if !e.State.ended() || time.Since(e.Since) < s.opts.Forget {
+			for _, e := range s.entries {
+				if !e.State.isEnded() || time.Since(e.Since) < s.opts.ListEndedFor {
 					want = append(want, e.member)
 				}
 			}
@@ -197,9 +197,9 @@ func TestWhatSpeaksAgainstAnEndpointIsUrgent(t *testing.T) {
 	ill, other := watched(), watched()
 	ill.Member.Endpoint.Health, other.Instance = fleet.Unhealthy, "another"
 	for name, happens := range map[string]func(*testing.T, *Store, probe.Key){
-		"it ends":              func(_ *testing.T, s *Store, k probe.Key) { s.Refuse(k) },
-		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.Leave(watched()) },
-		"its machine vanishes": func(_ *testing.T, s *Store, k probe.Key) { s.Lose(k, true) },
+		"it ends":              func(_ *testing.T, s *Store, k probe.Key) { s.MarkRefused(k) },
+		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.DeregisterInstance(watched()) },
+		"its machine vanishes": func(_ *testing.T, s *Store, k probe.Key) { s.MarkAgentUnreachable(k, true) },
 		"it is unhealthy":      func(t *testing.T, s *Store, _ probe.Key) { put(t, s, ill) },
 		"it is replaced":       func(t *testing.T, s *Store, _ probe.Key) { put(t, s, other) },
 	} {

@@ -27,7 +27,7 @@ func pair(t *testing.T, f func(t *testing.T, a, b *Store, send func())) {
 		defer running.Wait()
 		defer cancel()
 		for _, s := range []*Store{a, b} {
-			s.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+			s.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 			running.Go(func() { s.Run(ctx) })
 		}
 		f(t, a, b, func() {
@@ -49,15 +49,15 @@ func (c Request) at(port uint16) Request {
 
 func TestServerThatIsFullOfEndedOnesHearsOfNewPrograms(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		a.opts.Most, b.opts.Most = 20, 20
+		a.opts.MaxActive, b.opts.MaxActive = 20, 20
 		for port := range uint16(200) {
 			c := claim("shop", "alice", "").at(10_000 + port)
 			id := put(t, a, c)
 			send()
-			if stands, _ := b.Known(probe.Key{ID: id, Addr: c.Member.Endpoint.Addr}); !stands {
+			if stands, _ := b.Status(probe.Key{ID: id, Addr: c.Member.Endpoint.Addr}); !stands {
 				t.Fatalf("after %d others it is unknown at the other server", port)
 			}
-			if _, _, err := a.End("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
+			if _, _, err := a.Deregister("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
@@ -72,10 +72,10 @@ func TestNameStaysWithTheProgramThatHasMoved(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		put(t, s, leased("alice"))
 		moved := put(t, s, leased("alice").at(9001))
-		if _, _, err := s.End("shop", addr, "alice"); err != nil {
+		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(leavesMost + time.Minute) // the other one is taken from clients
+		time.Sleep(maxDrainTime + time.Minute) // the other one is taken from clients
 		if r, _, known := s.Find("shop-1"); !known || r.ID != moved {
 			t.Errorf("its name is of %+v", r)
 		}
@@ -83,9 +83,9 @@ func TestNameStaysWithTheProgramThatHasMoved(t *testing.T) {
 }
 
 func TestProgramsComeLessOftenWhereThereAreManyAndOnceAMinuteAtLeast(t *testing.T) {
-	for many, want := range map[int]time.Duration{0: 10 * time.Second, 3000: 30 * time.Second, DefaultMost: time.Minute} {
-		s := Store{stand: many}
-		if terms := s.Terms(); terms.Again != want || terms.Expires != 3*want {
+	for many, want := range map[int]time.Duration{0: 10 * time.Second, 3000: 30 * time.Second, DefaultMaxActive: time.Minute} {
+		s := Store{activeDirect: many}
+		if terms := s.LeaseTerms(); terms.RenewEvery != want || terms.TTL != 3*want {
 			t.Errorf("%d programs are to come again after %+v, want %s", many, terms, want)
 		}
 	}
@@ -98,28 +98,28 @@ func TestProgramHasTheTimeThatItWasGiven(t *testing.T) {
 			put(t, s, claim("batch", "alice", "").at(10_000+port))
 		}
 		_, terms, err := s.Put(claim("shop", "alice", ""))
-		if err != nil || terms.Expires <= s.Terms().Expires/2 {
+		if err != nil || terms.TTL <= s.LeaseTerms().TTL/2 {
 			t.Fatal(terms, err)
 		}
 		for port := range uint16(many) { // they end, and those that are left may come more often
-			if _, _, err := s.End("batch", claim("", "", "").at(10_000+port).Member.Endpoint.Addr, "alice"); err != nil {
+			if _, _, err := s.Deregister("batch", claim("", "", "").at(10_000+port).Member.Endpoint.Addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if soon := s.Terms().Expires; terms.Expires < 2*soon {
-			t.Fatalf("it has %s, and others %s", terms.Expires, soon)
+		if soon := s.LeaseTerms().TTL; terms.TTL < 2*soon {
+			t.Fatalf("it has %s, and others %s", terms.TTL, soon)
 		}
 		state := func() State {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			return s.all[addr].State
+			return s.entries[addr].State
 		}
-		time.Sleep(terms.Expires - 2*time.Second)
+		time.Sleep(terms.TTL - 2*time.Second)
 		if got := state(); got != Renewed {
 			t.Errorf("it is %q before its time", got)
 		}
 		time.Sleep(5 * time.Second)
-		if got := state(); got != Late {
+		if got := state(); got != Overdue {
 			t.Errorf("it is %q after its time", got)
 		}
 	})
@@ -138,9 +138,9 @@ func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
 				defer a.Hold(probe.Key{ID: id, Addr: addr})()
 			}
 			send()
-			b.Servers(map[uuid.UUID]bool{{2}: true})
+			b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
 			for range 5 {
-				time.Sleep(terms.Again)
+				time.Sleep(terms.RenewEvery)
 				if !held {
 					put(t, a, claim("shop", "alice", ""))
 				}
@@ -148,7 +148,7 @@ func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
 			if only(t, b).Liveness != fleet.Dead {
 				t.Error("a server that hears nothing does not say that it is late")
 			}
-			b.Servers(map[uuid.UUID]bool{{1}: true, {2}: true})
+			b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 			if send(); only(t, a).Liveness != fleet.Alive || only(t, b).Liveness != fleet.Alive {
 				t.Errorf("held %v: it is %s here and %s there, though it comes in time", held, only(t, a).Liveness, only(t, b).Liveness)
 			}
@@ -162,7 +162,7 @@ func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
 		id := put(t, a, claim("shop", "alice", ""))
 		defer a.Hold(probe.Key{ID: id, Addr: addr})()
 		send()
-		r := a.all[addr].Registration
+		r := a.entries[addr].Registration
 		r.Stamp = a.clock.Next(time.Now())
 		r.Stamp.Server = uuid.UUID{3} // hears the other process, and dies
 		for _, s := range []*Store{a, b} {
@@ -183,11 +183,11 @@ func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
 func TestRefusedAddressYieldsAtEachServer(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *Store, send func()) {
 		first := leased("alice")
-		first.Life = Unlimited
+		first.TTL = Unlimited
 		id := put(t, a, first)
 		send()
 		for _, s := range []*Store{a, b} {
-			s.Refuse(probe.Key{ID: id, Addr: addr})
+			s.MarkRefused(probe.Key{ID: id, Addr: addr})
 		}
 		time.Sleep(time.Minute)
 		put(t, b, leased("bob"))
@@ -201,7 +201,7 @@ func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
 	pair(t, func(t *testing.T, a, b *Store, send func()) {
 		id := put(t, a, leased("alice"))
 		send()
-		b.Refuse(probe.Key{ID: id, Addr: addr})
+		b.MarkRefused(probe.Key{ID: id, Addr: addr})
 		for range 4 {
 			time.Sleep(5 * time.Second)
 			put(t, a, leased("alice"))
@@ -215,8 +215,8 @@ func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
 func TestEndOfARefusedProgramIsKnown(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		key := probe.Key{ID: put(t, s, claim("shop", "alice", "start-1")), Addr: addr}
-		s.Refuse(key) // it has closed its port before it says that it leaves
-		if _, _, err := s.End("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
+		s.MarkRefused(key) // it has closed its port before it says that it leaves
+		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
 			t.Errorf("after its end it is %+v, %v", only(t, s), err)
 		}
 		if _, _, err := s.Put(claim("shop", "alice", "start-1")); err == nil {
@@ -231,7 +231,7 @@ func TestRenewalAtAnotherServerDoesNotUndoTheEndOfAnInstance(t *testing.T) {
 		pair(t, func(t *testing.T, a, b *Store, send func()) {
 			put(t, a, claim("shop", "alice", instance))
 			send()
-			if _, _, err := a.End("shop", addr, "alice"); err != nil {
+			if _, _, err := a.Deregister("shop", addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
@@ -255,7 +255,7 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 			if r, _ := s.Renewal(key); !r.Late || !r.At.Equal(last) {
 				t.Errorf("it came at %s, and is shown as %+v", last, r)
 			}
-			if _, late, longest := s.lateness(time.Now()); late != 1 || longest[registrar{"shop", "alice"}] != 5*time.Minute {
+			if _, late, longest := s.countOverdue(time.Now()); late != 1 || longest[registrar{"shop", "alice"}] != 5*time.Minute {
 				t.Errorf("metrics have %d late ones: %v", late, longest)
 			}
 		}
@@ -270,7 +270,7 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 
 func TestWhoTakesARefusedAddressOwnsIt(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
-		s.Refuse(probe.Key{ID: put(t, s, leased("alice")), Addr: addr})
+		s.MarkRefused(probe.Key{ID: put(t, s, leased("alice")), Addr: addr})
 		put(t, s, leased("bob"))
 		if by := only(t, s).Registered.By; by != "bob" {
 			t.Errorf("it is registered by %s", by)

@@ -10,19 +10,19 @@ import (
 
 // memberList keeps members sorted by ID. It sorts only new members and merges them in, because sorting 100,000 members
 // would take longer than all the other work after a change.
-type listing struct {
+type memberList struct {
 	sorted         []*fleet.Member // Copy-on-write, because callers keep the slice.
 	added, removed map[*fleet.Member]bool
 }
 
-func (l *listing) add(m *fleet.Member) {
+func (l *memberList) add(m *fleet.Member) {
 	if l.added == nil {
 		l.added = make(map[*fleet.Member]bool)
 	}
 	l.added[m] = true
 }
 
-func (l *listing) remove(m *fleet.Member) {
+func (l *memberList) remove(m *fleet.Member) {
 	if l.added[m] {
 		delete(l.added, m)
 		return
@@ -34,7 +34,7 @@ func (l *listing) remove(m *fleet.Member) {
 }
 
 // members returns the sorted members. The slice stays the same until something changes.
-func (l *listing) members() []*fleet.Member {
+func (l *memberList) members() []*fleet.Member {
 	if len(l.removed) > 0 {
 		l.sorted = slices.DeleteFunc(slices.Clone(l.sorted), func(m *fleet.Member) bool { return l.removed[m] })
 	}

@@ -9,20 +9,20 @@ import (
 
 func TestPortsThatAreNeverUsedAgainTakeABoundedRoom(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
-		s.opts.Most = 20
+		s.opts.MaxActive = 20
 		for port := range 1000 {
 			c := claim("shop", "alice", "")
 			c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), uint16(10_000+port))
 			put(t, s, c)
-			if _, _, err := s.End("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
+			if _, _, err := s.Deregister("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
 		}
-		if n := len(s.all); n > 40 || len(s.Members()) != n {
+		if n := len(s.entries); n > 40 || len(s.Members()) != n {
 			t.Errorf("%d are kept, %d shown", n, len(s.Members()))
 		}
-		if _, last := s.all[netip.AddrPortFrom(addr.Addr(), 10_999)]; !last {
+		if _, last := s.entries[netip.AddrPortFrom(addr.Addr(), 10_999)]; !last {
 			t.Error("the last one is forgotten before older ones")
 		}
 	})
@@ -31,7 +31,7 @@ func TestPortsThatAreNeverUsedAgainTakeABoundedRoom(t *testing.T) {
 // Any user of a machine may register programs there.
 func TestMachineTakesNotAllPlaces(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
-		s.opts.Most = 20
+		s.opts.MaxActive = 20
 		for port := range uint16(4) {
 			put(t, s, claim("shop", "alice", "").at(port+1))
 		}
@@ -40,13 +40,13 @@ func TestMachineTakesNotAllPlaces(t *testing.T) {
 			t.Errorf("one more: %v", err)
 		}
 		put(t, s, leased("alice").at(7)) // its program has moved
-		if _, _, err := s.End("shop", netip.AddrPortFrom(addr.Addr(), 5), "alice"); err != nil {
+		if _, _, err := s.Deregister("shop", netip.AddrPortFrom(addr.Addr(), 5), "alice"); err != nil {
 			t.Fatal(err)
 		}
 		other := claim("shop", "alice", "")
 		other.Member.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:9000")
 		put(t, s, other)
-		if _, _, err := s.End("shop", netip.AddrPortFrom(addr.Addr(), 1), "alice"); err != nil {
+		if _, _, err := s.Deregister("shop", netip.AddrPortFrom(addr.Addr(), 1), "alice"); err != nil {
 			t.Fatal(err)
 		}
 		put(t, s, claim("shop", "alice", "").at(6))

@@ -20,11 +20,11 @@ func (s *Store) Server() uuid.UUID { return s.opts.Self }
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sums
+	return s.digest
 }
 
 // checksumOf returns the value that r contributes to the checksum of its bucket.
-func sumOf(r Registration) uint64 {
+func checksumOf(r Registration) uint64 {
 	sum := sha256.Sum256([]byte(r.Addr.String() + "\x00" + r.Stamp.String()))
 	return binary.BigEndian.Uint64(sum[:])
 }
@@ -33,9 +33,9 @@ func sumOf(r Registration) uint64 {
 func (s *Store) Held(wanted func(bucket byte) bool) (held []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make([]*entry, 0, len(s.all))
-	for _, e := range s.all {
-		if wanted(byte(hashOf(e.Addr))) {
+	all := make([]*entry, 0, len(s.entries))
+	for _, e := range s.entries {
+		if wanted(byte(addrHash(e.Addr))) {
 			all = append(all, e)
 		}
 	}
@@ -52,58 +52,58 @@ func (s *Store) Restamp() {}
 
 // Merge applies registrations from other servers, using last-writer-wins for each address. It returns those that it
 // accepted.
-func (s *Store) Merge(others []Registration) (news []Registration, err error) {
+func (s *Store) Merge(others []Registration) (accepted []Registration, err error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range others {
-		was := s.all[r.Addr]
+		prev := s.entries[r.Addr]
 		switch {
-		case was != nil && r.Stamp.Compare(was.Stamp) <= 0, was == nil && (r.State.ended() && now.Sub(r.Since) > keepEnded || !s.room()):
+		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0, prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
 			continue
 		}
 		s.clock.Observe(r.Stamp)
-		if was != nil && was.overrules(r) {
-			if was.Stamp.Server == s.opts.Self || !s.alive[was.Stamp.Server] {
+		if prev != nil && prev.supersedes(r) {
+			if prev.Stamp.Server == s.opts.Self || !s.liveServers[prev.Stamp.Server] {
 				// Restamp our version so that it wins. It was valid before, so this cannot fail.
-				_ = s.make(now, was.Registration)
+				_ = s.putLocal(now, prev.Registration)
 			}
 			continue
 		}
 		if err := s.put(now, r); err != nil {
-			return news, err
+			return accepted, err
 		}
-		news = append(news, r)
+		accepted = append(accepted, r)
 		// The sender is wrong: the renewals arrive here.
-		if (r.State == Late || r.State == Lost) && was != nil && was.ID == r.ID && s.hears(was) {
-			s.become(now, s.all[r.Addr], Renewed)
+		if (r.State == Overdue || r.State == Lost) && prev != nil && prev.ID == r.ID && s.receivesRenewals(prev) {
+			s.setState(now, s.entries[r.Addr], Renewed)
 		}
 	}
-	return news, nil
+	return accepted, nil
 }
 
 // supersedes reports whether e wins although r has a later stamp, because the server that made r did not know about e.
-func (e *entry) overrules(r Registration) bool {
-	if r.Watched {
-		return e.Watched && r.Session < e.Session && r.agent() == e.agent()
+func (e *entry) supersedes(r Registration) bool {
+	if r.ViaAgent {
+		return e.ViaAgent && r.Session < e.Session && r.agentKey() == e.agentKey()
 	}
 	// A renewal raced with the deregistration of its instance.
-	return e.Instance != "" && e.ID == r.ID && !e.known() && !r.State.requested()
+	return e.Instance != "" && e.ID == r.ID && !e.isRegistered() && !r.State.isDeregistered()
 }
 
 // receivesRenewals reports whether the application of e renews in time at this server. The caller holds mu.
-func (s *Store) hears(e *entry) bool {
-	return e.State == Renewed && (e.Stamp.Server == s.opts.Self || s.held[probe.Key{ID: e.ID, Addr: e.Addr}] > 0)
+func (s *Store) receivesRenewals(e *entry) bool {
+	return e.State == Renewed && (e.Stamp.Server == s.opts.Self || s.openRequests[probe.Key{ID: e.ID, Addr: e.Addr}] > 0)
 }
 
 // OutboxReady is signaled after this server has changed a registration.
-func (s *Store) Made() <-chan struct{} { return s.made }
+func (s *Store) Made() <-chan struct{} { return s.outboxReady }
 
 // DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them.
 func (s *Store) TakeMade() []Registration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	made := s.fresh
-	s.fresh = nil
+	made := s.outbox
+	s.outbox = nil
 	return made
 }

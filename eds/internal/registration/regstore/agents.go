@@ -17,7 +17,7 @@ import (
 // numbered, and messages from an earlier session are ignored.
 
 // agentKey identifies an agent by its machine and the container engine that it watches.
-type agent struct{ by, engine string }
+type agentKey struct{ by, engine string }
 
 // session holds the number of an agent's latest session, and all of that agent's registrations.
 type session struct {
@@ -33,22 +33,22 @@ func (s *session) latest() int64 {
 	return s.number
 }
 
-func (r Registration) agent() agent { return agent{r.By, string(r.Note)} }
+func (r Registration) agentKey() agentKey { return agentKey{r.By, string(r.Note)} }
 
 // LatestSession returns the highest session number that is known for an agent.
-func (s *Store) Session(by string, engine json.RawMessage) int64 {
+func (s *Store) LatestSession(by string, engine json.RawMessage) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sessions[agent{by, string(engine)}].latest()
+	return s.sessions[agentKey{by, string(engine)}].latest()
 }
 
 // AgentRegistrations returns an agent's registrations that have not been deregistered, in no particular order.
-func (s *Store) Of(by string, engine json.RawMessage) (list []Registration) {
+func (s *Store) AgentRegistrations(by string, engine json.RawMessage) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last := s.sessions[agent{by, string(engine)}]; last != nil {
+	if last := s.sessions[agentKey{by, string(engine)}]; last != nil {
 		for e := range last.registrations {
-			if e.known() {
+			if e.isRegistered() {
 				list = append(list, e.Registration)
 			}
 		}
@@ -57,30 +57,30 @@ func (s *Store) Of(by string, engine json.RawMessage) (list []Registration) {
 }
 
 // countSession adds e to its agent's registrations if delta is positive, and otherwise removes it. The caller holds mu.
-func (s *Store) countSession(e *entry, by int) {
-	last := s.sessions[e.agent()]
+func (s *Store) countSession(e *entry, delta int) {
+	last := s.sessions[e.agentKey()]
 	if last == nil {
 		last = &session{registrations: make(map[*entry]bool)}
-		s.sessions[e.agent()] = last
+		s.sessions[e.agentKey()] = last
 	}
-	if by > 0 {
+	if delta > 0 {
 		last.number, last.registrations[e] = max(last.number, e.Session), true
 	} else if delete(last.registrations, e); len(last.registrations) == 0 {
-		delete(s.sessions, e.agent())
+		delete(s.sessions, e.agentKey())
 	}
 }
 
 // DeregisterInstance is like Deregister, but only for the instance in req. It reports false if the address was never
 // registered for that instance or now belongs to another.
-func (s *Store) Leave(c Request) (id uuid.UUID, known bool) {
+func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.all[c.Member.Endpoint.Addr]
-	if e == nil || e.By != c.By.By || e.Instance != c.Instance || e.member.Service != c.Member.Service {
+	e := s.entries[req.Member.Endpoint.Addr]
+	if e == nil || e.By != req.By.By || e.Instance != req.Instance || e.member.Service != req.Member.Service {
 		return id, false
 	}
 	if e.State != Leaving && e.State != Left {
-		s.become(time.Now(), e, Leaving)
+		s.setState(time.Now(), e, Leaving)
 	}
 	return e.ID, true
 }
@@ -88,24 +88,24 @@ func (s *Store) Leave(c Request) (id uuid.UUID, known bool) {
 // MarkAgentUnreachable marks an endpoint as overdue because its agent has stopped responding. All EDS servers then
 // check the endpoint themselves until the agent is back. vanished means that the whole machine is unreachable. Nothing
 // changes if another request holds the endpoint by now.
-func (s *Store) Lose(endpoint probe.Key, vanished bool) {
+func (s *Store) MarkAgentUnreachable(endpoint probe.Key, vanished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.at(endpoint); e != nil && s.held[endpoint] == 0 && e.Stamp.Server == s.opts.Self && (e.State == Renewed || e.State == Late && vanished && !e.Vanished) {
+	if e := s.entryOf(endpoint); e != nil && s.openRequests[endpoint] == 0 && e.Stamp.Server == s.opts.Self && (e.State == Renewed || e.State == Overdue && vanished && !e.Vanished) {
 		r := e.Registration
-		r.State, r.Since, r.Vanished = Late, time.Now().UTC(), vanished
-		s.change(time.Now(), r)
+		r.State, r.Since, r.Vanished = Overdue, time.Now().UTC(), vanished
+		s.update(time.Now(), r)
 	}
 }
 
 // ExpelUnreachableAgents ends the registrations of agents that are not connected. It is called after a gossip key was
 // removed, because those agents have not proved that they have another key.
-func (s *Store) Expel() {
+func (s *Store) ExpelUnreachableAgents() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.all {
-		if e.Watched && e.State == Late && (e.Stamp.Server == s.opts.Self || !s.alive[e.Stamp.Server]) {
-			s.become(time.Now(), e, Refused)
+	for _, e := range s.entries {
+		if e.ViaAgent && e.State == Overdue && (e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
+			s.setState(time.Now(), e, Refused)
 		}
 	}
 }
@@ -115,10 +115,10 @@ func (s *Store) Expel() {
 // not, so the EDS server that it is connected to uses the methods below to do so on its behalf.
 
 // Refusals is signaled when an endpoint that is held at this server (see Hold) has been marked as refused or lost.
-func (s *Store) Refusals() <-chan struct{} { return s.refusal }
+func (s *Store) Refusals() <-chan struct{} { return s.refusalsReady }
 
 // DrainRefusals returns the held endpoints that were marked as refused or lost since the last call.
-func (s *Store) TakeRefusals() []probe.Key {
+func (s *Store) DrainRefusals() []probe.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refused := s.refused
@@ -127,23 +127,23 @@ func (s *Store) TakeRefusals() []probe.Key {
 }
 
 // queueRefusal queues r for DrainRefusals if it is held and presumed dead. The caller holds mu.
-func (s *Store) notice(r Registration) {
-	if endpoint := (probe.Key{ID: r.ID, Addr: r.Addr}); r.State.found() && s.held[endpoint] > 0 {
+func (s *Store) queueRefusal(r Registration) {
+	if endpoint := (probe.Key{ID: r.ID, Addr: r.Addr}); r.State.isPresumedDead() && s.openRequests[endpoint] > 0 {
 		s.refused = append(s.refused, endpoint)
-		s.refusal.Set()
+		s.refusalsReady.Set()
 	}
 }
 
 // RefusedRequest returns a request that registers a refused or lost endpoint again. It reports false if the
 // registration is in any other state.
-func (s *Store) Refused(endpoint probe.Key) (c Request, refused bool) {
+func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.at(endpoint)
-	if e == nil || !e.State.found() {
-		return c, false
+	e := s.entryOf(endpoint)
+	if e == nil || !e.State.isPresumedDead() {
+		return req, false
 	}
-	m, err := fleet.Decode(e.Announce)
-	m.Endpoint.Tags, m.Probe.Port = e.Tags, e.Asked
-	return Request{Member: m, By: fleet.Registered{By: e.By, Named: e.Named}, Instance: e.Instance, Watched: e.Watched, Session: e.Session, Lease: e.Lease}, err == nil
+	m, err := fleet.Decode(e.Metadata)
+	m.Endpoint.Tags, m.Probe.Port = e.Tags, e.ProbePort
+	return Request{Member: m, By: fleet.Registered{By: e.By, Named: e.Named}, Instance: e.Instance, ViaAgent: e.ViaAgent, Session: e.Session, Lease: e.Lease}, err == nil
 }
