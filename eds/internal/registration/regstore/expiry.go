@@ -40,7 +40,7 @@ func New(opts Options) (*Store, error) {
 			s.clock.Observe(r.Stamp)
 			return nil
 		}, func(err error) {
-			opts.Logger.Error("ignoring a registration that cannot be read from disk: it is back once its program renews it", "err", err)
+			opts.Logger.Error("ignoring a registration that cannot be read from disk: it will be restored when the application renews it", "err", err)
 			opts.Unreadable(Unreadable)
 		})
 	})
@@ -116,7 +116,7 @@ func (s *Store) sweep(now time.Time) {
 		}
 	}
 	if overdue > 0 {
-		s.opts.Logger.Warn("programs have not renewed their registration in time: those with a health check are served for as long as it passes", "registrations", overdue)
+		s.opts.Logger.Warn("registrations were not renewed in time; endpoints with a health check are served for as long as it passes", "registrations", overdue)
 	}
 }
 

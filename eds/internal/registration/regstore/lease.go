@@ -46,7 +46,7 @@ func (l Lease) name() string {
 
 func (l Lease) check() error {
 	if n := l.length(); n > maxLeaseBytes {
-		return fmt.Errorf("what is to be kept of it takes %d bytes, at most %d are allowed", n, maxLeaseBytes)
+		return fmt.Errorf("the registration's names and data take %d bytes, at most %d are allowed", n, maxLeaseBytes)
 	}
 	return nil
 }

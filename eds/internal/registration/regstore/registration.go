@@ -118,11 +118,11 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	case err != nil:
 		return nil, err
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf || health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
-		return nil, fmt.Errorf("what it announces is not of an endpoint that is registered at %s", r.Addr)
+		return nil, fmt.Errorf("its metadata does not describe a registered endpoint at %s", r.Addr)
 	case len(r.Instance) > maxInstanceBytes:
 		return nil, fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(r.Instance), maxInstanceBytes)
 	case r.ID == uuid.Nil || r.By == "":
-		return nil, errors.New("it does not say whose it is")
+		return nil, errors.New("it has no id or no registrar")
 	}
 	m.Probe.Port = r.ProbePort
 	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{By: r.By, Named: r.Named, Refused: r.State.isPresumedDead(), Watched: r.ViaAgent, Vanished: r.Vanished}

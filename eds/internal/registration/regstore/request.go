@@ -26,7 +26,7 @@ type Request struct {
 var (
 	ErrFull         = errors.New("too many registrations: end some, or have them expire")
 	ErrEnded        = errors.New("this instance has ended its registration: start another one, with another name for it")
-	ErrStaleSession = errors.New("its agent has said something else since")
+	ErrStaleSession = errors.New("the agent has started a newer session")
 )
 
 // TakenError is returned when an address belongs to another registration that is still being renewed.

@@ -97,10 +97,10 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 		return uuid.Nil, LeaseTerms{}, err
 	}
 	if (prev == nil || prev.State.isEnded()) && s.isFull(req) || prev == nil && !s.makeRoom() {
-		return uuid.Nil, LeaseTerms{}, fmt.Errorf("%w: %d stand, %d of them at %s", ErrFull, s.activeDirect+s.activeViaAgent, s.activeByMachine[addr.Addr()], addr.Addr())
+		return uuid.Nil, LeaseTerms{}, fmt.Errorf("%w: %d are active, %d of them at %s", ErrFull, s.activeDirect+s.activeViaAgent, s.activeByMachine[addr.Addr()], addr.Addr())
 	}
 	if prev.ownsAddress() && prev.name() != "" && prev.member.Service != req.Member.Service {
-		s.opts.Logger.Warn("another service is registered at the same address, which has one: if both run there, give each a port of its own", "address", addr, "was", prev.member.Service, "is", req.Member.Service)
+		s.opts.Logger.Warn("another service is registered at the same address and replaces the first; if both are running, give each its own port", "address", addr, "was", prev.member.Service, "is", req.Member.Service)
 	}
 	r, err := req.toRegistration(now, prev)
 	if err != nil {
