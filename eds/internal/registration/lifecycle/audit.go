@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	notedWithin = time.Second // a disk that takes longer keeps no request waiting
-	maxUnnoted  = 1024        // entries that wait for the disk
+	notedWithin = time.Second // How long a request waits for a slow disk.
+	maxUnnoted  = 1024        // Entries that may wait to be written.
 )
 
 var errBehind = errors.New("too many entries wait for the disk")
 
-// entry is on its way to the audit.
+// auditEntry is an entry that is waiting to be written to the audit log.
 type entry struct {
 	override.Done
-	tried chan struct{} // closed once its write has ended
+	tried chan struct{} // Closed once the write has succeeded or failed.
 }
 
-// note adds to the audit, and waits a moment for the disk. Its caller may keep others from registering meanwhile.
+// audit queues an audit log entry and waits briefly for it to be written. The wait is limited because the caller may
+// hold a lock that blocks other registrations.
 func (f *Follower) note(d override.Done) {
 	e := entry{Done: d, tried: make(chan struct{})}
 	select {
@@ -31,7 +32,7 @@ func (f *Follower) note(d override.Done) {
 		return
 	}
 	if since := f.writing.Load(); since != nil && time.Since(*since) >= notedWithin {
-		return // the waits of all who follow would add up
+		return // The disk is stuck, and the waits of successive callers would add up.
 	}
 	select {
 	case <-e.tried:
@@ -39,7 +40,7 @@ func (f *Follower) note(d override.Done) {
 	}
 }
 
-// audit writes entries until ctx ends, and then those that wait.
+// auditLoop writes queued entries until ctx is done and the queue is empty.
 func (f *Follower) audit(ctx context.Context) {
 	for ctx.Err() == nil || len(f.unnoted) > 0 {
 		select {

@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// End begins the end of the registration at an address, in the name of by; Leave waits for clients to finish there. It reports
-// false if none was registered there for this service.
+// Deregister starts draining the endpoint at addr on behalf of by. Use WaitDrained to wait for clients to finish their
+// requests. It reports false if the service has no registration at addr.
 func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar) (endpoint probe.Key, known bool, err error) {
 	was, known, err := f.Store.Deregister(service, addr, by.DeregisterAs())
 	endpoint = probe.Key{ID: was.ID, Addr: addr}
@@ -39,25 +39,26 @@ func (f *Follower) End(service string, addr netip.AddrPort, by sender.Registrar)
 	return endpoint, true, nil
 }
 
-// Gone says whether clients have no request for an endpoint that leaves.
+// DrainStatus says whether clients have finished their requests to a draining endpoint.
 type Gone struct {
-	Gone   bool                `json:"gone"`
-	Behind string              `json:"behind,omitempty"` // who has, in words
-	Unsure []openconns.Clients `json:"unsure,omitempty"` // with Gone: who may have, for all that is reported
+	Gone   bool   `json:"gone"`
+	Behind string `json:"behind,omitempty"` // Describes what the drain is still waiting for.
+	// Clients whose load reports cannot rule out requests in flight. Only set if Drained is.
+	Unsure []openconns.Clients `json:"unsure,omitempty"`
 }
 
-// Unseen is how long a request may take to a program that leaves, where neither reports nor connections say whether one is in
-// flight: longer ones may be cut off.
+// UnobservedGracePeriod is how long requests to a draining endpoint get to finish when neither load reports nor open
+// connections show whether any are in flight. Longer requests may be cut off.
 const Unseen = 5 * time.Second
 
 const (
-	goneWithin = time.Second           // for which an answer to another server waits
-	pause      = 50 * time.Millisecond // before all are asked again
-	maxKept    = 10_000                // receipts, before those are forgotten that nobody asks for
+	goneWithin = time.Second           // How long LocalDrainStatus waits for the drain to finish.
+	pause      = 50 * time.Millisecond // Delay before all servers are queried again.
+	maxKept    = 10_000                // Above this number, the receipts of departed endpoints are deleted.
 )
 
-// Receipt takes what this server says of m's clients. A member of the pool is sent it; a program that has registered by a
-// request asks for it.
+// RecordReceipt stores a drain receipt, which says whether this server's clients have stopped using m. Members of the
+// gossip pool are sent their receipts, but registered endpoints have to query them with LocalDrainStatus.
 func (f *Follower) Receipt(m *fleet.Member, r fleet.Receipt) {
 	if r.State != fleet.ReceiptGone && r.State != fleet.ReceiptPending {
 		return
@@ -69,7 +70,7 @@ func (f *Follower) Receipt(m *fleet.Member, r fleet.Receipt) {
 	f.next = make(chan struct{})
 }
 
-// tidy forgets receipts of endpoints that have left. The caller holds mu.
+// pruneReceipts deletes the receipts of departed endpoints if there are too many. The caller holds mu.
 func (f *Follower) tidy() {
 	if len(f.receipts) <= maxKept {
 		return
@@ -80,7 +81,8 @@ func (f *Follower) tidy() {
 	})
 }
 
-// Gone says how far the clients of this server are with an endpoint that leaves. It waits a moment for them.
+// LocalDrainStatus reports whether this server's clients have finished with a draining endpoint. It waits up to
+// localDrainTimeout for them.
 func (f *Follower) Gone(ctx context.Context, endpoint probe.Key) Gone {
 	ctx, cancel := context.WithTimeout(ctx, goneWithin)
 	defer cancel()
@@ -105,7 +107,7 @@ func (f *Follower) Gone(ctx context.Context, endpoint probe.Key) Gone {
 	}
 }
 
-// forgotten reports whether an endpoint has ended so long ago that the registry does not know it any more.
+// isForgotten reports whether an endpoint ended so long ago that the registry no longer knows it.
 func (f *Follower) forgotten(endpoint probe.Key) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -114,8 +116,9 @@ func (f *Follower) forgotten(endpoint probe.Key) bool {
 	return !known && !stands
 }
 
-// Leave returns once no client of any EDS server has a request for an endpoint that leaves, or when ctx is done. Where reports
-// do not say so, connections do, if the endpoint is on this machine; else requests have the time Unseen.
+// WaitDrained waits until no client of any EDS server has a request in flight to a draining endpoint, or until ctx is
+// done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
+// machine, and otherwise waits for UnobservedGracePeriod.
 func (f *Follower) Leave(ctx context.Context, endpoint probe.Key) Gone {
 	open, seen, end := openconns.New(endpoint.Addr), localaddr.Has(endpoint.Addr.Addr()), time.Now().Add(Unseen)
 	for {
@@ -143,8 +146,8 @@ func (f *Follower) Leave(ctx context.Context, endpoint probe.Key) Gone {
 	}
 }
 
-// Reported returns once no client of any EDS server reports a request for an endpoint that leaves, or when ctx is done. Unsure
-// are those whose reports do not say enough.
+// WaitReportedDrained waits until no client of any EDS server reports a request in flight to a draining endpoint, or
+// until ctx is done. The result lists the clients with inconclusive reports in Unsure.
 func (f *Follower) Reported(ctx context.Context, endpoint probe.Key) Gone {
 	for {
 		others := make(chan Gone, 1)
@@ -154,7 +157,8 @@ func (f *Follower) Reported(ctx context.Context, endpoint probe.Key) Gone {
 		switch {
 		case here.Gone && there.Gone:
 			unsure := slices.Concat(here.Unsure, there.Unsure)
-			slices.SortFunc(unsure, func(a, b openconns.Clients) int { return a.Server.Compare(b.Server) }) // they answer in any order
+			// Servers respond in any order.
+			slices.SortFunc(unsure, func(a, b openconns.Clients) int { return a.Server.Compare(b.Server) })
 			return Gone{Gone: true, Unsure: unsure}
 		case ctx.Err() != nil && here.Gone:
 			return there
@@ -168,7 +172,7 @@ func (f *Follower) Reported(ctx context.Context, endpoint probe.Key) Gone {
 	}
 }
 
-// Reaches reports whether the port of a registered endpoint accepts a connection from here.
+// CanReach reports whether an endpoint is registered and accepts a connection from this server.
 func (f *Follower) Reaches(ctx context.Context, endpoint probe.Key) bool {
 	stands, _ := f.Store.Status(endpoint)
 	return stands && f.Accepts(ctx, endpoint.Addr)

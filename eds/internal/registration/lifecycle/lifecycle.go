@@ -1,8 +1,10 @@
-// Package lifecycle stands between the endpoints that programs register by a request and what the registry decides about
-// them: it tells programs what becomes of their endpoint, and ends the registration of one whose port refuses.
+// Package lifecycle connects registered endpoints with the registry's decisions about them. The HTTP API, Consul's API
+// and the agent server use it to tell an application whether its endpoint is served, and to wait for a drain. It also
+// ends the registrations of endpoints that are dead or have been unreachable for a long time.
 //
-// A port that a firewall closes to one EDS server stays in service if another one reaches it, or if the only one has a held
-// request of the program. Programs are told to renew each 10 s, and up to each minute where there are thousands.
+// If a firewall blocks an endpoint's port for one EDS server, the endpoint stays in service as long as another server
+// reaches it, or the only server has an open request from the application. Applications are told to renew every 10
+// seconds, or up to every minute when there are thousands of them.
 package lifecycle
 
 import (
@@ -28,16 +30,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// DefaultMaxHeld is how many requests programs may keep open unless Options say otherwise.
+// DefaultMaxHeld is the default limit on the requests that applications keep open.
 const DefaultMaxHeld = 4096
 
 const (
-	together      = 5 * time.Millisecond // for which changes are collected before all programs are told
-	decidedWithin = time.Second          // for the registry to know an endpoint that is new
+	// Changes are coalesced for this long before the watches are notified again.
+	together      = 5 * time.Millisecond
+	decidedWithin = time.Second // How long to wait for the registry to decide about a new endpoint.
 	forgetEvery   = time.Minute
 )
 
-// Store has the registrations.
+// Store is the part of regstore.Store that a Tracker uses.
 type Store interface {
 	MarkRefused(endpoint probe.Key)
 	MarkLost(endpoint probe.Key)
@@ -50,50 +53,54 @@ type Store interface {
 	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
 }
 
-// Options are the dependencies of a Follower.
+// Options are the dependencies of a Tracker.
 type Options struct {
 	Store     Store
 	Standings func(service string) ledger.ServiceAcks
-	Acked     <-chan struct{}                                     // receives after clients have acknowledged something
-	Accepts   func(ctx context.Context, addr netip.AddrPort) bool // whether a port takes a connection
-	Check     func(endpoint probe.Key)                            // has the endpoint looked at now
-	Places    *connlimit.Places                                   // for requests that programs keep open
-	Home      netip.Addr                                          // where this server gossips
-	Others    func(ctx context.Context, endpoint probe.Key) Gone  // how far the clients of other EDS servers are
-	Note      func(override.Done) error                           // adds to the audit
-	Forget    time.Duration                                       // for how long an endpoint is known that is silent
-	Logger    *slog.Logger
+	// Signaled when clients have acknowledged an update.
+	Acked   <-chan struct{}
+	Accepts func(ctx context.Context, addr netip.AddrPort) bool // Reports whether addr accepts a connection.
+	Check   func(endpoint probe.Key)                            // Requests an immediate health check.
+	// Limits the requests that applications keep open.
+	Places *connlimit.Places
+	Home   netip.Addr // This server's gossip IP address.
+	// Queries the drain status at the other EDS servers.
+	Others func(ctx context.Context, endpoint probe.Key) Gone
+	Note   func(override.Done) error // Writes an entry to the audit log.
+	// How long an endpoint may be unreachable before its registration ends.
+	Forget time.Duration
+	Logger *slog.Logger
 }
 
-// Follower follows Snapshots, and what clients acknowledge of them.
+// Tracker tracks the status of registered endpoints, using the registry's Snapshots and the clients' acknowledgements.
 type Follower struct {
 	Options
 	latest  latest.Value[*registry.Snapshot]
 	unnoted chan entry
-	writing atomic.Pointer[time.Time] // since when one of them is written; nil: none is
+	writing atomic.Pointer[time.Time] // When the current audit write started, or nil if there is none.
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // Guards the fields below.
 	snap     *registry.Snapshot
 	watching map[*Watch]bool
-	receipts map[uuid.UUID]fleet.Receipt // of endpoints that leave
-	next     chan struct{}               // closed when one has another receipt
+	receipts map[uuid.UUID]fleet.Receipt // The latest receipt of each draining endpoint.
+	next     chan struct{}               // Closed and replaced whenever a receipt arrives.
 	unready  map[netip.AddrPort]status.UnreadyEndpoint
 
-	closed chan struct{} // the server stops
+	closed chan struct{} // Closed when the server shuts down.
 	close  sync.Once
 }
 
-// Standing is what has become of an endpoint.
+// EndpointStatus is the registry's decision about an endpoint, and how many clients have acknowledged it.
 type Standing struct {
-	Decided bool // the registry knows it
+	Decided bool // The registry has processed the registration.
 	Served  bool
-	Cause   string // why not, in words
+	Cause   string // Why the endpoint is not served.
 	Acked   client.Acked
 }
 
-// Watch is of one endpoint.
+// Watch is a subscription to the status of one endpoint.
 type Watch struct {
-	latest.Value[Standing] // receives what is new
+	latest.Value[Standing] // Receives the status whenever it changes.
 
 	follower *Follower
 	service  string
@@ -101,7 +108,7 @@ type Watch struct {
 	last     Standing
 }
 
-// New returns a Follower that has seen no Snapshot.
+// New returns a Tracker. It does nothing until Run is called.
 func New(opts Options) *Follower {
 	return &Follower{
 		Options: opts, latest: latest.New[*registry.Snapshot](), unnoted: make(chan entry, maxUnnoted), snap: &registry.Snapshot{},
@@ -110,10 +117,11 @@ func New(opts Options) *Follower {
 	}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (f *Follower) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
 
-// Watch returns a Watch, which receives at once if the endpoint is known. It is to be closed.
+// Watch subscribes to the status of an endpoint. If the registry has already decided, the status is available at once.
+// The caller must close the Watch.
 func (f *Follower) Watch(service string, key probe.Key) *Watch {
 	w := &Watch{Value: latest.New[Standing](), follower: f, service: service, key: key}
 	f.mu.Lock()
@@ -123,7 +131,8 @@ func (f *Follower) Watch(service string, key probe.Key) *Watch {
 	return w
 }
 
-// Decided returns what becomes of the endpoint, once the registry has decided.
+// WaitDecided waits for the registry's decision about the endpoint. It gives up after decisionTimeout or when ctx is
+// done.
 func (w *Watch) Decided(ctx context.Context) (said Standing) {
 	end := time.NewTimer(decidedWithin)
 	defer end.Stop()
@@ -139,15 +148,15 @@ func (w *Watch) Decided(ctx context.Context) (said Standing) {
 	return said
 }
 
-// Close ends w.
+// Close cancels the subscription.
 func (w *Watch) Close() {
 	w.follower.mu.Lock()
 	defer w.follower.mu.Unlock()
 	delete(w.follower.watching, w)
 }
 
-// Hold notes that the program of an endpoint keeps a request open, until release is called: its port is looked at then. There
-// is no place for it if ok is false.
+// Hold records that an endpoint's application keeps a request open until release is called. Releasing triggers a health
+// check, because the process may have exited. ok is false if too many requests are open.
 func (f *Follower) Hold(party netip.Addr, endpoint probe.Key) (release func(), ok bool) {
 	if !f.Places.Take(party) {
 		return nil, false
@@ -160,13 +169,13 @@ func (f *Follower) Hold(party netip.Addr, endpoint probe.Key) (release func(), o
 	}, true
 }
 
-// Close ends the requests that programs keep open: they find another EDS server.
+// Close ends the requests that applications keep open, so that they move to another EDS server.
 func (f *Follower) Close() { f.close.Do(func() { close(f.closed) }) }
 
-// Closed is closed by Close.
+// Closed returns a channel that Close closes.
 func (f *Follower) Closed() <-chan struct{} { return f.closed }
 
-// Run follows until ctx ends.
+// Run processes Snapshots and acknowledgements until ctx is done.
 func (f *Follower) Run(ctx context.Context) {
 	var auditing sync.WaitGroup
 	defer auditing.Wait()
@@ -196,7 +205,7 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// refuse ends the registrations of processes whose ports refuse, and keeps snap.
+// applySnapshot stores snap and ends the registrations of the endpoints that it shows as dead.
 func (f *Follower) refuse(snap *registry.Snapshot) {
 	f.mu.Lock()
 	before := f.snap
@@ -215,8 +224,8 @@ func (f *Follower) refuse(snap *registry.Snapshot) {
 	})
 }
 
-// forget ends the registrations of endpoints that have been silent for as long as the pool remembers a member that has died: there
-// would be ever more of them, and each is looked at.
+// markLostEndpoints ends the registrations of endpoints that have been unreachable for LostAfter, which is also how
+// long the gossip pool remembers a dead member. Otherwise they would accumulate, and each one costs health checks.
 func (f *Follower) forget(now time.Time) {
 	f.mu.Lock()
 	snap := f.snap
@@ -244,7 +253,7 @@ func serversOf(snap *registry.Snapshot) map[uuid.UUID]bool {
 	return alive
 }
 
-// tellAll tells each Watch what is new.
+// notifyAll updates every Watch.
 func (f *Follower) tellAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -259,7 +268,8 @@ func (f *Follower) tellAll() {
 	}
 }
 
-// tell tells w what is new, from when on the registry has decided about the registration as it is. The caller holds mu.
+// notify sends w its endpoint's status if that has changed. It sends nothing until the registry has seen the current
+// version of the registration. The caller holds mu.
 func (f *Follower) tell(w *Watch, standings ledger.ServiceAcks) {
 	m, seen := f.snap.Member(w.key.ID)
 	if changed, known := f.Store.ChangedAt(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {

@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	unreadyFor = time.Minute // after its last request; programs that try again do so each second
+	unreadyFor = time.Minute // Measured from the last attempt. Applications retry every second.
 	maxUnready = 1000
 )
 
-// Tried notes how the health check of a program has ended that is not registered yet. The registry knows nothing of one that fails.
+// RecordFirstCheck records the result of the health check that an endpoint must pass before it is registered. Failures
+// are kept here because the registry never learns about such endpoints.
 func (f *Follower) Tried(service string, addr netip.AddrPort, failure error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -32,7 +33,7 @@ func (f *Follower) Tried(service string, addr netip.AddrPort, failure error) {
 	}
 }
 
-// Unready returns the programs that have asked this server in vain lately, by address.
+// Unready returns the endpoints that recently failed their first health check at this server, sorted by address.
 func (f *Follower) Unready() []status.UnreadyEndpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -40,7 +41,8 @@ func (f *Follower) Unready() []status.UnreadyEndpoint {
 	return slices.SortedFunc(maps.Values(f.unready), func(a, b status.UnreadyEndpoint) int { return a.Addr.Compare(b.Addr) })
 }
 
-// forgetUnready forgets programs that have given up, or that another EDS server has registered. The caller holds mu.
+// forgetUnready forgets endpoints that have stopped trying or have registered at another EDS server. The caller holds
+// mu.
 func (f *Follower) forgetUnready(now time.Time) {
 	maps.DeleteFunc(f.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
 		return now.Sub(p.Last) > unreadyFor || f.Store.IsActive(p.Service, p.Addr)
