@@ -91,7 +91,7 @@ type Options struct {
 	Overrides Overrides
 
 	Registrations Registrations
-	Lifecycle     *lifecycle.Follower
+	Lifecycle     *lifecycle.Tracker
 	// Networks in which a caller may register addresses other than its own.
 	AllowedNetworks []netip.Prefix
 	GossipIP        netip.Addr                                      // The IP address on which this server gossips.

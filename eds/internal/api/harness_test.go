@@ -133,8 +133,8 @@ func newRig(t testing.TB) *rig {
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
 	programs := lifecycle.New(lifecycle.Options{
-		Store: registrations, Standings: discovery.ServiceAcks, Check: func(probe.Key) {}, Places: connlimit.New(2, 1),
-		Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} }, Note: store.Note, Logger: logger,
+		Store: registrations, ServiceAcks: discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(2, 1),
+		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} }, Audit: store.Note, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var saving sync.WaitGroup

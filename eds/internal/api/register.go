@@ -90,7 +90,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 		ctx, cancel := context.WithTimeout(r.Context(), firstCheckTimeout)
 		defer cancel()
 		err := a.CheckHealth(ctx, c.Member)
-		a.Lifecycle.Tried(service, addr, err)
+		a.Lifecycle.RecordFirstCheck(service, addr, err)
 		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
 			a.throttledLog.Info("registration deferred until the health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
 			return writeJSON(w, http.StatusOK, client.Registration{
@@ -109,7 +109,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	watch := a.Lifecycle.Watch(service, key)
 	defer watch.Close()
 	a.Registrations.WaitSaved(r.Context(), addr)
-	state := watch.Decided(r.Context())
+	state := watch.WaitDecided(r.Context())
 	if hold {
 		return a.holdRegistration(w, r, key, terms, watch, state)
 	}
@@ -136,7 +136,7 @@ func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 	return &client.Registered{By: r.By, Renewed: r.At.UTC().Truncate(time.Millisecond), Late: r.Late, Server: r.Server.String()}
 }
 
-func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.Standing, terms regstore.LeaseTerms) client.Registration {
+func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.EndpointStatus, terms regstore.LeaseTerms) client.Registration {
 	v := client.Registration{
 		Served: state.Served, Again: int(terms.RenewEvery / time.Second), Expires: int(terms.TTL / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.LegacyServers(),
 	}
@@ -186,7 +186,7 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	endpoint, known, err := a.Lifecycle.End(service, addr, by)
+	endpoint, known, err := a.Lifecycle.Deregister(service, addr, by)
 	switch {
 	case err != nil:
 		return registrationProblem(err)
@@ -200,8 +200,8 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
-	gone := a.Lifecycle.Leave(ctx, endpoint)
-	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: gone.Gone, Behind: gone.Behind})
+	gone := a.Lifecycle.WaitDrained(ctx, endpoint)
+	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: gone.Drained, Behind: gone.Behind})
 }
 
 // readRegistration decodes the request body, which may be empty. It ignores the content type, because curl -d labels

@@ -156,9 +156,9 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 		case "holders":
 			return encode(sources.holders(q)), true
 		case "reaches":
-			return encode(sources.Registered.Reaches(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+			return encode(sources.Registered.CanReach(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "gone":
-			return encode(sources.Registered.Gone(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+			return encode(sources.Registered.LocalDrainStatus(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "api":
 			return encode(p.serveProxied(ctx, sources, q)), true
 		default:

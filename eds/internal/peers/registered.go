@@ -24,12 +24,12 @@ const (
 
 // Registered answers other servers' questions about endpoints that registered over HTTP.
 type Registered interface {
-	// Reaches reports whether the endpoint's port accepts a connection from this server.
-	Reaches(ctx context.Context, endpoint probe.Key) bool
+	// CanReach reports whether the endpoint's port accepts a connection from this server.
+	CanReach(ctx context.Context, endpoint probe.Key) bool
 
-	// Gone reports whether this server's clients have stopped using an endpoint that is deregistering. It waits briefly
+	// LocalDrainStatus reports whether this server's clients have stopped using an endpoint that is deregistering. It waits briefly
 	// for them.
-	Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone
+	LocalDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus
 }
 
 // Reaches asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any of
@@ -62,37 +62,37 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 }
 
 // Gone asks all other servers whether their clients have stopped using an endpoint that is deregistering.
-func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.Gone {
+func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
 	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout)
 	defer cancel()
 	// Try first, because Acquire fails if ctx has already expired.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
-		return lifecycle.Gone{Behind: "other EDS servers: not queried yet, because many endpoints are deregistering"}
+		return lifecycle.DrainStatus{Behind: "other EDS servers: not queried yet, because many endpoints are deregistering"}
 	}
 	defer p.drainSlots.Release(1)
 	var (
 		wg  sync.WaitGroup
 		mu  sync.Mutex // Guards all.
-		all = lifecycle.Gone{Gone: true}
+		all = lifecycle.DrainStatus{Drained: true}
 	)
 	for _, m := range p.otherServers() {
 		if m.Liveness != fleet.Alive {
 			continue
 		}
 		wg.Go(func() {
-			var one lifecycle.Gone
+			var one lifecycle.DrainStatus
 			b, err := p.Ask(ctx, m, encode(request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
 			switch {
 			case err == nil && len(b) == 0: // An older release, whose clients never had the endpoint.
 				return
 			case err != nil, json.Unmarshal(b, &one) != nil:
-				one = lifecycle.Gone{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}
+				one = lifecycle.DrainStatus{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case !all.Gone:
-			case one.Gone:
+			case !all.Drained:
+			case one.Drained:
 				all.Unsure = append(all.Unsure, one.Unsure...)
 			default:
 				all = one

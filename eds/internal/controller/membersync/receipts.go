@@ -326,7 +326,7 @@ func (r *Receipts) surer(m *fleet.Member, c *awaited, now time.Time) bool {
 
 func leaver(m *fleet.Member, c *awaited) loadstats.Leaver {
 	e := loadstats.Leaver{Service: m.Service, Addr: m.Endpoint.Addr, Served: c.served, Quiet: c.quiet, Asked: c.asked}
-	if first := c.since.Add(-lifecycle.Unseen); c.unseen && e.Served.Before(first) {
+	if first := c.since.Add(-lifecycle.UnobservedGracePeriod); c.unseen && e.Served.Before(first) {
 		e.Served = first
 	}
 	return e

@@ -73,7 +73,7 @@ func TestOnlyTheLastRequestsCountOfAProgramWhoseConnectionsNobodySees(t *testing
 	left := time.Now()
 	o.update(drained(a))
 	o.want(drained(a), fleet.ReceiptGone, 1)
-	if served := *requests.served.Load(); served.Before(left.Add(-lifecycle.Unseen)) || served.After(time.Now()) {
+	if served := *requests.served.Load(); served.Before(left.Add(-lifecycle.UnobservedGracePeriod)) || served.After(time.Now()) {
 		t.Errorf("it is taken to be in service since %v, and left at %v", served, left)
 	}
 }

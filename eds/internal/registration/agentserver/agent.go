@@ -236,17 +236,17 @@ func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 	var last agentproto.Said
 	for {
 		one, cancel := context.WithTimeout(ctx, leaveShort)
-		gone := a.Registered.Reported(one, key)
+		gone := a.Registered.WaitReportedDrained(one, key)
 		cancel()
 		if ctx.Err() != nil {
 			return
 		}
-		said := agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: gone.Gone, Behind: gone.Behind, Unsure: gone.Unsure}
+		said := agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: gone.Drained, Behind: gone.Behind, Unsure: gone.Unsure}
 		if !reflect.DeepEqual(said, last) {
 			a.say(said)
 			last = said
 		}
-		if !gone.Gone {
+		if !gone.Drained {
 			continue // it has waited
 		}
 		if len(gone.Unsure) == 0 {

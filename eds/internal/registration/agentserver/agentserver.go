@@ -60,7 +60,7 @@ type Store interface {
 // Options are the parts of Machines.
 type Options struct {
 	Store      Store
-	Registered *lifecycle.Follower
+	Registered *lifecycle.Tracker
 	Try        func(ctx context.Context, m fleet.Member) error                         // makes one health check
 	Check      func(endpoint probe.Key)                                                // has the endpoint looked at now
 	There      func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool // whether anything of the machine of an agent is heard

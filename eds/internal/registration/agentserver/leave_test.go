@@ -52,8 +52,8 @@ func play(t *testing.T, f func(r *rig)) {
 		}
 		r := &rig{T: t, store: store, said: make(chan agentproto.Said, 100)}
 		follower := lifecycle.New(lifecycle.Options{
-			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), Home: home,
-			Places: connlimit.New(2, 1), Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} },
+			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), LocalAddr: home,
+			HeldSlots: connlimit.New(2, 1), PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
 		})
 		r.Machines = New(Options{
 			Store: store, Registered: follower, Most: 2, Logger: logger, Check: func(probe.Key) {},
@@ -150,7 +150,7 @@ func (r *rig) registration() *fleet.Member {
 
 // clients says how far those of this server are.
 func (r *rig) clients(state fleet.ReceiptState, behind string) {
-	r.Registered.Receipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
+	r.Registered.RecordReceipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
 }
 
 func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {

@@ -46,7 +46,7 @@ type Options struct {
 	Self       uuid.UUID
 	Snapshot   func() *registry.Snapshot
 	Store      Store
-	Registered *lifecycle.Follower
+	Registered *lifecycle.Tracker
 	Refuses    func(service string, by fleet.Registered) string // why it may not be registered in this name; "": it may
 	Allow      []netip.Prefix                                   // where endpoints may be that another machine registers
 	Home       netip.Addr                                       // of this machine: clients that come over loopback are there

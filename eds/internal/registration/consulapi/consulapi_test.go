@@ -56,9 +56,9 @@ func play(t *testing.T, f func(r *rig)) {
 		}
 		r := &rig{T: t, store: store, disk: db}
 		follower := lifecycle.New(lifecycle.Options{
-			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Check: func(probe.Key) {}, Places: connlimit.New(1, 1),
-			Others: func(context.Context, probe.Key) lifecycle.Gone { return lifecycle.Gone{Gone: true} },
-			Note:   func(d override.Done) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
+			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
+			PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
+			Audit:           func(d override.Done) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
 		})
 		refuses := func(service string, by fleet.Registered) string {
 			if service == "keyed" && !by.Named {

@@ -112,7 +112,7 @@ func (r *record) goOn(old record, replace bool) {
 func (a *Agent) admitted(ctx context.Context, service string, key probe.Key) error {
 	watch := a.opts.Registered.Watch(service, key)
 	defer watch.Close()
-	watch.Decided(ctx)
+	watch.WaitDecided(ctx)
 	if m, known := a.opts.Snapshot().Member(key.ID); known && m.Quarantine != "" {
 		return problem.Errorf(http.StatusForbidden, "%s", m.Quarantine)
 	}
@@ -140,7 +140,7 @@ func (a *Agent) end(r *http.Request, was regstore.Registration) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err = a.opts.Registered.End(service, was.Addr, by); err != nil {
+	if _, _, err = a.opts.Registered.Deregister(service, was.Addr, by); err != nil {
 		return problem.Errorf(http.StatusForbidden, "%v", err)
 	}
 	return nil
@@ -159,7 +159,7 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	a.opts.Store.WaitSaved(r.Context(), key.Addr)
 	ctx, cancel := context.WithTimeout(r.Context(), finishWithin)
 	defer cancel()
-	a.opts.Registered.Leave(ctx, key)
+	a.opts.Registered.WaitDrained(ctx, key)
 	return nil, nil
 }
 

@@ -9,57 +9,57 @@ import (
 )
 
 const (
-	notedWithin = time.Second // How long a request waits for a slow disk.
-	maxUnnoted  = 1024        // Entries that may wait to be written.
+	auditWaitTimeout = time.Second // How long a request waits for a slow disk.
+	maxAuditQueue    = 1024        // Entries that may wait to be written.
 )
 
-var errBehind = errors.New("too many entries wait for the disk")
+var errAuditQueueFull = errors.New("too many entries wait for the disk")
 
 // auditEntry is an entry that is waiting to be written to the audit log.
-type entry struct {
+type auditEntry struct {
 	override.Done
-	tried chan struct{} // Closed once the write has succeeded or failed.
+	done chan struct{} // Closed once the write has succeeded or failed.
 }
 
 // audit queues an audit log entry and waits briefly for it to be written. The wait is limited because the caller may
 // hold a lock that blocks other registrations.
-func (f *Follower) note(d override.Done) {
-	e := entry{Done: d, tried: make(chan struct{})}
+func (t *Tracker) audit(d override.Done) {
+	e := auditEntry{Done: d, done: make(chan struct{})}
 	select {
-	case f.unnoted <- e:
+	case t.auditQueue <- e:
 	default:
-		f.missed(d, errBehind)
+		t.logAuditFailure(d, errAuditQueueFull)
 		return
 	}
-	if since := f.writing.Load(); since != nil && time.Since(*since) >= notedWithin {
+	if since := t.auditStarted.Load(); since != nil && time.Since(*since) >= auditWaitTimeout {
 		return // The disk is stuck, and the waits of successive callers would add up.
 	}
 	select {
-	case <-e.tried:
-	case <-time.After(notedWithin):
+	case <-e.done:
+	case <-time.After(auditWaitTimeout):
 	}
 }
 
 // auditLoop writes queued entries until ctx is done and the queue is empty.
-func (f *Follower) audit(ctx context.Context) {
-	for ctx.Err() == nil || len(f.unnoted) > 0 {
+func (t *Tracker) auditLoop(ctx context.Context) {
+	for ctx.Err() == nil || len(t.auditQueue) > 0 {
 		select {
-		case e := <-f.unnoted:
-			f.write(e)
+		case e := <-t.auditQueue:
+			t.writeAudit(e)
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (f *Follower) write(e entry) {
-	defer close(e.tried)
-	f.writing.Store(new(time.Now()))
-	defer f.writing.Store(nil)
-	if err := f.Note(e.Done); err != nil {
-		f.missed(e.Done, err)
+func (t *Tracker) writeAudit(e auditEntry) {
+	defer close(e.done)
+	t.auditStarted.Store(new(time.Now()))
+	defer t.auditStarted.Store(nil)
+	if err := t.Audit(e.Done); err != nil {
+		t.logAuditFailure(e.Done, err)
 	}
 }
 
-func (f *Follower) missed(d override.Done, err error) {
-	f.Logger.Error("the end of a registration is not in the audit: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
+func (t *Tracker) logAuditFailure(d override.Done, err error) {
+	t.Logger.Error("the end of a registration is not in the audit: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
 }

@@ -15,7 +15,7 @@ func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 	play(t, func(r *rig) {
 		disk, noted := make(chan struct{}), make(chan override.Done, 3)
 		r.Logger = slog.New(slog.DiscardHandler)
-		r.Note = func(d override.Done) error {
+		r.Audit = func(d override.Done) error {
 			select {
 			case <-disk:
 			case <-time.After(time.Hour):
@@ -25,7 +25,7 @@ func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 		}
 		began := time.Now()
 		for range cap(noted) {
-			_, known, err := r.End("shop", r.key.Addr, sender.Registrar{Registered: fleet.Registered{By: "olaf"}, Operator: true})
+			_, known, err := r.Deregister("shop", r.key.Addr, sender.Registrar{Registered: fleet.Registered{By: "olaf"}, Operator: true})
 			if took := time.Since(began); err != nil || !known || took != time.Second {
 				r.t.Errorf("after %s: known %t, %v; want all ended after a second", took, known, err)
 			}

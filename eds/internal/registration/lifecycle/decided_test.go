@@ -33,14 +33,14 @@ func (p *program) snapshot(served bool) *registry.Snapshot {
 
 func TestProgramHearsWhatWasDecidedSinceItsLastRequest(t *testing.T) {
 	p := &program{member: fleet.Member{ID: uuid.UUID{1}, Service: "shop", Since: time.Unix(1000, 0), Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.7:9000")}}}
-	f := New(Options{Store: p, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }})
+	f := New(Options{Store: p, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }})
 	before := p.snapshot(false)
-	f.refuse(before)
+	f.applySnapshot(before)
 	p.member.Since = time.Unix(2000, 0) // its next request
 
 	w := f.Watch("shop", probe.KeyOf(&p.member))
 	defer w.Close()
-	hear := func(want Standing, news bool) {
+	hear := func(want EndpointStatus, news bool) {
 		t.Helper()
 		select {
 		case got := <-w.Value:
@@ -53,12 +53,12 @@ func TestProgramHearsWhatWasDecidedSinceItsLastRequest(t *testing.T) {
 			}
 		}
 	}
-	hear(Standing{}, false)
-	f.refuse(p.snapshot(true))
-	f.tellAll()
-	hear(Standing{Decided: true, Served: true}, true)
+	hear(EndpointStatus{}, false)
+	f.applySnapshot(p.snapshot(true))
+	f.notifyAll()
+	hear(EndpointStatus{Decided: true, Served: true}, true)
 	p.member.ID = uuid.UUID{2} // another program has its address
-	f.refuse(p.snapshot(true))
-	f.tellAll()
-	hear(Standing{Decided: true, Cause: "its address is registered for another program"}, true)
+	f.applySnapshot(p.snapshot(true))
+	f.notifyAll()
+	hear(EndpointStatus{Decided: true, Cause: "its address is registered for another program"}, true)
 }

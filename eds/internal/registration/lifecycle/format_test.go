@@ -8,5 +8,5 @@ import (
 
 // EDS servers of different versions ask each other whether an endpoint was removed.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Gone{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, DrainStatus{})
 }

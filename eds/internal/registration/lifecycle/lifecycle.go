@@ -35,9 +35,9 @@ const DefaultMaxHeld = 4096
 
 const (
 	// Changes are coalesced for this long before the watches are notified again.
-	together      = 5 * time.Millisecond
-	decidedWithin = time.Second // How long to wait for the registry to decide about a new endpoint.
-	forgetEvery   = time.Minute
+	debounceDelay   = 5 * time.Millisecond
+	decisionTimeout = time.Second // How long to wait for the registry to decide about a new endpoint.
+	sweepInterval   = time.Minute
 )
 
 // Store is the part of regstore.Store that a Tracker uses.
@@ -55,43 +55,43 @@ type Store interface {
 
 // Options are the dependencies of a Tracker.
 type Options struct {
-	Store     Store
-	Standings func(service string) ledger.ServiceAcks
+	Store       Store
+	ServiceAcks func(service string) ledger.ServiceAcks
 	// Signaled when clients have acknowledged an update.
-	Acked   <-chan struct{}
-	Accepts func(ctx context.Context, addr netip.AddrPort) bool // Reports whether addr accepts a connection.
-	Check   func(endpoint probe.Key)                            // Requests an immediate health check.
+	Acked    <-chan struct{}
+	Accepts  func(ctx context.Context, addr netip.AddrPort) bool // Reports whether addr accepts a connection.
+	CheckNow func(endpoint probe.Key)                            // Requests an immediate health check.
 	// Limits the requests that applications keep open.
-	Places *connlimit.Places
-	Home   netip.Addr // This server's gossip IP address.
+	HeldSlots *connlimit.Places
+	LocalAddr netip.Addr // This server's gossip IP address.
 	// Queries the drain status at the other EDS servers.
-	Others func(ctx context.Context, endpoint probe.Key) Gone
-	Note   func(override.Done) error // Writes an entry to the audit log.
+	PeerDrainStatus func(ctx context.Context, endpoint probe.Key) DrainStatus
+	Audit           func(override.Done) error // Writes an entry to the audit log.
 	// How long an endpoint may be unreachable before its registration ends.
-	Forget time.Duration
-	Logger *slog.Logger
+	LostAfter time.Duration
+	Logger    *slog.Logger
 }
 
 // Tracker tracks the status of registered endpoints, using the registry's Snapshots and the clients' acknowledgements.
-type Follower struct {
+type Tracker struct {
 	Options
-	latest  latest.Value[*registry.Snapshot]
-	unnoted chan entry
-	writing atomic.Pointer[time.Time] // When the current audit write started, or nil if there is none.
+	latest       latest.Value[*registry.Snapshot]
+	auditQueue   chan auditEntry
+	auditStarted atomic.Pointer[time.Time] // When the current audit write started, or nil if there is none.
 
-	mu       sync.Mutex // Guards the fields below.
-	snap     *registry.Snapshot
-	watching map[*Watch]bool
-	receipts map[uuid.UUID]fleet.Receipt // The latest receipt of each draining endpoint.
-	next     chan struct{}               // Closed and replaced whenever a receipt arrives.
-	unready  map[netip.AddrPort]status.UnreadyEndpoint
+	mu             sync.Mutex // Guards the fields below.
+	snap           *registry.Snapshot
+	watches        map[*Watch]bool
+	receipts       map[uuid.UUID]fleet.Receipt // The latest receipt of each draining endpoint.
+	receiptArrived chan struct{}               // Closed and replaced whenever a receipt arrives.
+	unready        map[netip.AddrPort]status.UnreadyEndpoint
 
-	closed chan struct{} // Closed when the server shuts down.
-	close  sync.Once
+	closed    chan struct{} // Closed when the server shuts down.
+	closeOnce sync.Once
 }
 
 // EndpointStatus is the registry's decision about an endpoint, and how many clients have acknowledged it.
-type Standing struct {
+type EndpointStatus struct {
 	Decided bool // The registry has processed the registration.
 	Served  bool
 	Cause   string // Why the endpoint is not served.
@@ -100,125 +100,125 @@ type Standing struct {
 
 // Watch is a subscription to the status of one endpoint.
 type Watch struct {
-	latest.Value[Standing] // Receives the status whenever it changes.
+	latest.Value[EndpointStatus] // Receives the status whenever it changes.
 
-	follower *Follower
-	service  string
-	key      probe.Key
-	last     Standing
+	tracker *Tracker
+	service string
+	key     probe.Key
+	last    EndpointStatus
 }
 
 // New returns a Tracker. It does nothing until Run is called.
-func New(opts Options) *Follower {
-	return &Follower{
-		Options: opts, latest: latest.New[*registry.Snapshot](), unnoted: make(chan entry, maxUnnoted), snap: &registry.Snapshot{},
-		watching: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), next: make(chan struct{}), closed: make(chan struct{}),
+func New(opts Options) *Tracker {
+	return &Tracker{
+		Options: opts, latest: latest.New[*registry.Snapshot](), auditQueue: make(chan auditEntry, maxAuditQueue), snap: &registry.Snapshot{},
+		watches: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), receiptArrived: make(chan struct{}), closed: make(chan struct{}),
 		unready: make(map[netip.AddrPort]status.UnreadyEndpoint),
 	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (f *Follower) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
+func (t *Tracker) Update(snap *registry.Snapshot) { t.latest.Put(snap) }
 
 // Watch subscribes to the status of an endpoint. If the registry has already decided, the status is available at once.
 // The caller must close the Watch.
-func (f *Follower) Watch(service string, key probe.Key) *Watch {
-	w := &Watch{Value: latest.New[Standing](), follower: f, service: service, key: key}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.watching[w] = true
-	f.tell(w, f.Standings(service))
+func (t *Tracker) Watch(service string, key probe.Key) *Watch {
+	w := &Watch{Value: latest.New[EndpointStatus](), tracker: t, service: service, key: key}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.watches[w] = true
+	t.notify(w, t.ServiceAcks(service))
 	return w
 }
 
 // WaitDecided waits for the registry's decision about the endpoint. It gives up after decisionTimeout or when ctx is
 // done.
-func (w *Watch) Decided(ctx context.Context) (said Standing) {
-	end := time.NewTimer(decidedWithin)
+func (w *Watch) WaitDecided(ctx context.Context) (result EndpointStatus) {
+	end := time.NewTimer(decisionTimeout)
 	defer end.Stop()
-	for !said.Decided {
+	for !result.Decided {
 		select {
-		case said = <-w.Value:
+		case result = <-w.Value:
 		case <-end.C:
-			return said
+			return result
 		case <-ctx.Done():
-			return said
+			return result
 		}
 	}
-	return said
+	return result
 }
 
 // Close cancels the subscription.
 func (w *Watch) Close() {
-	w.follower.mu.Lock()
-	defer w.follower.mu.Unlock()
-	delete(w.follower.watching, w)
+	w.tracker.mu.Lock()
+	defer w.tracker.mu.Unlock()
+	delete(w.tracker.watches, w)
 }
 
 // Hold records that an endpoint's application keeps a request open until release is called. Releasing triggers a health
 // check, because the process may have exited. ok is false if too many requests are open.
-func (f *Follower) Hold(party netip.Addr, endpoint probe.Key) (release func(), ok bool) {
-	if !f.Places.Take(party) {
+func (t *Tracker) Hold(party netip.Addr, endpoint probe.Key) (release func(), ok bool) {
+	if !t.HeldSlots.Take(party) {
 		return nil, false
 	}
-	let := f.Store.Hold(endpoint)
+	releaseStore := t.Store.Hold(endpoint)
 	return func() {
-		let()
-		f.Places.Give(party)
-		f.Check(endpoint)
+		releaseStore()
+		t.HeldSlots.Give(party)
+		t.CheckNow(endpoint)
 	}, true
 }
 
 // Close ends the requests that applications keep open, so that they move to another EDS server.
-func (f *Follower) Close() { f.close.Do(func() { close(f.closed) }) }
+func (t *Tracker) Close() { t.closeOnce.Do(func() { close(t.closed) }) }
 
 // Closed returns a channel that Close closes.
-func (f *Follower) Closed() <-chan struct{} { return f.closed }
+func (t *Tracker) Closed() <-chan struct{} { return t.closed }
 
 // Run processes Snapshots and acknowledgements until ctx is done.
-func (f *Follower) Run(ctx context.Context) {
+func (t *Tracker) Run(ctx context.Context) {
 	var auditing sync.WaitGroup
 	defer auditing.Wait()
-	auditing.Go(func() { f.audit(ctx) })
+	auditing.Go(func() { t.auditLoop(ctx) })
 	servers := map[uuid.UUID]bool{}
-	tick := time.NewTicker(forgetEvery)
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.Acked:
+		case <-t.Acked:
 		case now := <-tick.C:
-			f.forget(now)
-		case snap := <-f.latest:
-			if now := serversOf(snap); !maps.Equal(now, servers) {
+			t.markLostEndpoints(now)
+		case snap := <-t.latest:
+			if now := liveServers(snap); !maps.Equal(now, servers) {
 				servers = now
-				f.Store.SetLiveServers(now)
+				t.Store.SetLiveServers(now)
 			}
-			f.refuse(snap)
+			t.applySnapshot(snap)
 		}
-		f.tellAll()
+		t.notifyAll()
 		select {
-		case <-time.After(together):
+		case <-time.After(debounceDelay):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // applySnapshot stores snap and ends the registrations of the endpoints that it shows as dead.
-func (f *Follower) refuse(snap *registry.Snapshot) {
-	f.mu.Lock()
-	before := f.snap
-	f.snap = snap
-	f.tidy()
-	f.mu.Unlock()
+func (t *Tracker) applySnapshot(snap *registry.Snapshot) {
+	t.mu.Lock()
+	before := t.snap
+	t.snap = snap
+	t.pruneReceipts()
+	t.mu.Unlock()
 	registry.ForEachChange(before.Services, snap.Services, func(_, now *registry.Service) {
 		if now == nil {
 			return
 		}
 		for h := range now.Each() {
 			if h.State == registry.StateDead {
-				f.Store.MarkRefused(probe.Key{ID: h.ID, Addr: h.Addr})
+				t.Store.MarkRefused(probe.Key{ID: h.ID, Addr: h.Addr})
 			}
 		}
 	})
@@ -226,24 +226,24 @@ func (f *Follower) refuse(snap *registry.Snapshot) {
 
 // markLostEndpoints ends the registrations of endpoints that have been unreachable for LostAfter, which is also how
 // long the gossip pool remembers a dead member. Otherwise they would accumulate, and each one costs health checks.
-func (f *Follower) forget(now time.Time) {
-	f.mu.Lock()
-	snap := f.snap
-	f.forgetUnready(now)
-	f.mu.Unlock()
+func (t *Tracker) markLostEndpoints(now time.Time) {
+	t.mu.Lock()
+	snap := t.snap
+	t.forgetUnready(now)
+	t.mu.Unlock()
 	if !snap.Ready() || snap.Isolated {
 		return
 	}
 	for _, s := range snap.Services {
 		for h := range s.Each() {
-			if h.State == registry.StateSilent && !h.Served && now.Sub(h.Since) >= f.Forget {
-				f.Store.MarkLost(probe.Key{ID: h.ID, Addr: h.Addr})
+			if h.State == registry.StateSilent && !h.Served && now.Sub(h.Since) >= t.LostAfter {
+				t.Store.MarkLost(probe.Key{ID: h.ID, Addr: h.Addr})
 			}
 		}
 	}
 }
 
-func serversOf(snap *registry.Snapshot) map[uuid.UUID]bool {
+func liveServers(snap *registry.Snapshot) map[uuid.UUID]bool {
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range snap.Members {
 		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" {
@@ -254,37 +254,37 @@ func serversOf(snap *registry.Snapshot) map[uuid.UUID]bool {
 }
 
 // notifyAll updates every Watch.
-func (f *Follower) tellAll() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (t *Tracker) notifyAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	known := make(map[string]ledger.ServiceAcks)
-	for w := range f.watching {
+	for w := range t.watches {
 		st, ok := known[w.service]
 		if !ok {
-			st = f.Standings(w.service)
+			st = t.ServiceAcks(w.service)
 			known[w.service] = st
 		}
-		f.tell(w, st)
+		t.notify(w, st)
 	}
 }
 
 // notify sends w its endpoint's status if that has changed. It sends nothing until the registry has seen the current
 // version of the registration. The caller holds mu.
-func (f *Follower) tell(w *Watch, standings ledger.ServiceAcks) {
-	m, seen := f.snap.Member(w.key.ID)
-	if changed, known := f.Store.ChangedAt(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
+func (t *Tracker) notify(w *Watch, acks ledger.ServiceAcks) {
+	m, seen := t.snap.Member(w.key.ID)
+	if changed, known := t.Store.ChangedAt(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
 		return
 	}
-	now := Standing{Decided: true, Cause: "its address is registered for another program"}
+	current := EndpointStatus{Decided: true, Cause: "its address is registered for another program"}
 	if seen {
-		at := standings.At(w.key.Addr)
-		now = Standing{Decided: true, Served: f.snap.Serves(m), Acked: client.Acked{Have: at.Have, Of: at.Of}}
-		if !now.Served {
-			now.Cause = f.snap.WhyNotServed(m)
+		at := acks.At(w.key.Addr)
+		current = EndpointStatus{Decided: true, Served: t.snap.Serves(m), Acked: client.Acked{Have: at.Have, Of: at.Of}}
+		if !current.Served {
+			current.Cause = t.snap.WhyNotServed(m)
 		}
 	}
-	if now != w.last {
-		w.last = now
-		w.Put(now)
+	if current != w.last {
+		w.last = current
+		w.Put(current)
 	}
 }

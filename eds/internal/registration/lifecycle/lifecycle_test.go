@@ -24,12 +24,12 @@ import (
 // rig is a registration with a registry that decides when a test asks for it.
 type rig struct {
 	t *testing.T
-	*Follower
+	*Tracker
 	store    *regstore.Store
 	registry *registry.Registry
 	evidence map[probe.Key]probe.Evidence
 	key      probe.Key
-	others   atomic.Pointer[Gone] // what the other EDS servers say
+	others   atomic.Pointer[DrainStatus] // what the other EDS servers say
 	checked  int
 }
 
@@ -42,11 +42,11 @@ func play(t *testing.T, f func(r *rig)) {
 			t.Fatal(err)
 		}
 		r := &rig{t: t, store: store, registry: registry.New(registry.Options{}), evidence: map[probe.Key]probe.Evidence{}}
-		r.others.Store(&Gone{Gone: true})
-		r.Follower = New(Options{
-			Store: store, Standings: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}),
-			Accepts: func(context.Context, netip.AddrPort) bool { return true }, Check: func(probe.Key) { r.checked++ }, Places: connlimit.New(2, 1),
-			Others: func(context.Context, probe.Key) Gone { return *r.others.Load() }, Forget: time.Hour,
+		r.others.Store(&DrainStatus{Drained: true})
+		r.Tracker = New(Options{
+			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}),
+			Accepts: func(context.Context, netip.AddrPort) bool { return true }, CheckNow: func(probe.Key) { r.checked++ }, HeldSlots: connlimit.New(2, 1),
+			PeerDrainStatus: func(context.Context, probe.Key) DrainStatus { return *r.others.Load() }, LostAfter: time.Hour,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -75,7 +75,7 @@ func (r *rig) put() uuid.UUID {
 func (r *rig) decide() {
 	snap, _ := r.registry.Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence})
 	r.Update(snap)
-	time.Sleep(2 * together)
+	time.Sleep(2 * debounceDelay)
 	synctest.Wait()
 }
 
@@ -131,23 +131,23 @@ func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
 		if m == nil || m.Liveness != fleet.Alive || m.Endpoint.Health != fleet.Draining {
 			r.t.Fatalf("it leaves as %+v", m)
 		}
-		r.others.Store(&Gone{Behind: "envoy-2"})
-		done := make(chan Gone, 1)
+		r.others.Store(&DrainStatus{Behind: "envoy-2"})
+		done := make(chan DrainStatus, 1)
 		go func() {
 			ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 			defer cancel()
-			done <- r.Leave(ctx, r.key)
+			done <- r.WaitDrained(ctx, r.key)
 		}()
 		time.Sleep(5 * time.Second)
-		r.Receipt(m, fleet.Receipt{State: fleet.ReceiptGone})
+		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone})
 		time.Sleep(5 * time.Second)
 		select {
 		case said := <-done:
 			r.t.Fatalf("clients of another server have requests, and it may end: %+v", said)
 		default:
 		}
-		r.others.Store(&Gone{Gone: true})
-		if said := <-done; !said.Gone {
+		r.others.Store(&DrainStatus{Drained: true})
+		if said := <-done; !said.Drained {
 			r.t.Errorf("nobody has requests: %+v", said)
 		}
 		if r.store.Members()[0].Liveness != fleet.Left {
@@ -158,48 +158,48 @@ func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
 
 func TestAProgramThatLeavesHearsWhoHoldsItUp(t *testing.T) {
 	play(t, func(r *rig) {
-		r.others.Store(&Gone{Behind: "envoy-2"})
+		r.others.Store(&DrainStatus{Behind: "envoy-2"})
 		m, _ := r.snap.Member(r.key.ID)
-		r.Receipt(m, fleet.Receipt{State: fleet.ReceiptGone})
+		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone})
 		ctx, cancel := context.WithTimeout(r.t.Context(), 3*time.Second)
 		defer cancel()
-		if said := r.Leave(ctx, r.key); said.Gone || said.Behind != "envoy-2" {
+		if said := r.WaitDrained(ctx, r.key); said.Drained || said.Behind != "envoy-2" {
 			r.t.Errorf("it hears %+v", said)
 		}
 	})
 }
 
 // leave ends the registration, and returns what the program hears within so long.
-func (r *rig) leave(within time.Duration) <-chan Gone {
+func (r *rig) leave(within time.Duration) <-chan DrainStatus {
 	r.t.Helper()
 	if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 		r.t.Fatal(err)
 	}
 	r.decide()
-	done := make(chan Gone, 1)
+	done := make(chan DrainStatus, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(r.t.Context(), within)
 		defer cancel()
-		done <- r.Leave(ctx, r.key)
+		done <- r.WaitDrained(ctx, r.key)
 	}()
 	return done
 }
 
 func TestReceiptIsKeptHoweverManyOthersLeave(t *testing.T) {
 	play(t, func(r *rig) {
-		r.others.Store(&Gone{Behind: "envoy-2"})
+		r.others.Store(&DrainStatus{Behind: "envoy-2"})
 		done := r.leave(time.Minute)
 		m, _ := r.snap.Member(r.key.ID)
-		r.Receipt(m, fleet.Receipt{State: fleet.ReceiptGone})
-		for range 2 * maxKept {
-			r.Receipt(&fleet.Member{ID: uuid.New()}, fleet.Receipt{State: fleet.ReceiptGone})
+		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone})
+		for range 2 * maxReceipts {
+			r.RecordReceipt(&fleet.Member{ID: uuid.New()}, fleet.Receipt{State: fleet.ReceiptGone})
 		}
 		r.decide()
 		if n := len(r.receipts); n != 1 {
 			r.t.Errorf("%d receipts are kept", n)
 		}
-		r.others.Store(&Gone{Gone: true})
-		if said := <-done; !said.Gone {
+		r.others.Store(&DrainStatus{Drained: true})
+		if said := <-done; !said.Drained {
 			r.t.Errorf("it hears %+v", said)
 		}
 	})
@@ -211,9 +211,9 @@ func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 		left := time.Now()
 		done := r.leave(time.Minute)
 		m, _ := r.snap.Member(r.key.ID)
-		r.Receipt(m, fleet.Receipt{State: fleet.ReceiptGone, Behind: "*"})
+		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone, Behind: "*"})
 		said := <-done
-		if took := time.Since(left); !said.Gone || took < Unseen || took > 2*Unseen {
+		if took := time.Since(left); !said.Drained || took < UnobservedGracePeriod || took > 2*UnobservedGracePeriod {
 			r.t.Errorf("after %s it hears %+v", took, said)
 		}
 	})
@@ -228,11 +228,11 @@ func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
-		said := make(chan Gone, 1)
-		go func() { said <- r.Gone(r.t.Context(), r.key) }()
+		said := make(chan DrainStatus, 1)
+		go func() { said <- r.LocalDrainStatus(r.t.Context(), r.key) }()
 		synctest.Wait()
 		r.decide()
-		if got := <-said; got.Gone {
+		if got := <-said; got.Drained {
 			r.t.Error("nobody has said that its clients have finished, and it hears that they have")
 		}
 	})
@@ -245,7 +245,7 @@ func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
 		}
 		r.store.MarkLeft(r.key)
 		time.Sleep(2 * time.Hour)
-		if said := <-r.leave(5 * time.Second); !said.Gone {
+		if said := <-r.leave(5 * time.Second); !said.Drained {
 			r.t.Errorf("it hears %+v", said)
 		}
 	})

@@ -10,41 +10,41 @@ import (
 )
 
 const (
-	unreadyFor = time.Minute // Measured from the last attempt. Applications retry every second.
-	maxUnready = 1000
+	unreadyRetention = time.Minute // Measured from the last attempt. Applications retry every second.
+	maxUnready       = 1000
 )
 
 // RecordFirstCheck records the result of the health check that an endpoint must pass before it is registered. Failures
 // are kept here because the registry never learns about such endpoints.
-func (f *Follower) Tried(service string, addr netip.AddrPort, failure error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	was, known := f.unready[addr]
+func (t *Tracker) RecordFirstCheck(service string, addr netip.AddrPort, failure error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	prev, known := t.unready[addr]
 	if failure == nil {
-		delete(f.unready, addr)
+		delete(t.unready, addr)
 		return
 	}
 	now := time.Now()
-	if was.Service != service || now.Sub(was.Last) > unreadyFor {
-		was.Since = now
+	if prev.Service != service || now.Sub(prev.Last) > unreadyRetention {
+		prev.Since = now
 	}
-	if known || len(f.unready) < maxUnready {
-		f.unready[addr] = status.UnreadyEndpoint{Service: service, Addr: addr, Failure: failure.Error(), Since: was.Since, Last: now}
+	if known || len(t.unready) < maxUnready {
+		t.unready[addr] = status.UnreadyEndpoint{Service: service, Addr: addr, Failure: failure.Error(), Since: prev.Since, Last: now}
 	}
 }
 
 // Unready returns the endpoints that recently failed their first health check at this server, sorted by address.
-func (f *Follower) Unready() []status.UnreadyEndpoint {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.forgetUnready(time.Now())
-	return slices.SortedFunc(maps.Values(f.unready), func(a, b status.UnreadyEndpoint) int { return a.Addr.Compare(b.Addr) })
+func (t *Tracker) Unready() []status.UnreadyEndpoint {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forgetUnready(time.Now())
+	return slices.SortedFunc(maps.Values(t.unready), func(a, b status.UnreadyEndpoint) int { return a.Addr.Compare(b.Addr) })
 }
 
 // forgetUnready forgets endpoints that have stopped trying or have registered at another EDS server. The caller holds
 // mu.
-func (f *Follower) forgetUnready(now time.Time) {
-	maps.DeleteFunc(f.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
-		return now.Sub(p.Last) > unreadyFor || f.Store.IsActive(p.Service, p.Addr)
+func (t *Tracker) forgetUnready(now time.Time) {
+	maps.DeleteFunc(t.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
+		return now.Sub(p.Last) > unreadyRetention || t.Store.IsActive(p.Service, p.Addr)
 	})
 }

@@ -13,8 +13,8 @@ func TestAProgramThatFailsItsFirstCheckIsKnownForAsLongAsItAsks(t *testing.T) {
 	play(t, func(r *rig) {
 		addr, began := netip.MustParseAddrPort("10.0.0.8:9000"), time.Now()
 		for range 3 {
-			r.Tried("shop", addr, errCheck)
-			time.Sleep(unreadyFor)
+			r.RecordFirstCheck("shop", addr, errCheck)
+			time.Sleep(unreadyRetention)
 		}
 		if got := r.Unready(); len(got) != 1 || got[0].Addr != addr || !got[0].Since.Equal(began) || got[0].Failure != errCheck.Error() {
 			r.t.Errorf("while it asks: %+v", got)
@@ -23,9 +23,9 @@ func TestAProgramThatFailsItsFirstCheckIsKnownForAsLongAsItAsks(t *testing.T) {
 		if got := r.Unready(); len(got) != 0 {
 			r.t.Errorf("after it has given up: %+v", got)
 		}
-		r.Tried("shop", addr, errCheck)
-		r.Tried("shop", addr, nil)
-		r.Tried("shop", r.key.Addr, errCheck) // and another server has registered it
+		r.RecordFirstCheck("shop", addr, errCheck)
+		r.RecordFirstCheck("shop", addr, nil)
+		r.RecordFirstCheck("shop", r.key.Addr, errCheck) // and another server has registered it
 		if got := r.Unready(); len(got) != 0 {
 			r.t.Errorf("after they are registered: %+v", got)
 		}
@@ -35,7 +35,7 @@ func TestAProgramThatFailsItsFirstCheckIsKnownForAsLongAsItAsks(t *testing.T) {
 func TestProgramsThatFailTheirFirstCheckTakeBoundedMemory(t *testing.T) {
 	play(t, func(r *rig) {
 		for port := range uint16(2 * maxUnready) {
-			r.Tried("shop", netip.AddrPortFrom(r.key.Addr.Addr(), port), errCheck)
+			r.RecordFirstCheck("shop", netip.AddrPortFrom(r.key.Addr.Addr(), port), errCheck)
 		}
 		if n := len(r.Unready()); n != maxUnready {
 			r.t.Errorf("%d are known, want %d", n, maxUnready)
