@@ -61,5 +61,5 @@ func (t *Tracker) writeAudit(e auditEntry) {
 }
 
 func (t *Tracker) logAuditFailure(d override.Done, err error) {
-	t.Logger.Error("the end of a registration is not in the audit: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
+	t.Logger.Error("could not record a deregistration in the audit log: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
 }
