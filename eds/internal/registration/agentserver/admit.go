@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	tryWithin   = 2 * time.Second        // for one health check of an endpoint that is new
-	tryAgain    = 200 * time.Millisecond // after one that failed; doubles up to trySeldom
+	tryWithin   = 2 * time.Second        // Timeout of one health check of a new endpoint.
+	tryAgain    = 200 * time.Millisecond // Delay after the first failed check. It doubles up to maxBackoff.
 	trySeldom   = 5 * time.Second
-	tryAtOnce   = 4   // of one machine, for the first time
-	tryAll      = 256 // of all together
-	againAtOnce = 2   // of one machine, after a failure: most take their whole time
-	againAll    = 16  // of all together
+	tryAtOnce   = 4   // Concurrent first checks for one agent.
+	tryAll      = 256 // Concurrent first checks for all agents.
+	againAtOnce = 2   // Concurrent retries for one agent. Most of them run until they time out.
+	againAll    = 16  // Concurrent retries for all agents.
 )
 
-// newcomer is an endpoint that this server is to reach before it is registered.
+// candidate is an endpoint that must pass a health check from this server before it is registered.
 type newcomer struct {
-	ctx     context.Context // ends once something else is known of it
+	ctx     context.Context // Canceled when newer information about the endpoint arrives.
 	at      *endpoint
 	request regstore.Request
-	cause   string // of the last failure, which the agent has heard
+	cause   string // The last failure that was reported to the agent.
 }
 
-// await has an endpoint tried until it can be registered. The caller holds mu.
+// enqueueCandidate queues an endpoint to be checked until it can be registered. The caller holds mu.
 func (a *agent) await(at *endpoint, c regstore.Request) {
-	if len(a.waiting) > 2*len(a.at) { // most are about what is known by now
+	if len(a.waiting) > 2*len(a.at) { // Most of the queue is obsolete.
 		a.waiting = slices.DeleteFunc(a.waiting, func(n newcomer) bool { return n.ctx.Err() != nil })
 	}
 	a.waiting = append(a.waiting, newcomer{ctx: at.begin(a.ctx), at: at, request: c})
@@ -42,7 +42,7 @@ func (a *agent) await(at *endpoint, c regstore.Request) {
 	}
 }
 
-// tryThem tries those that wait, and registers those that answer.
+// checkCandidates works through the queue and registers the candidates that pass their health check.
 func (a *agent) tryThem() {
 	for {
 		a.mu.Lock()
@@ -53,7 +53,7 @@ func (a *agent) tryThem() {
 			return
 		}
 		n := a.waiting[0]
-		a.waiting[0] = newcomer{} // lest the rest keeps it in memory
+		a.waiting[0] = newcomer{} // Do not let the backing array keep the candidate alive.
 		a.waiting = a.waiting[1:]
 		a.mu.Unlock()
 		if a.turns.Acquire(n.ctx, 1) != nil {
@@ -67,7 +67,8 @@ func (a *agent) tryThem() {
 	}
 }
 
-// tryLater goes on with an endpoint that could not be registered at first. It delays none that is new.
+// retryCandidate retries a failed candidate with exponential backoff. Retries have their own concurrency limits, so
+// they never delay new endpoints.
 func (a *agent) tryLater(n newcomer) {
 	for wait, failed := tryAgain, true; failed; wait = min(2*wait, trySeldom) {
 		select {
@@ -86,7 +87,8 @@ func (a *agent) tryLater(n newcomer) {
 	}
 }
 
-// try registers an endpoint if this server reaches it. It reports whether to try again, and has told the agent why.
+// tryAdmit registers a candidate if it passes a health check. Otherwise it tells the agent why, and reports whether to
+// retry.
 func (a *agent) try(n *newcomer) (failed bool) {
 	err := a.admit(n)
 	if err == nil || n.ctx.Err() != nil {
@@ -114,7 +116,8 @@ func (a *agent) admit(n *newcomer) error {
 	return a.put(n.at, n.request)
 }
 
-// refused tries an endpoint again whose port has refused: the agent would say if its program had ended.
+// onPortRefused tries to register an endpoint again after its port refused a connection. The process is probably still
+// running, or the agent would have reported its exit.
 func (a *agent) refused(endpoint probe.Key) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -123,7 +126,8 @@ func (a *agent) refused(endpoint probe.Key) {
 	}
 }
 
-// bringBack has an endpoint registered again whose registration has ended because its port refused. The caller holds mu.
+// reregister queues an endpoint as a candidate if its registration ended because it was presumed dead. The caller holds
+// mu.
 func (a *agent) bringBack(at *endpoint) {
 	if c, refused := a.Store.RefusedRequest(at.key); refused {
 		a.await(at, c)

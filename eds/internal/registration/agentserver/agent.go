@@ -20,46 +20,47 @@ import (
 )
 
 const (
-	leaveShort = 2 * time.Second // after which the agent hears who still has requests
-	leaveAgain = time.Second     // before clients are asked again whose reports did not say enough
+	leaveShort = 2 * time.Second // How long to wait before telling the agent which clients still have requests.
+	leaveAgain = time.Second     // Delay before inconclusive load reports are queried again.
 )
 
-// agent is the table of one machine.
+// agent is the state of one connected agent, including the table of its machine's endpoints.
 type agent struct {
 	*Machines
 	ctx     context.Context
 	end     context.CancelFunc
 	from    netip.Addr
-	by      string          // that as text, which all its registrations share
-	engine  json.RawMessage // its name, by which an agent knows what it has registered
-	session int64           // see agentproto.ParamSession
-	conn    Conn            // nil in tests
-	lost    bool            // it has fallen silent
-	there   time.Time       // when its machine was heard last, while it was silent
-	work    sync.WaitGroup  // for single endpoints
+	by      string          // from as a string, shared by all of the agent's registrations.
+	engine  json.RawMessage // The container engine's name, which tells apart several agents on one machine.
+	session int64           // See agentproto.ParamSession.
+	conn    Conn            // Nil in tests.
+	lost    bool            // The agent has timed out.
+	there   time.Time       // When the agent's machine last responded while the agent did not.
+	work    sync.WaitGroup  // Goroutines that work on this agent's endpoints.
 	answers
-	own  *semaphore.Weighted // of health checks after a failure
-	asks atomic.Bool         // there are undecided ones about which no Snapshot was asked
+	own  *semaphore.Weighted // Limits this agent's retried health checks.
+	asks atomic.Bool         // Some endpoints in undecided have not been looked up in a Snapshot yet.
 
-	mu        sync.Mutex // guards the fields below
-	waiting   []newcomer // to be tried first
-	trying    int        // goroutines that try them
-	at        map[netip.AddrPort]*endpoint
-	undecided map[netip.AddrPort]string // endpoints that are not served yet, and why the agent was told
+	mu      sync.Mutex // Guards the fields below.
+	waiting []newcomer // Endpoints waiting for their first health check.
+	trying  int        // Number of goroutines running checkCandidates.
+	at      map[netip.AddrPort]*endpoint
+	// Endpoints that are not served yet, with the cause that the agent was last sent.
+	undecided map[netip.AddrPort]string
 }
 
-// endpoint is what is known of one address of the machine.
+// endpoint is the state of one address that the agent has reported.
 type endpoint struct {
 	instance string
-	stop     context.CancelFunc // ends what goes on for it; nil: nothing
-	key      probe.Key          // zero until it is registered
+	stop     context.CancelFunc // Cancels the running health check or drain. Nil if there is none.
+	key      probe.Key          // Zero until the endpoint is registered.
 	release  func()
 }
 
 func (m *Machines) newAgent(ctx context.Context, from netip.Addr, engine string, session int64, out io.Writer) *agent {
 	conn, _ := ctx.Value(connKey{}).(Conn)
 	ctx, end := context.WithCancel(ctx)
-	name, _ := json.Marshal(engine) // never fails
+	name, _ := json.Marshal(engine) // Marshaling a string never fails.
 	return &agent{
 		Machines: m, conn: conn, ctx: ctx, end: end, from: from, by: from.String(), engine: name, session: session,
 		answers: answers{out: agentproto.Writer{To: out}, next: make(map[netip.AddrPort]agentproto.Said)}, own: semaphore.NewWeighted(againAtOnce),
@@ -67,7 +68,7 @@ func (m *Machines) newAgent(ctx context.Context, from netip.Addr, engine string,
 	}
 }
 
-// hear takes a line of the agent. The error ends the table.
+// handleEntry processes one message from the agent. An error closes the connection.
 func (a *agent) hear(e agentproto.Entry) error {
 	if a.ctx.Err() != nil {
 		return a.ctx.Err()
@@ -87,13 +88,13 @@ func (a *agent) hear(e agentproto.Entry) error {
 		a.leaves(e)
 	case agentproto.All:
 		a.all()
-	default: // of a later version
+	default: // Ignore states from newer versions.
 	}
 	return nil
 }
 
-// runs registers an endpoint, or changes what is known of it. One that is new is tried first: what this server does not reach
-// would cost requests.
+// onRunning registers an endpoint or updates its registration. A new endpoint has to pass a health check first, because
+// requests to an unreachable endpoint would fail.
 func (a *agent) runs(e agentproto.Entry) {
 	c, err := a.request(e)
 	a.mu.Lock()
@@ -112,13 +113,13 @@ func (a *agent) runs(e agentproto.Entry) {
 	a.await(at, c)
 }
 
-// starts notes that an endpoint has a program, which its agent has not checked yet. Another agent may have registered it before: EDS
-// servers look at it until this one has.
+// onStarting handles an endpoint whose process is running but has not been checked by the agent yet. If it was
+// registered before, the EDS servers check it themselves until the agent has done so.
 func (a *agent) starts(e agentproto.Entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at, err := a.place(e)
-	if err != nil || at.release == nil { // what is wrong is said once it runs
+	if err != nil || at.release == nil { // onRunning reports the error later.
 		return
 	}
 	at.release()
@@ -127,13 +128,13 @@ func (a *agent) starts(e agentproto.Entry) {
 	delete(a.undecided, e.Addr)
 }
 
-// place returns what is known of an address for the program that has it now. The caller holds mu.
+// endpointFor returns the state of the address and instance in e, creating it if necessary. The caller holds mu.
 func (a *agent) place(e agentproto.Entry) (*endpoint, error) {
 	at := a.at[e.Addr]
 	switch {
 	case at != nil && at.instance == e.Instance:
 		return at, nil
-	case at != nil: // another program has the address
+	case at != nil: // Another process has taken over the address.
 		a.forget(e.Addr)
 	case len(a.at) >= a.Most:
 		return nil, fmt.Errorf("its agent has %d endpoints already: see --max-agent-endpoints of the EDS servers", len(a.at))
@@ -143,14 +144,14 @@ func (a *agent) place(e agentproto.Entry) (*endpoint, error) {
 	return at, nil
 }
 
-// begin ends what goes on for an endpoint, and returns the context of what follows.
+// startTask cancels the endpoint's running health check or drain, and returns the context for the next one.
 func (e *endpoint) begin(ctx context.Context) context.Context {
 	e.rest()
 	ctx, e.stop = context.WithCancel(ctx)
 	return ctx
 }
 
-// rest ends what goes on for an endpoint.
+// cancelTask cancels the endpoint's running health check or drain, if any.
 func (e *endpoint) rest() {
 	if e.stop != nil {
 		e.stop()
@@ -158,7 +159,8 @@ func (e *endpoint) rest() {
 	}
 }
 
-// put registers an endpoint. The agent hears what becomes of it. The caller holds mu.
+// register stores an endpoint's registration. reportDecisions later tells the agent whether it is served. The caller
+// holds mu.
 func (a *agent) put(at *endpoint, c regstore.Request) error {
 	id, _, err := a.Store.Put(c)
 	if err != nil {
@@ -172,7 +174,7 @@ func (a *agent) put(at *endpoint, c regstore.Request) error {
 	return nil
 }
 
-// hold notes that the agent speaks for a registration. The caller holds mu.
+// hold keeps a registration from becoming overdue while the agent is connected. The caller holds mu.
 func (a *agent) hold(at *endpoint, key probe.Key) {
 	if key == at.key {
 		return
@@ -183,7 +185,7 @@ func (a *agent) hold(at *endpoint, key probe.Key) {
 	at.key, at.release = key, a.Store.Hold(key)
 }
 
-// ended takes an endpoint out whose process has ended.
+// onExited removes an endpoint whose process has exited.
 func (a *agent) ended(e agentproto.Entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -192,12 +194,12 @@ func (a *agent) ended(e agentproto.Entry) {
 	}
 }
 
-// forget ends what was registered at an address. The caller holds mu.
+// removeEndpoint ends the registration at addr and forgets the endpoint. The caller holds mu.
 func (a *agent) forget(addr netip.AddrPort) {
 	at := a.at[addr]
 	at.rest()
 	if at.release != nil {
-		a.Store.MarkLeft(at.key) // if it was to leave
+		a.Store.MarkLeft(at.key) // Completes the drain, if there was one.
 		a.Store.MarkRefused(at.key)
 		at.release()
 	}
@@ -205,7 +207,8 @@ func (a *agent) forget(addr netip.AddrPort) {
 	delete(a.undecided, addr)
 }
 
-// leaves takes an endpoint from clients, and answers how far they are. Another server may have heard of it before.
+// onDraining deregisters an endpoint and reports the progress of the drain to the agent. The drain may have been
+// started at another EDS server.
 func (a *agent) leaves(e agentproto.Entry) {
 	c, err := a.request(e)
 	a.mu.Lock()
@@ -221,7 +224,7 @@ func (a *agent) leaves(e agentproto.Entry) {
 	delete(a.undecided, e.Addr)
 	ctx := at.begin(a.ctx)
 	id, known := a.Store.DeregisterInstance(c)
-	if !known { // it was never served
+	if !known { // The endpoint was never served.
 		a.say(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: true})
 		return
 	}
@@ -230,8 +233,8 @@ func (a *agent) leaves(e agentproto.Entry) {
 	a.work.Go(func() { a.part(ctx, key, e) })
 }
 
-// part answers how far clients are with an endpoint that leaves, whenever that is news, until their reports say that none has a
-// request there. Where these do not say enough, the agent looks at connections.
+// reportDrain sends the agent every change in the progress of a drain, until the load reports show that no client has a
+// request in flight. If the reports are inconclusive, the agent watches the open connections instead.
 func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 	var last agentproto.Said
 	for {
@@ -247,7 +250,7 @@ func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 			last = said
 		}
 		if !gone.Drained {
-			continue // it has waited
+			continue // No delay is needed, because the call above has waited.
 		}
 		if len(gone.Unsure) == 0 {
 			a.Store.MarkLeft(key)
@@ -261,7 +264,8 @@ func (a *agent) part(ctx context.Context, key probe.Key, e agentproto.Entry) {
 	}
 }
 
-// all ends what an agent of the same engine has registered before and does not have any more.
+// onListComplete runs once the agent has sent all of its endpoints. It ends the registrations from earlier sessions
+// that the agent no longer lists.
 func (a *agent) all() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -272,14 +276,15 @@ func (a *agent) all() {
 	}
 }
 
-// has reports whether the program runs that was registered. One that has left and is back has another instance, which begins with
-// that of its start. The caller holds mu.
+// isStillRunning reports whether the process that r registered is still running. A process that drained and came back
+// has a new instance ID, which starts with its original one. The caller holds mu.
 func (a *agent) has(r regstore.Registration) bool {
 	at := a.at[r.Addr]
 	return at != nil && (at.release != nil || strings.HasPrefix(r.Instance, at.instance))
 }
 
-// leave ends the table. Its endpoints are looked at at once, and by all EDS servers if the agent is not back soon.
+// disconnect cleans up after the agent's connection has closed. This server checks the agent's endpoints at once, and
+// all EDS servers start checking them unless the agent reconnects quickly.
 func (a *agent) leave() {
 	a.work.Wait()
 	held := a.release()
@@ -288,7 +293,7 @@ func (a *agent) leave() {
 	}
 	select {
 	case <-time.After(backSoon):
-	case <-a.open.Done(): // clients have other servers, and agents too
+	case <-a.open.Done(): // This server is shutting down, and clients and agents will move to other servers.
 		return
 	}
 	for _, key := range held {

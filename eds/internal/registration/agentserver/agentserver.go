@@ -1,6 +1,7 @@
-// Package agentserver hears the agents of machines, which speak for all that runs there. What an agent says of an endpoint becomes a
-// registration, as a request of its program would: all EDS servers keep it, and it is served for as long as it answers, also
-// without its agent.
+// Package agentserver is the EDS server's side of the protocol with agents, which register endpoints on behalf of
+// everything that runs on their machine. Each endpoint becomes an ordinary registration in regstore. It is therefore
+// replicated to all EDS servers, and stays in service for as long as it passes health checks, even if its agent goes
+// away.
 package agentserver
 
 import (
@@ -29,16 +30,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// DefaultMost is how many endpoints one agent may bring unless Options say otherwise.
+// DefaultMaxEndpoints is the default limit on the endpoints of one agent.
 const DefaultMost = 1000
 
 const (
-	writeWait = 5 * time.Second        // for an agent to read a line
-	maxEngine = 200                    // bytes of its name
-	backSoon  = 300 * time.Millisecond // an agent that has lost its connection, or was started again
+	writeWait = 5 * time.Second        // How long an agent may take to read a reply.
+	maxEngine = 200                    // Limit on the length of a container engine's name.
+	backSoon  = 300 * time.Millisecond // Time for an agent to reconnect after a lost connection or a restart.
 )
 
-// Store has the registrations.
+// Store is the part of regstore.Store that a Server uses.
 type Store interface {
 	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
 	DeregisterInstance(c regstore.Request) (id uuid.UUID, known bool)
@@ -57,51 +58,57 @@ type Store interface {
 	LatestSession(by string, engine json.RawMessage) (latest int64)
 }
 
-// Options are the parts of Machines.
+// Options are the dependencies and limits of a Server.
 type Options struct {
 	Store      Store
 	Registered *lifecycle.Tracker
-	Try        func(ctx context.Context, m fleet.Member) error                         // makes one health check
-	Check      func(endpoint probe.Key)                                                // has the endpoint looked at now
-	There      func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool // whether anything of the machine of an agent is heard
-	Slept      func(since time.Time) bool                                              // whether this process was paused
-	KeyRemoved <-chan struct{}                                                         // receives after a gossip key was removed
-	Allow      []netip.Prefix                                                          // where endpoints may be that another machine registers
-	Most       int                                                                     // endpoints of one agent
-	Logger     *slog.Logger
+	Try        func(ctx context.Context, m fleet.Member) error // Runs one health check.
+	// Asks the prober for an immediate health check.
+	Check func(endpoint probe.Key)
+	// Reports whether an agent's machine responds at all.
+	There func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
+	// Reports whether this process has been paused since the given time.
+	Slept func(since time.Time) bool
+	// Signaled after a gossip key was removed.
+	KeyRemoved <-chan struct{}
+	// Networks in which an agent may register addresses other than its own.
+	Allow []netip.Prefix
+	// Limit on the endpoints of one agent.
+	Most   int
+	Logger *slog.Logger
 }
 
-// Machines answers the requests that agents keep open.
+// Server serves the long-lived streaming requests of agents.
 type Machines struct {
 	Options
-	open  context.Context // ends with Close
+	open  context.Context // Canceled by Close.
 	close context.CancelFunc
 
 	latest latest.Value[*registry.Snapshot]
-	turns  *semaphore.Weighted // of first health checks
-	again  *semaphore.Weighted // of those after a failure
+	turns  *semaphore.Weighted // Limits the first health checks of all agents.
+	again  *semaphore.Weighted // Limits the retried health checks of all agents.
 
-	mu    sync.Mutex // guards heard, and the fields lost and there of agents
+	mu    sync.Mutex // Guards agents, and each agent's unreachable and machineSeenAt fields.
 	heard map[*agent]bool
 }
 
-// New returns Machines without an agent.
+// New returns a Server. The caller must also call Run.
 func New(opts Options) *Machines {
 	open, end := context.WithCancel(context.Background())
 	return &Machines{Options: opts, open: open, close: end, turns: semaphore.NewWeighted(tryAll), again: semaphore.NewWeighted(againAll), latest: latest.New[*registry.Snapshot](), heard: make(map[*agent]bool)}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (m *Machines) Update(snap *registry.Snapshot) { m.latest.Put(snap) }
 
-// Agents is how many are heard here.
+// Agents returns the number of agents that are connected to this server.
 func (m *Machines) Agents() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.heard)
 }
 
-// follow notes an agent that is heard, until release is called. What it has said in an earlier session is not heard any more.
+// addAgent tracks a connected agent until release is called. It closes earlier sessions of the same agent.
 func (m *Machines) follow(a *agent) (release func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,10 +125,10 @@ func (m *Machines) follow(a *agent) (release func()) {
 	}
 }
 
-// Close ends the requests: agents find another EDS server.
+// Close disconnects all agents, which then move to another EDS server.
 func (m *Machines) Close() { m.close() }
 
-// ServeHTTP implements http.Handler: it follows a table until the agent has gone.
+// ServeHTTP implements http.Handler. It processes an agent's messages until the agent disconnects.
 func (m *Machines) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from, err := sender.Address(r)
 	if err != nil {
@@ -140,14 +147,14 @@ func (m *Machines) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	a := m.newAgent(r.Context(), from, engine, session, stream.New(w, r, writeWait))
 	defer a.end()
-	if http.NewResponseController(w).Flush() != nil { // the agent waits for the answer to begin
+	if http.NewResponseController(w).Flush() != nil { // The agent waits for the response headers.
 		return
 	}
 	release := m.follow(a)
 	m.Logger.Info("agent of a machine is heard", "address", from)
 	defer context.AfterFunc(m.open, a.end)()
 	closed := make(chan struct{})
-	context.AfterFunc(a.ctx, func() { // a read does not end by itself
+	context.AfterFunc(a.ctx, func() { // Closing the body interrupts a blocked read.
 		defer close(closed)
 		_ = r.Body.Close()
 	})
@@ -159,12 +166,13 @@ func (m *Machines) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.Logger.Info("agent of a machine is not heard any more: what it has registered is looked at from here", "address", from, "endpoints", len(a.at), "reason", err)
 }
 
-// nameOf is the name of a registration: no program of the machine has such a one.
+// registrationName returns the lease name for an agent's endpoint. It cannot collide with a name that an application
+// chooses.
 func nameOf(machine netip.Addr, addr netip.AddrPort) string {
 	return "agent " + machine.String() + " " + addr.String()
 }
 
-// request is what an agent says of an endpoint, as a registration.
+// toRequest validates an agent's entry and converts it to a registration request.
 func (a *agent) request(e agentproto.Entry) (c regstore.Request, err error) {
 	m, err := fleet.Decode(e.Meta)
 	switch {

@@ -7,20 +7,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// answersMost is how many may wait beside those about the endpoints that an agent may bring.
+// maxExtraReplies is how many replies may be queued for an agent, in addition to one for each endpoint that it may
+// have.
 const answersMost = 10_000
 
-// answers are what an agent is to hear. It may read slowly: of each address, what was said last counts.
+// replyQueue holds the replies that have not been written to an agent yet. The agent may read slowly, so replies are
+// coalesced: only the latest for each address is kept.
 type answers struct {
 	out agentproto.Writer
 
-	saying sync.Mutex // guards the fields below
+	saying sync.Mutex // Guards the fields below.
 	order  []netip.AddrPort
 	next   map[netip.AddrPort]agentproto.Said
-	busy   bool // a goroutine writes them
+	busy   bool // A goroutine is running writeReplies.
 }
 
-// say answers about an endpoint. It does not wait for the agent; one that reads nothing is given up.
+// reply queues a message about an endpoint without blocking. It disconnects an agent whose queue overflows.
 func (a *agent) say(s agentproto.Said) {
 	a.saying.Lock()
 	defer a.saying.Unlock()
@@ -36,12 +38,13 @@ func (a *agent) say(s agentproto.Said) {
 	}
 }
 
-// write writes what is to be said.
+// writeReplies writes queued replies until the queue is empty.
 func (a *agent) write() {
 	for {
 		a.saying.Lock()
 		if len(a.order) == 0 {
-			a.busy, a.order, a.next = false, nil, make(map[netip.AddrPort]agentproto.Said) // a map does not shrink
+			// Replace the map, because maps never shrink.
+			a.busy, a.order, a.next = false, nil, make(map[netip.AddrPort]agentproto.Said)
 			a.saying.Unlock()
 			return
 		}

@@ -16,22 +16,24 @@ import (
 
 const (
 	listenEvery = 100 * time.Millisecond
-	silentAfter = 800 * time.Millisecond // an agent answers within half of it, unless its machine or the way to it is in trouble
-	silentLong  = 5 * time.Second        // where many are silent at once, which is rather this server's doing, or the machine is heard
-	thereWithin = 400 * time.Millisecond // for another sign of a machine
-	thereBy     = 3                      // of its ports
-	provenAgain = 30 * time.Second       // after a gossip key was removed
+	// An agent responds within half of this, unless its machine or the network is in trouble.
+	silentAfter = 800 * time.Millisecond
+	// Applies if the agent's machine responds, or if many agents time out at once, which points to this server.
+	silentLong  = 5 * time.Second
+	thereWithin = 400 * time.Millisecond // How long to wait for any other response from an agent's machine.
+	thereBy     = 3                      // How many of the machine's ports are tried.
+	provenAgain = 30 * time.Second       // Time for agents to reconnect after a gossip key was removed.
 )
 
-// Conn is what an agent speaks through.
+// Conn is the connection of an agent.
 type Conn interface {
-	// Heard returns who is at the other end, and when it has last sent something.
+	// Heard returns the agent's member ID and the time when it last sent data.
 	Heard() (agent uuid.UUID, at time.Time)
 }
 
 type connKey struct{}
 
-// WithConn is for the ConnContext of the server that Machines answer at.
+// WithConn stores an agent's connection in ctx. Use it as the ConnContext of the http.Server that serves a Server.
 func WithConn(ctx context.Context, c net.Conn) context.Context {
 	if c, ok := c.(Conn); ok {
 		return context.WithValue(ctx, connKey{}, c)
@@ -39,8 +41,8 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// Run tells agents what has become of new endpoints, and listens for those that fall silent, until ctx ends. Connections do not
-// end with the machine at their other end.
+// Run tells agents whether their new endpoints are served, and acts as a failure detector for agents, until ctx is
+// done. The detector is needed because a connection stays open when the machine at its other end dies.
 func (m *Machines) Run(ctx context.Context) {
 	tick := time.NewTicker(listenEvery)
 	defer tick.Stop()
@@ -60,13 +62,13 @@ func (m *Machines) Run(ctx context.Context) {
 			for _, endpoint := range m.Store.DrainRefusals() {
 				m.each(func(a *agent) { a.refused(endpoint) })
 			}
-		case <-m.KeyRemoved: // the pool has ended all tunnels: agents are to show that they have another one
+		case <-m.KeyRemoved: // The pool has closed all tunnels, and agents must reconnect with a remaining key.
 			expel.Reset(provenAgain)
 		case <-expel.C:
 			m.Store.ExpelUnreachableAgents()
 		case now := <-tick.C:
 			m.each(func(a *agent) {
-				if a.asks.Load() { // what is as it was before the agent came makes no Snapshot
+				if a.asks.Load() { // An unchanged registration produces no new Snapshot.
 					a.decided(snap)
 				}
 			})
@@ -77,7 +79,7 @@ func (m *Machines) Run(ctx context.Context) {
 	}
 }
 
-// each calls do with all agents that are heard.
+// forEachAgent calls do for every connected agent.
 func (m *Machines) each(do func(*agent)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,7 +88,8 @@ func (m *Machines) each(do func(*agent)) {
 	}
 }
 
-// silent returns the agents that have fallen silent, and brings back those that are heard again.
+// findTimedOut returns the agents that have just timed out, and restores those that respond again. If many agents are
+// quiet at once or this process was paused, the fault is probably here, so the longer timeout applies.
 func (m *Machines) silent(now time.Time) (list []*agent) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +103,8 @@ func (m *Machines) silent(now time.Time) (list []*agent) {
 			if !a.lost && now.Sub(a.there) > silentAfter {
 				list = append(list, a)
 			}
-			if !a.lost || ago <= silentLong { // one that vanished before says nothing of this server
+			// An agent that vanished long ago is no evidence of a fault at this server.
+			if !a.lost || ago <= silentLong {
 				quiet++
 			}
 		}
@@ -120,7 +124,7 @@ func (m *Machines) silent(now time.Time) (list []*agent) {
 	return list
 }
 
-// decided tells the agent which of its new endpoints snap serves, and why others are not.
+// reportDecisions tells the agent which of its new endpoints snap serves, and why the others are not served.
 func (a *agent) decided(snap *registry.Snapshot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -129,7 +133,8 @@ func (a *agent) decided(snap *registry.Snapshot) {
 	for addr, told := range a.undecided {
 		at := a.at[addr]
 		m, known := snap.Member(at.key.ID)
-		if changed, _ := a.Store.ChangedAt(at.key); !known || !m.Since.Equal(changed) { // the registry has not seen it yet as it is
+		// The registry has not seen the current registration yet.
+		if changed, _ := a.Store.ChangedAt(at.key); !known || !m.Since.Equal(changed) {
 			continue
 		}
 		s := agentproto.Said{Addr: addr, Instance: at.instance, Served: snap.Serves(m)}
@@ -144,7 +149,7 @@ func (a *agent) decided(snap *registry.Snapshot) {
 		}
 	}
 	if asked > 0 && len(a.undecided) == 0 {
-		a.undecided = make(map[netip.AddrPort]string) // a map does not shrink
+		a.undecided = make(map[netip.AddrPort]string) // Replace the map, because maps never shrink.
 	}
 }
 
@@ -156,8 +161,9 @@ func (a *agent) lastHeard() time.Time {
 	return at
 }
 
-// fallSilent has all EDS servers look at the endpoints, and says whether anything of their machine is heard. If it is, the agent may be
-// busy, and has more time: to look at all endpoints takes servers some time, too.
+// handleTimeout makes all EDS servers check the endpoints of an agent that has timed out, and records whether its
+// machine responds. If the machine does, the agent may just be busy and gets more time, because checking all of its
+// endpoints is expensive for the servers.
 func (a *agent) fallSilent(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, thereWithin)
 	defer cancel()
@@ -175,10 +181,11 @@ func (a *agent) fallSilent(ctx context.Context) {
 	}
 	a.Machines.mu.Lock()
 	defer a.Machines.mu.Unlock()
-	a.lost = true // also if it was heard meanwhile: it has to come back after this
+	a.lost = true // Set even if the agent has responded meanwhile, so that handleRecovery runs afterwards.
 }
 
-// ports are some at the machine's own address: its kernel answers at each, unless a firewall keeps that back.
+// samplePorts returns a few endpoints at the machine's own IP address. Its kernel responds on each of them, unless a
+// firewall drops the packets.
 func (a *agent) ports() (some []netip.AddrPort) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -190,7 +197,8 @@ func (a *agent) ports() (some []netip.AddrPort) {
 	return some
 }
 
-// comeBack renews what the agent has registered, which it has watched all the time.
+// handleRecovery renews the registrations of an agent that responds again. They are still accurate, because the agent
+// kept watching its endpoints.
 func (a *agent) comeBack() {
 	a.work.Go(func() {
 		a.Logger.Info("agent of a machine is heard again", "address", a.from)
@@ -208,7 +216,7 @@ func (a *agent) comeBack() {
 	})
 }
 
-// release has the agent hold its endpoints no longer, and returns them: it is not heard.
+// releaseAll releases the agent's hold on its registrations and returns their keys.
 func (a *agent) release() (keys []probe.Key) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
