@@ -114,9 +114,9 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 		return conn.Close()
 	}
 	hears := agentserver.New(agentserver.Options{
-		Store: s.programs, Most: agentEndpoints, Logger: slog.New(slog.DiscardHandler), Check: func(probe.Key) {}, Slept: func(time.Time) bool { return false },
-		Try: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },
-		There: func(ctx context.Context, _ uuid.UUID, ports []netip.AddrPort) bool {
+		Store: s.programs, MaxEndpoints: agentEndpoints, Logger: slog.New(slog.DiscardHandler), CheckNow: func(probe.Key) {}, WasPaused: func(time.Time) bool { return false },
+		Probe: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },
+		MachineReachable: func(ctx context.Context, _ uuid.UUID, ports []netip.AddrPort) bool {
 			return reaches(ctx, ports[0]) == nil
 		},
 	})

@@ -179,7 +179,7 @@ func (o Options) withDefaults() Options {
 	o.Trust.Bounds = o.Trust.Bounds.WithDefaults()
 	o.Trust.MaxServices = cmp.Or(o.Trust.MaxServices, admit.DefaultMaxServices)
 	o.Trust.MaxEndpoints = cmp.Or(o.Trust.MaxEndpoints, admit.DefaultMaxEndpoints)
-	o.Trust.AgentEndpoints = cmp.Or(o.Trust.AgentEndpoints, agentserver.DefaultMost)
+	o.Trust.AgentEndpoints = cmp.Or(o.Trust.AgentEndpoints, agentserver.DefaultMaxEndpoints)
 	o.Consul = o.Consul || o.ConsulHTTP.IsValid()
 	o.ProbeInterval = cmp.Or(o.ProbeInterval, probe.DefaultInterval)
 	o.Guard = cmp.Or(o.Guard, registry.DefaultGuard)

@@ -13,123 +13,123 @@ import (
 )
 
 const (
-	tryWithin   = 2 * time.Second        // Timeout of one health check of a new endpoint.
-	tryAgain    = 200 * time.Millisecond // Delay after the first failed check. It doubles up to maxBackoff.
-	trySeldom   = 5 * time.Second
-	tryAtOnce   = 4   // Concurrent first checks for one agent.
-	tryAll      = 256 // Concurrent first checks for all agents.
-	againAtOnce = 2   // Concurrent retries for one agent. Most of them run until they time out.
-	againAll    = 16  // Concurrent retries for all agents.
+	firstCheckTimeout      = 2 * time.Second        // Timeout of one health check of a new endpoint.
+	minBackoff             = 200 * time.Millisecond // Delay after the first failed check. It doubles up to maxBackoff.
+	maxBackoff             = 5 * time.Second
+	maxFirstChecksPerAgent = 4   // Concurrent first checks for one agent.
+	maxFirstChecks         = 256 // Concurrent first checks for all agents.
+	maxRetriesPerAgent     = 2   // Concurrent retries for one agent. Most of them run until they time out.
+	maxRetries             = 16  // Concurrent retries for all agents.
 )
 
 // candidate is an endpoint that must pass a health check from this server before it is registered.
-type newcomer struct {
-	ctx     context.Context // Canceled when newer information about the endpoint arrives.
-	at      *endpoint
-	request regstore.Request
-	cause   string // The last failure that was reported to the agent.
+type candidate struct {
+	ctx      context.Context // Canceled when newer information about the endpoint arrives.
+	endpoint *endpoint
+	request  regstore.Request
+	cause    string // The last failure that was reported to the agent.
 }
 
 // enqueueCandidate queues an endpoint to be checked until it can be registered. The caller holds mu.
-func (a *agent) await(at *endpoint, c regstore.Request) {
-	if len(a.waiting) > 2*len(a.at) { // Most of the queue is obsolete.
-		a.waiting = slices.DeleteFunc(a.waiting, func(n newcomer) bool { return n.ctx.Err() != nil })
+func (a *agent) enqueueCandidate(ep *endpoint, req regstore.Request) {
+	if len(a.candidates) > 2*len(a.endpoints) { // Most of the queue is obsolete.
+		a.candidates = slices.DeleteFunc(a.candidates, func(cand candidate) bool { return cand.ctx.Err() != nil })
 	}
-	a.waiting = append(a.waiting, newcomer{ctx: at.begin(a.ctx), at: at, request: c})
-	if a.trying < tryAtOnce {
-		a.trying++
-		a.work.Go(a.tryThem)
+	a.candidates = append(a.candidates, candidate{ctx: ep.startTask(a.ctx), endpoint: ep, request: req})
+	if a.checkWorkers < maxFirstChecksPerAgent {
+		a.checkWorkers++
+		a.work.Go(a.checkCandidates)
 	}
 }
 
 // checkCandidates works through the queue and registers the candidates that pass their health check.
-func (a *agent) tryThem() {
+func (a *agent) checkCandidates() {
 	for {
 		a.mu.Lock()
-		if len(a.waiting) == 0 {
-			a.waiting = nil
-			a.trying--
+		if len(a.candidates) == 0 {
+			a.candidates = nil
+			a.checkWorkers--
 			a.mu.Unlock()
 			return
 		}
-		n := a.waiting[0]
-		a.waiting[0] = newcomer{} // Do not let the backing array keep the candidate alive.
-		a.waiting = a.waiting[1:]
+		cand := a.candidates[0]
+		a.candidates[0] = candidate{} // Do not let the backing array keep the candidate alive.
+		a.candidates = a.candidates[1:]
 		a.mu.Unlock()
-		if a.turns.Acquire(n.ctx, 1) != nil {
+		if a.firstCheckSlots.Acquire(cand.ctx, 1) != nil {
 			continue
 		}
-		failed := a.try(&n)
-		a.turns.Release(1)
+		failed := a.tryAdmit(&cand)
+		a.firstCheckSlots.Release(1)
 		if failed {
-			a.work.Go(func() { a.tryLater(n) })
+			a.work.Go(func() { a.retryCandidate(cand) })
 		}
 	}
 }
 
 // retryCandidate retries a failed candidate with exponential backoff. Retries have their own concurrency limits, so
 // they never delay new endpoints.
-func (a *agent) tryLater(n newcomer) {
-	for wait, failed := tryAgain, true; failed; wait = min(2*wait, trySeldom) {
+func (a *agent) retryCandidate(cand candidate) {
+	for wait, failed := minBackoff, true; failed; wait = min(2*wait, maxBackoff) {
 		select {
 		case <-time.After(wait):
-		case <-n.ctx.Done():
+		case <-cand.ctx.Done():
 			return
 		}
-		if a.own.Acquire(n.ctx, 1) != nil {
+		if a.agentRetrySlots.Acquire(cand.ctx, 1) != nil {
 			return
 		}
-		if failed = a.again.Acquire(n.ctx, 1) == nil; failed {
-			failed = a.try(&n)
-			a.again.Release(1)
+		if failed = a.retrySlots.Acquire(cand.ctx, 1) == nil; failed {
+			failed = a.tryAdmit(&cand)
+			a.retrySlots.Release(1)
 		}
-		a.own.Release(1)
+		a.agentRetrySlots.Release(1)
 	}
 }
 
 // tryAdmit registers a candidate if it passes a health check. Otherwise it tells the agent why, and reports whether to
 // retry.
-func (a *agent) try(n *newcomer) (failed bool) {
-	err := a.admit(n)
-	if err == nil || n.ctx.Err() != nil {
+func (a *agent) tryAdmit(cand *candidate) (failed bool) {
+	err := a.admit(cand)
+	if err == nil || cand.ctx.Err() != nil {
 		return false
 	}
 	ended := errors.Is(err, regstore.ErrEnded)
-	if cause := err.Error(); cause != n.cause {
-		n.cause = cause
-		a.say(agentproto.Said{Addr: n.request.Member.Endpoint.Addr, Instance: n.request.Instance, Cause: cause, Ended: ended})
+	if cause := err.Error(); cause != cand.cause {
+		cand.cause = cause
+		a.reply(agentproto.Said{Addr: cand.request.Member.Endpoint.Addr, Instance: cand.request.Instance, Cause: cause, Ended: ended})
 	}
 	return !ended
 }
 
-func (a *agent) admit(n *newcomer) error {
-	ctx, cancel := context.WithTimeout(n.ctx, tryWithin)
+func (a *agent) admit(cand *candidate) error {
+	ctx, cancel := context.WithTimeout(cand.ctx, firstCheckTimeout)
 	defer cancel()
-	if err := a.Try(ctx, n.request.Member); err != nil {
+	if err := a.Probe(ctx, cand.request.Member); err != nil {
 		return fmt.Errorf("an EDS server does not reach it: %w", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if n.ctx.Err() != nil {
+	if cand.ctx.Err() != nil {
 		return nil
 	}
-	return a.put(n.at, n.request)
+	return a.register(cand.endpoint, cand.request)
 }
 
 // onPortRefused tries to register an endpoint again after its port refused a connection. The process is probably still
 // running, or the agent would have reported its exit.
-func (a *agent) refused(endpoint probe.Key) {
+func (a *agent) onPortRefused(endpoint probe.Key) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if at := a.at[endpoint.Addr]; at != nil && at.key == endpoint {
-		a.bringBack(at)
+	if ep := a.endpoints[endpoint.Addr]; ep != nil && ep.key == endpoint {
+		a.reregister(ep)
 	}
 }
 
 // reregister queues an endpoint as a candidate if its registration ended because it was presumed dead. The caller holds
 // mu.
-func (a *agent) bringBack(at *endpoint) {
-	if c, refused := a.Store.RefusedRequest(at.key); refused {
-		a.await(at, c)
+func (a *agent) reregister(ep *endpoint) {
+	if req, refused := a.Store.RefusedRequest(ep.key); refused {
+		a.enqueueCandidate(ep, req)
 	}
 }

@@ -31,12 +31,12 @@ import (
 )
 
 // DefaultMaxEndpoints is the default limit on the endpoints of one agent.
-const DefaultMost = 1000
+const DefaultMaxEndpoints = 1000
 
 const (
-	writeWait = 5 * time.Second        // How long an agent may take to read a reply.
-	maxEngine = 200                    // Limit on the length of a container engine's name.
-	backSoon  = 300 * time.Millisecond // Time for an agent to reconnect after a lost connection or a restart.
+	writeTimeout         = 5 * time.Second        // How long an agent may take to read a reply.
+	maxEngineBytes       = 200                    // Limit on the length of a container engine's name.
+	reconnectGracePeriod = 300 * time.Millisecond // Time for an agent to reconnect after a lost connection or a restart.
 )
 
 // Store is the part of regstore.Store that a Server uses.
@@ -60,84 +60,84 @@ type Store interface {
 
 // Options are the dependencies and limits of a Server.
 type Options struct {
-	Store      Store
-	Registered *lifecycle.Tracker
-	Try        func(ctx context.Context, m fleet.Member) error // Runs one health check.
+	Store   Store
+	Tracker *lifecycle.Tracker
+	Probe   func(ctx context.Context, m fleet.Member) error // Runs one health check.
 	// Asks the prober for an immediate health check.
-	Check func(endpoint probe.Key)
+	CheckNow func(endpoint probe.Key)
 	// Reports whether an agent's machine responds at all.
-	There func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
+	MachineReachable func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
 	// Reports whether this process has been paused since the given time.
-	Slept func(since time.Time) bool
+	WasPaused func(since time.Time) bool
 	// Signaled after a gossip key was removed.
 	KeyRemoved <-chan struct{}
 	// Networks in which an agent may register addresses other than its own.
 	Allow []netip.Prefix
 	// Limit on the endpoints of one agent.
-	Most   int
-	Logger *slog.Logger
+	MaxEndpoints int
+	Logger       *slog.Logger
 }
 
 // Server serves the long-lived streaming requests of agents.
-type Machines struct {
+type Server struct {
 	Options
-	open  context.Context // Canceled by Close.
-	close context.CancelFunc
+	lifetime context.Context // Canceled by Close.
+	close    context.CancelFunc
 
-	latest latest.Value[*registry.Snapshot]
-	turns  *semaphore.Weighted // Limits the first health checks of all agents.
-	again  *semaphore.Weighted // Limits the retried health checks of all agents.
+	latest          latest.Value[*registry.Snapshot]
+	firstCheckSlots *semaphore.Weighted // Limits the first health checks of all agents.
+	retrySlots      *semaphore.Weighted // Limits the retried health checks of all agents.
 
-	mu    sync.Mutex // Guards agents, and each agent's unreachable and machineSeenAt fields.
-	heard map[*agent]bool
+	mu     sync.Mutex // Guards agents, and each agent's unreachable and machineSeenAt fields.
+	agents map[*agent]bool
 }
 
 // New returns a Server. The caller must also call Run.
-func New(opts Options) *Machines {
+func New(opts Options) *Server {
 	open, end := context.WithCancel(context.Background())
-	return &Machines{Options: opts, open: open, close: end, turns: semaphore.NewWeighted(tryAll), again: semaphore.NewWeighted(againAll), latest: latest.New[*registry.Snapshot](), heard: make(map[*agent]bool)}
+	return &Server{Options: opts, lifetime: open, close: end, firstCheckSlots: semaphore.NewWeighted(maxFirstChecks), retrySlots: semaphore.NewWeighted(maxRetries), latest: latest.New[*registry.Snapshot](), agents: make(map[*agent]bool)}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (m *Machines) Update(snap *registry.Snapshot) { m.latest.Put(snap) }
+func (m *Server) Update(snap *registry.Snapshot) { m.latest.Put(snap) }
 
 // Agents returns the number of agents that are connected to this server.
-func (m *Machines) Agents() int {
+func (m *Server) Agents() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.heard)
+	return len(m.agents)
 }
 
 // addAgent tracks a connected agent until release is called. It closes earlier sessions of the same agent.
-func (m *Machines) follow(a *agent) (release func()) {
+func (m *Server) addAgent(a *agent) (release func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for other := range m.heard {
+	for other := range m.agents {
 		if other.session < a.session && other.from == a.from && bytes.Equal(other.engine, a.engine) {
-			other.end()
+			other.cancel()
 		}
 	}
-	m.heard[a] = true
+	m.agents[a] = true
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.heard, a)
+		delete(m.agents, a)
 	}
 }
 
 // Close disconnects all agents, which then move to another EDS server.
-func (m *Machines) Close() { m.close() }
+func (m *Server) Close() { m.close() }
 
 // ServeHTTP implements http.Handler. It processes an agent's messages until the agent disconnects.
-func (m *Machines) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from, err := sender.Address(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	engine := r.URL.Query().Get(agentproto.ParamEngine)
-	if len(engine) > maxEngine {
-		http.Error(w, fmt.Sprintf("%s is longer than %d bytes", agentproto.ParamEngine, maxEngine), http.StatusBadRequest)
+	if len(engine) > maxEngineBytes {
+		http.Error(w, fmt.Sprintf("%s is longer than %d bytes", agentproto.ParamEngine, maxEngineBytes), http.StatusBadRequest)
 		return
 	}
 	session, err := strconv.ParseInt(r.URL.Query().Get(agentproto.ParamSession), 10, 64)
@@ -145,47 +145,47 @@ func (m *Machines) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("%s: %v", agentproto.ParamSession, err), http.StatusBadRequest)
 		return
 	}
-	a := m.newAgent(r.Context(), from, engine, session, stream.New(w, r, writeWait))
-	defer a.end()
+	a := m.newAgent(r.Context(), from, engine, session, stream.New(w, r, writeTimeout))
+	defer a.cancel()
 	if http.NewResponseController(w).Flush() != nil { // The agent waits for the response headers.
 		return
 	}
-	release := m.follow(a)
+	release := m.addAgent(a)
 	m.Logger.Info("agent of a machine is heard", "address", from)
-	defer context.AfterFunc(m.open, a.end)()
+	defer context.AfterFunc(m.lifetime, a.cancel)()
 	closed := make(chan struct{})
 	context.AfterFunc(a.ctx, func() { // Closing the body interrupts a blocked read.
 		defer close(closed)
 		_ = r.Body.Close()
 	})
-	defer func() { a.end(); <-closed }()
-	err = agentproto.Read(r.Body, a.hear)
+	defer func() { a.cancel(); <-closed }()
+	err = agentproto.Read(r.Body, a.handleEntry)
 	release()
-	a.end()
-	a.leave()
-	m.Logger.Info("agent of a machine is not heard any more: what it has registered is looked at from here", "address", from, "endpoints", len(a.at), "reason", err)
+	a.cancel()
+	a.disconnect()
+	m.Logger.Info("agent of a machine is not heard any more: what it has registered is looked at from here", "address", from, "endpoints", len(a.endpoints), "reason", err)
 }
 
 // registrationName returns the lease name for an agent's endpoint. It cannot collide with a name that an application
 // chooses.
-func nameOf(machine netip.Addr, addr netip.AddrPort) string {
+func registrationName(machine netip.Addr, addr netip.AddrPort) string {
 	return "agent " + machine.String() + " " + addr.String()
 }
 
 // toRequest validates an agent's entry and converts it to a registration request.
-func (a *agent) request(e agentproto.Entry) (c regstore.Request, err error) {
+func (a *agent) toRequest(e agentproto.Entry) (req regstore.Request, err error) {
 	m, err := fleet.Decode(e.Meta)
 	switch {
 	case err != nil:
-		return c, err
+		return req, err
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != e.Addr || e.Instance == "":
-		return c, fmt.Errorf("what is said of %s is about something else", e.Addr)
+		return req, fmt.Errorf("what is said of %s is about something else", e.Addr)
 	}
 	if err := sender.CheckAddress(a.from, e.Addr, a.Allow); err != nil {
-		return c, err
+		return req, err
 	}
 	return regstore.Request{
-		Member: m, By: fleet.Registered{By: a.by}, Instance: e.Instance, ViaAgent: true, Session: a.session,
-		Lease: regstore.Lease{Names: []string{nameOf(a.from, e.Addr)}, Note: a.engine},
+		Member: m, By: fleet.Registered{By: a.registrar}, Instance: e.Instance, ViaAgent: true, Session: a.session,
+		Lease: regstore.Lease{Names: []string{registrationName(a.from, e.Addr)}, Note: a.engine},
 	}, nil
 }

@@ -28,15 +28,15 @@ func entry(t *testing.T, address string) agentproto.Entry {
 }
 
 func TestAgentRegistersAtItsOwnAddressAlone(t *testing.T) {
-	a := &agent{Machines: New(Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.8.0/24")}}), from: netip.MustParseAddr("10.0.0.7")}
+	a := &agent{Server: New(Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.8.0/24")}}), from: netip.MustParseAddr("10.0.0.7")}
 	for address, allowed := range map[string]bool{"10.0.0.7:9000": true, "10.0.8.1:9000": true, "10.0.0.8:9000": false, "127.0.0.1:9000": false} {
-		if _, err := a.request(entry(t, address)); (err == nil) != allowed {
+		if _, err := a.toRequest(entry(t, address)); (err == nil) != allowed {
 			t.Errorf("an endpoint at %s: %v", address, err)
 		}
 	}
 	other := entry(t, "10.0.0.8:9000")
 	other.Addr = netip.MustParseAddrPort("10.0.0.7:9000")
-	if _, err := a.request(other); err == nil {
+	if _, err := a.toRequest(other); err == nil {
 		t.Error("what is announced may be at another address than the one that was looked at")
 	}
 }
@@ -46,12 +46,12 @@ func TestAgentBringsSoManyEndpoints(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // nothing is tried
 	a := &agent{
-		Machines: New(Options{Most: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, end: cancel, from: netip.MustParseAddr("10.0.0.7"),
-		answers: answers{out: agentproto.Writer{To: &said}, next: make(map[netip.AddrPort]agentproto.Said)}, at: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
+		Server: New(Options{MaxEndpoints: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, cancel: cancel, from: netip.MustParseAddr("10.0.0.7"),
+		replyQueue: replyQueue{out: agentproto.Writer{To: &said}, pending: make(map[netip.AddrPort]agentproto.Said)}, endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
 	}
-	a.runs(entry(t, "10.0.0.7:9001"))
+	a.onRunning(entry(t, "10.0.0.7:9001"))
 	a.work.Wait()
-	if !strings.Contains(said.String(), "--max-agent-endpoints") || len(a.at) != 1 {
-		t.Errorf("it has %d endpoints, and is told %q", len(a.at), &said)
+	if !strings.Contains(said.String(), "--max-agent-endpoints") || len(a.endpoints) != 1 {
+		t.Errorf("it has %d endpoints, and is told %q", len(a.endpoints), &said)
 	}
 }

@@ -18,7 +18,7 @@ func TestAgentThatIsBackAtOnceIsNotMissed(t *testing.T) {
 		r.hears(agentproto.Said{Instance: "a", Served: true})
 		ended := make(chan struct{})
 		go func() { end(); close(ended) }()
-		time.Sleep(backSoon / 2)
+		time.Sleep(reconnectGracePeriod / 2)
 		second, endSecond := r.agent()
 		defer endSecond()
 		r.hear(second, r.entry(agentproto.Runs, "a"))
@@ -47,7 +47,7 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		c, err := a.request(r.entry(agentproto.Runs, "a"))
+		c, err := a.toRequest(r.entry(agentproto.Runs, "a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +113,7 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		c, err := a.request(r.entry(agentproto.Runs, "a"))
+		c, err := a.toRequest(r.entry(agentproto.Runs, "a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,14 +140,14 @@ func TestWhatAnAgentSaidInAnEarlierSessionChangesNothing(t *testing.T) {
 		defer endSecond()
 		r.hear(second, r.entry(agentproto.Runs, "a"))
 		r.hears(agentproto.Said{Instance: "a", Served: true})
-		if err := first.hear(agentproto.Entry{State: agentproto.Ended, Addr: address, Instance: "a"}); err == nil {
+		if err := first.handleEntry(agentproto.Entry{State: agentproto.Ended, Addr: address, Instance: "a"}); err == nil {
 			t.Error("the first session goes on beside the second one")
 		}
 
 		// The second one is at another server, from which this one has heard.
 		late := r.newAgent(r.Context(), machine, "docker", 1, r)
 		for _, e := range []agentproto.Entry{{State: agentproto.All}, {State: agentproto.Ended, Addr: address, Instance: "a"}, r.entry(agentproto.Leaves, "a"), r.entry(agentproto.Runs, "b")} {
-			if err := late.hear(e); err == nil {
+			if err := late.handleEntry(e); err == nil {
 				t.Errorf("it is heard that %s %s", e.Instance, e.State)
 			}
 			late.work.Wait()

@@ -50,11 +50,11 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 	for name, there := range map[string]bool{"nothing of it is heard": false, "its kernel answers": true} {
 		within := 1500 * time.Millisecond
 		if there { // its agent may be busy
-			within += silentLong
+			within += extendedAgentTimeout
 		}
 		t.Run(name, func(t *testing.T) {
 			play(t, func(r *rig) {
-				r.There = func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
+				r.MachineReachable = func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
 					if agent != (uuid.UUID{7}) || !slices.Equal(ports, []netip.AddrPort{address}) {
 						t.Errorf("%s is looked for, at %s", agent, ports)
 					}
@@ -71,7 +71,7 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				line.set(time.Now())
 				if there {
-					time.Sleep(silentLong - time.Second)
+					time.Sleep(extendedAgentTimeout - time.Second)
 					if m := r.registration(); m.Liveness != fleet.Alive {
 						t.Errorf("its agent hangs for 4 s, and it is %+v", m)
 					}
@@ -89,7 +89,7 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 // Its tunnel is open for a while.
 func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
 	play(t, func(r *rig) {
-		r.There = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
+		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
 		first, second := new(wire), new(wire)
 		_, end := r.through(first, "of another machine")
 		defer end()
@@ -98,7 +98,7 @@ func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
 		r.hear(a, r.entry(agentproto.Runs, "a"))
 		r.hears(agentproto.Said{Instance: "a", Served: true})
 		first.set(time.Now())
-		time.Sleep(silentLong + time.Second)
+		time.Sleep(extendedAgentTimeout + time.Second)
 		second.set(time.Now())
 		r.becomes("late", 1500*time.Millisecond, func(m *fleet.Member) bool { return m.Liveness == fleet.Dead })
 	})
@@ -107,7 +107,7 @@ func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
 // It is rather this server that hears nothing.
 func TestManyAgentsThatAreSilentAtOnceAreNotGoneAtOnce(t *testing.T) {
 	play(t, func(r *rig) {
-		r.There = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
+		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
 		var lines []*wire
 		for range 4 {
 			line := new(wire)
@@ -140,7 +140,7 @@ func (l slowLog) Write(b []byte) (int, error) {
 func TestAgentThatIsHeardWhileItIsGivenUpComesBack(t *testing.T) {
 	play(t, func(r *rig) {
 		line := new(wire)
-		r.There = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
+		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
 		r.Logger = slog.New(slog.NewTextHandler(slowLog{func() { line.set(time.Time{}); time.Sleep(time.Second) }}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		a, end := r.through(line, "docker")
 		defer end()

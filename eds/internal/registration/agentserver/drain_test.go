@@ -34,7 +34,7 @@ var (
 // rig is an EDS server that hears the agent of a machine.
 type rig struct {
 	*testing.T
-	*Machines
+	*Server
 	store *regstore.Store
 	said  chan agentproto.Said
 
@@ -55,14 +55,14 @@ func play(t *testing.T, f func(r *rig)) {
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), LocalAddr: home,
 			HeldSlots: connlimit.New(2, 1), PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
 		})
-		r.Machines = New(Options{
-			Store: store, Registered: follower, Most: 2, Logger: logger, Check: func(probe.Key) {},
-			Try: func(context.Context, fleet.Member) error { return nil }, Slept: func(time.Time) bool { return false },
+		r.Server = New(Options{
+			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},
+			Probe: func(context.Context, fleet.Member) error { return nil }, WasPaused: func(time.Time) bool { return false },
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { follower.Run(ctx) })
-		running.Go(func() { r.Machines.Run(ctx) })
+		running.Go(func() { r.Server.Run(ctx) })
 		running.Go(func() { // the registry
 			reg := registry.New(registry.Options{})
 			for ctx.Err() == nil {
@@ -89,8 +89,8 @@ func (r *rig) through(line Conn, engine string) (a *agent, end func()) {
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), connKey{}, line))
 	r.sessions++
 	a = r.newAgent(ctx, machine, engine, r.sessions, r)
-	release := r.follow(a)
-	return a, func() { release(); cancel(); a.leave() }
+	release := r.addAgent(a)
+	return a, func() { release(); cancel(); a.disconnect() }
 }
 
 // Write takes what the agent hears.
@@ -131,7 +131,7 @@ func (r *rig) entry(state agentproto.State, instance string) agentproto.Entry {
 
 func (r *rig) hear(a *agent, e agentproto.Entry) {
 	r.Helper()
-	if err := a.hear(e); err != nil {
+	if err := a.handleEntry(e); err != nil {
 		r.Error(err)
 	}
 }
@@ -150,7 +150,7 @@ func (r *rig) registration() *fleet.Member {
 
 // clients says how far those of this server are.
 func (r *rig) clients(state fleet.ReceiptState, behind string) {
-	r.Registered.RecordReceipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
+	r.Tracker.RecordReceipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
 }
 
 func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {

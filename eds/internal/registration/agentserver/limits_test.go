@@ -17,8 +17,8 @@ import (
 // A firewall may keep this server from many containers.
 func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
 	play(t, func(r *rig) {
-		r.Most = 100
-		r.Try = func(ctx context.Context, m fleet.Member) error {
+		r.MaxEndpoints = 100
+		r.Probe = func(ctx context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr == address {
 				return nil
 			}
@@ -27,7 +27,7 @@ func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
 		}
 		a, end := r.agent()
 		defer end()
-		for port := range r.Most - 1 {
+		for port := range r.MaxEndpoints - 1 {
 			r.hear(a, entry(t, fmt.Sprintf("10.0.0.7:%d", 1000+port)))
 		}
 		time.Sleep(10 * time.Minute)
@@ -53,23 +53,23 @@ func (n never) Write([]byte) (int, error) {
 
 func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := New(Options{Most: 2, Logger: slog.New(slog.DiscardHandler), Try: func(ctx context.Context, _ fleet.Member) error {
+		m := New(Options{MaxEndpoints: 2, Logger: slog.New(slog.DiscardHandler), Probe: func(ctx context.Context, _ fleet.Member) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}, Store: nothing{}})
 		ctx, cancel := context.WithCancel(t.Context())
 		a := m.newAgent(ctx, machine, "docker", 1, never{ctx})
-		defer a.leave()
+		defer a.disconnect()
 		defer cancel()
 		e := entry(t, "10.0.0.7:9000")
 		for i := range 1000 { // each is a new program
 			e.Instance = fmt.Sprint(i)
-			if err := a.hear(e); err != nil {
+			if err := a.handleEntry(e); err != nil {
 				t.Error(err)
 			}
 		}
 		a.mu.Lock()
-		n := len(a.waiting)
+		n := len(a.candidates)
 		a.mu.Unlock()
 		if n > 10 {
 			t.Errorf("%d wait for one address", n)
@@ -77,9 +77,9 @@ func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 		if a.ctx.Err() != nil {
 			t.Error("it was given up although it brings one endpoint")
 		}
-		for i := range 2 * answersMost {
+		for i := range 2 * maxExtraReplies {
 			e.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), 9000)
-			_ = a.hear(e)
+			_ = a.handleEntry(e)
 		}
 		if a.ctx.Err() == nil {
 			t.Error("all its answers wait for it")
