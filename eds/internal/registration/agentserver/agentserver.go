@@ -151,7 +151,7 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	release := m.addAgent(a)
-	m.Logger.Info("agent of a machine is heard", "address", from)
+	m.Logger.Info("agent connected", "address", from)
 	defer context.AfterFunc(m.lifetime, a.cancel)()
 	closed := make(chan struct{})
 	context.AfterFunc(a.ctx, func() { // Closing the body interrupts a blocked read.
@@ -163,7 +163,7 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	release()
 	a.cancel()
 	a.disconnect()
-	m.Logger.Info("agent of a machine is not heard any more: what it has registered is looked at from here", "address", from, "endpoints", len(a.endpoints), "reason", err)
+	m.Logger.Info("agent disconnected; this server now checks its endpoints", "address", from, "endpoints", len(a.endpoints), "reason", err)
 }
 
 // registrationName returns the lease name for an agent's endpoint. It cannot collide with a name that an application
@@ -179,7 +179,7 @@ func (a *agent) toRequest(e agentproto.Entry) (req regstore.Request, err error) 
 	case err != nil:
 		return req, err
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != e.Addr || e.Instance == "":
-		return req, fmt.Errorf("what is said of %s is about something else", e.Addr)
+		return req, fmt.Errorf("the metadata does not describe an endpoint at %s", e.Addr)
 	}
 	if err := sender.CheckAddress(a.from, e.Addr, a.Allow); err != nil {
 		return req, err

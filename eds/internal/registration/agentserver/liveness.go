@@ -175,7 +175,7 @@ func (a *agent) handleTimeout(ctx context.Context) {
 		a.unreachable, a.machineSeenAt = false, time.Now()
 		return
 	}
-	a.Logger.Warn("agent of a machine is silent: all EDS servers look at its endpoints", "address", a.from, "vanished", vanished)
+	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints", "address", a.from, "vanished", vanished)
 	for _, key := range a.releaseAll() {
 		a.Store.MarkAgentUnreachable(key, vanished)
 	}
@@ -201,7 +201,7 @@ func (a *agent) samplePorts() (addrs []netip.AddrPort) {
 // kept watching its endpoints.
 func (a *agent) handleRecovery() {
 	a.work.Go(func() {
-		a.Logger.Info("agent of a machine is heard again", "address", a.from)
+		a.Logger.Info("agent is responding again", "address", a.from)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		for _, ep := range a.endpoints {

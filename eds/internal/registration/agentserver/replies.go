@@ -54,7 +54,7 @@ func (a *agent) writeReplies() {
 		delete(a.pending, addr)
 		a.replyMu.Unlock()
 		if err := a.out.Write(msg); err != nil && a.ctx.Err() == nil {
-			a.Logger.Debug("could not answer the agent of a machine", "address", a.from, "err", err)
+			a.Logger.Debug("could not write a reply to an agent", "address", a.from, "err", err)
 			a.cancel()
 		}
 	}
