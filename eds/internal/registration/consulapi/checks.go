@@ -10,14 +10,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// maxOutput is how much is kept of what a program says of itself, in bytes.
+// maxOutputBytes limits the stored output of a check.
 const maxOutput = 200
 
 func unknownCheck(id string) error {
 	return problem.Errorf(http.StatusNotFound, "Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
 }
 
-// registerCheck adds a check to a service.
+// registerCheck adds a check to a service, or replaces its definition.
 func (a *Agent) registerCheck(r *http.Request) (any, error) {
 	var d checkDefinition
 	if err := readBody(r, &d); err != nil {
@@ -61,7 +61,7 @@ func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
 	})
 }
 
-// report answers a program that says how it is.
+// statusHandler returns the handler that sets a TTL check to the given status.
 func (a *Agent) report(status string) handler {
 	return func(r *http.Request) (any, error) { return nil, a.say(r, status, r.URL.Query().Get("note")) }
 }
@@ -80,7 +80,8 @@ func (a *Agent) updateCheck(r *http.Request) (any, error) {
 	return nil, a.say(r, said.Status, said.Output)
 }
 
-// say notes what a program says of itself, which renews its registration. Why is kept where it changes something: all EDS servers have it.
+// setCheckStatus updates a TTL check, which also renews the registration. The output is stored only when the status
+// changes, because every change is replicated to all EDS servers.
 func (a *Agent) say(r *http.Request, status, why string) error {
 	id := r.PathValue("id")
 	home, err := a.home(r)
@@ -104,12 +105,12 @@ func (a *Agent) say(r *http.Request, status, why string) error {
 	return err
 }
 
-// find returns the place of a check; -1: there is none.
+// checkIndex returns the index of the check with the given ID, or -1.
 func (r *record) find(id string) int {
 	return slices.IndexFunc(r.Checks, func(c check) bool { return c.ID == id })
 }
 
-// shownCheck is a check as it is answered.
+// checkResponse is a check in the format of Consul's responses.
 type shownCheck struct {
 	Node        string   `json:"Node"`
 	CheckID     string   `json:"CheckID"`
@@ -128,7 +129,7 @@ type shownCheck struct {
 	ModifyIndex uint64   `json:"ModifyIndex"`
 }
 
-// services answers with the services of the program's machine.
+// listServices returns the services that are registered on the caller's machine.
 func (a *Agent) services(r *http.Request) (any, error) {
 	shown := make(map[string]service)
 	err := a.each(r, func(rec record, _ *registry.Endpoint) { shown[rec.Service.ID] = rec.Service })
@@ -149,7 +150,7 @@ func (a *Agent) service(r *http.Request) (any, error) {
 	return rec.Service, err
 }
 
-// checks answers with the checks of these services.
+// listChecks returns the checks of the services on the caller's machine.
 func (a *Agent) checks(r *http.Request) (any, error) {
 	shown := make(map[string]shownCheck)
 	err := a.each(r, func(rec record, h *registry.Endpoint) {
@@ -180,7 +181,7 @@ func (r *record) label(v shownCheck) shownCheck {
 	return v
 }
 
-// found returns what EDS servers have found out about an endpoint, as a check says it.
+// probeStatus translates an endpoint's health, as the EDS server sees it, to a Consul status and output.
 func found(h *registry.Endpoint) (status, output string) {
 	switch {
 	case h == nil:
@@ -194,7 +195,8 @@ func found(h *registry.Endpoint) (status, output string) {
 	}
 }
 
-// each calls f for the services that are registered at the program's machine, with their endpoints; nil: not known yet.
+// forEachService calls f for each service on the caller's machine. The endpoint is nil if the registry does not know it
+// yet.
 func (a *Agent) each(r *http.Request, f func(record, *registry.Endpoint)) error {
 	home, err := a.home(r)
 	if err != nil {

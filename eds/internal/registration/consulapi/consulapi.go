@@ -1,12 +1,13 @@
-// Package consulapi is the half of Consul's API by which programs register: at an agent on their machine, as they believe. A
-// service becomes a registration, which all EDS servers keep. What its program said of it, and the ids by which it speaks of
-// it, are the note and the names of that.
+// Package consulapi implements the registration half of Consul's agent API, so that applications can treat an EDS
+// server as their local Consul agent. Each Consul service becomes a registration in regstore, which is replicated to
+// all EDS servers. The service's definition and check results are stored in the lease's note, and its service and check
+// IDs are the lease's names.
 //
-// A program that registers once is served for as long as its port answers, also after an outage. One with a TTL is late
-// when it is silent for longer, which alone takes it out of no service.
+// A service without a TTL check is served whenever its port responds, even after an outage. A service with a TTL check
+// becomes overdue when the TTL expires, but that alone does not take it out of service.
 //
-// It was tried with Consul's Go package 1.34, py-consul 1.8, consul 2.0 for Node.js, Spring Cloud Consul 4.3, and Consul's
-// command.
+// The API was tested with Consul's Go package 1.34, py-consul 1.8, consul 2.0 for Node.js, Spring Cloud Consul 4.3 and
+// Consul's CLI.
 package consulapi
 
 import (
@@ -30,7 +31,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Store has the registrations.
+// Store is the part of regstore.Store that an Agent uses.
 type Store interface {
 	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
@@ -41,23 +42,26 @@ type Store interface {
 	Name(endpoint probe.Key) string
 }
 
-// Options are the parts of an Agent.
+// Options are the dependencies of an Agent.
 type Options struct {
 	Self       uuid.UUID
 	Snapshot   func() *registry.Snapshot
 	Store      Store
 	Registered *lifecycle.Tracker
-	Refuses    func(service string, by fleet.Registered) string // why it may not be registered in this name; "": it may
-	Allow      []netip.Prefix                                   // where endpoints may be that another machine registers
-	Home       netip.Addr                                       // of this machine: clients that come over loopback are there
-	Logger     *slog.Logger
+	// Returns why by may not register the service, or "" if it may.
+	Refuses func(service string, by fleet.Registered) string
+	// Networks in which a caller may register addresses other than its own.
+	Allow []netip.Prefix
+	// This machine's IP address, used for callers that connect over loopback.
+	Home   netip.Addr
+	Logger *slog.Logger
 }
 
-// Agent answers the paths of Consul's agent. Its methods may be called from any goroutine.
+// Agent serves the routes of a Consul agent. It is safe for concurrent use.
 type Agent struct {
 	http.Handler
 	opts     Options
-	changing sync.Mutex // a registration is read, changed and written again
+	changing sync.Mutex // Serializes read-modify-write updates of registrations.
 }
 
 // New returns an Agent.
@@ -81,10 +85,10 @@ func New(opts Options) *Agent {
 	return a
 }
 
-// handler answers a request of a program that is at home; nil is an empty answer.
+// handler handles a request and returns the value to encode as JSON, or nil for an empty response.
 type handler func(r *http.Request) (any, error)
 
-// answered answers as Consul does: errors are text.
+// consulHandler adapts h to an http.Handler that responds like Consul, with JSON results and plain-text errors.
 func answered(method string, h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var v any
@@ -104,7 +108,7 @@ func answered(method string, h handler) http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		encode := json.NewEncoder(w)
 		encode.SetEscapeHTML(false)
-		_ = encode.Encode(v) // fails only when the client has left
+		_ = encode.Encode(v) // This fails only if the client has disconnected.
 	})
 }
 
@@ -121,13 +125,14 @@ func refuse(w http.ResponseWriter, err error) {
 	_, _ = w.Write([]byte(text))
 }
 
-// home returns the IP address at which a program counts as being: its ids are those of that machine.
+// callerAddr returns the IP address of the caller's machine. Service and check IDs are scoped to that address.
 func (a *Agent) home(r *http.Request) (netip.Addr, error) {
 	from, err := sender.Address(r)
 	return sender.ExternalAddr(from, a.opts.Home), err
 }
 
-// registrar returns in whose name a request registers a service. An operator does so in that of who has registered it before.
+// registrar returns on whose behalf a request registers a service. If an operator updates a registration, its original
+// registrar is kept.
 func (a *Agent) registrar(r *http.Request, service string, was *regstore.Registration) (fleet.Registered, error) {
 	by, err := sender.RegistrarOf(r, service, a.opts.Home)
 	if was != nil && by.Operator {
@@ -136,7 +141,7 @@ func (a *Agent) registrar(r *http.Request, service string, was *regstore.Registr
 	return by.Registered, err
 }
 
-// keep registers a service, or what has changed of it.
+// store creates or updates the registration for rec.
 func (a *Agent) keep(r *http.Request, home netip.Addr, addr netip.AddrPort, rec *record, was *regstore.Registration) (key probe.Key, err error) {
 	var c regstore.Request
 	if c.By, err = a.registrar(r, rec.Service.Service, was); err != nil {
@@ -161,7 +166,7 @@ func (a *Agent) keep(r *http.Request, home netip.Addr, addr netip.AddrPort, rec 
 	return probe.Key{ID: id, Addr: addr}, err
 }
 
-// change changes what is kept of the service that has a name, which is not found otherwise.
+// update applies edit to the record with the given lease name. It returns errNotFound if there is none.
 func (a *Agent) change(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) (key probe.Key, err error) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -179,7 +184,8 @@ func (a *Agent) change(r *http.Request, home netip.Addr, name string, unknown er
 	return a.keep(r, home, was.Addr, &rec, &was)
 }
 
-// changeOnDisk is change for what a program says once: it has its answer when a crash would not undo that.
+// updateDurably is like update, but also waits for the disk. It is for requests that an application does not repeat,
+// which a crash must not undo.
 func (a *Agent) changeOnDisk(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) error {
 	key, err := a.change(r, home, name, unknown, edit)
 	if err == nil {
@@ -188,7 +194,7 @@ func (a *Agent) changeOnDisk(r *http.Request, home netip.Addr, name string, unkn
 	return err
 }
 
-// ServiceID returns the id by which the program of an endpoint speaks of it; "" if it has given none.
+// ServiceID returns the Consul service ID of an endpoint, or "" if it has none.
 func (a *Agent) ServiceID(endpoint probe.Key) string {
 	_, id, _ := strings.Cut(a.opts.Store.Name(endpoint), " service ")
 	return id

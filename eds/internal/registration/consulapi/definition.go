@@ -21,10 +21,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// maxBody bounds the body of a request, in bytes.
+// maxBodyBytes limits the size of a request body.
 const maxBody = 64 << 10
 
-// definition is a service as a client registers it.
+// serviceDefinition is the body of a request that registers a service.
 type definition struct {
 	ID                string                   `json:"ID"`
 	Name              string                   `json:"Name"`
@@ -38,12 +38,13 @@ type definition struct {
 	Locality          *locality                `json:"Locality"`
 	Check             *checkDefinition         `json:"Check"`
 	Checks            []*checkDefinition       `json:"Checks"`
-	Token             string                   `json:"Token"` // for what Consul's agent does later
+	// Ignored. A real Consul agent uses it for its later requests.
+	Token string `json:"Token"`
 
 	Other map[string]jsontext.Value `json:",unknown"`
 }
 
-// checkDefinition is a check as a client registers it.
+// checkDefinition is a check in a registration request.
 type checkDefinition struct {
 	ID        string `json:"ID"`
 	CheckID   string `json:"CheckID"`
@@ -51,7 +52,7 @@ type checkDefinition struct {
 	Notes     string `json:"Notes"`
 	ServiceID string `json:"ServiceID"`
 
-	Status                         string   `json:"Status"` // at first, of one with a TTL
+	Status                         string   `json:"Status"` // The initial status of a TTL check.
 	TTL                            duration `json:"TTL"`
 	Interval                       duration `json:"Interval"`
 	Timeout                        duration `json:"Timeout"`
@@ -60,7 +61,7 @@ type checkDefinition struct {
 	TCP                            string   `json:"TCP"`
 	DeregisterCriticalServiceAfter duration `json:"DeregisterCriticalServiceAfter"`
 
-	// What has no effect here: how many answers in a row count, the registry decides.
+	// These fields are accepted but ignored. The registry has its own thresholds for consecutive results.
 	Token                  string `json:"Token"`
 	Shell                  string `json:"Shell"`
 	TLSSkipVerify          bool   `json:"TLSSkipVerify"`
@@ -72,7 +73,7 @@ type checkDefinition struct {
 	Other map[string]jsontext.Value `json:",unknown"`
 }
 
-// duration is a time in a request: text such as 10s, or a number of nanoseconds.
+// duration is a duration in a request, either a string such as "10s" or a number of nanoseconds.
 type duration time.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -90,15 +91,15 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// readBody reads a request as Consul does, whatever its type is said to be: the names of fields count whatever their case,
-// and with underscores.
+// readBody decodes a JSON body as Consul does: it ignores the Content-Type, and ignores case and underscores in field
+// names.
 func readBody(r *http.Request, v any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return problem.Errorf(http.StatusRequestEntityTooLarge, "Request body too large, max allowed is %d bytes", big.Limit)
 	}
 	if err == nil {
-		body, err = textfile.Decode(body) // it may be a file that is sent as it is
+		body, err = textfile.Decode(body) // The body may be a text file, sent with its original encoding.
 	}
 	if err == nil {
 		err = json.Unmarshal(body, v, json.MatchCaseInsensitiveNames(true))
@@ -109,7 +110,7 @@ func readBody(r *http.Request, v any) error {
 	return nil
 }
 
-// unsupported names the first field that is set, and has no meaning here; "" for none.
+// firstUnsupported returns the name of the first unknown field that has a non-zero value, or "".
 func unsupported(other map[string]jsontext.Value) string {
 	for _, name := range slices.Sorted(maps.Keys(other)) {
 		if !slices.Contains([]string{`""`, "0", "false", "null", "{}", "[]"}, string(other[name])) {
@@ -119,12 +120,12 @@ func unsupported(other map[string]jsontext.Value) string {
 	return ""
 }
 
-// invalid is an error whose text a client is given, in Consul's words where it has some.
+// invalid returns a 400 Bad Request error. Callers use Consul's wording where Consul has the same error.
 func invalid(format string, args ...any) error {
 	return problem.Errorf(http.StatusBadRequest, format, args...)
 }
 
-// record returns what is kept of a service that is registered for the first time.
+// toRecord validates d and converts it to the record of a new service.
 func (d *definition) record() (r record, err error) {
 	r.Service = service{
 		ID: cmp.Or(d.ID, d.Name), Service: d.Name, Tags: append([]string{}, d.Tags...), Meta: d.Meta, Port: d.Port, Address: d.Address,
@@ -134,7 +135,7 @@ func (d *definition) record() (r record, err error) {
 		r.Service.Weights = *d.Weights
 	}
 	if d.Meta == nil {
-		r.Service.Meta = map[string]string{} // clients want an object
+		r.Service.Meta = map[string]string{} // Clients expect an object, not null.
 	}
 	switch w := r.Service.Weights; {
 	case d.Name == "":
@@ -152,7 +153,7 @@ func (d *definition) record() (r record, err error) {
 	return r, err
 }
 
-// checks returns the checks of a service, with the ids and names that Consul gives them.
+// checks returns the service's checks, with the default IDs and names that Consul would give them.
 func (d *definition) checks() (list []check, err error) {
 	var defined []*checkDefinition
 	for _, c := range append([]*checkDefinition{d.Check}, d.Checks...) {
@@ -178,7 +179,7 @@ func (c *checkDefinition) empty() bool {
 	return c.TTL == 0 && c.Interval == 0 && c.HTTP == "" && c.TCP == "" && len(c.Other) == 0
 }
 
-// check returns what is kept of a check, which has these id and name if it names none.
+// toCheck validates c and converts it to its stored form. id and name are defaults.
 func (c *checkDefinition) check(id, name string) (check, error) {
 	made := check{
 		ID: cmp.Or(c.CheckID, c.ID, id), Name: cmp.Or(c.Name, name), Notes: c.Notes, Status: cmp.Or(c.Status, critical),
@@ -208,7 +209,8 @@ func (c *checkDefinition) check(id, name string) (check, error) {
 	return made, err
 }
 
-// askedOverHTTP reads the URL of a check, of which the host does not count: only the program's own address is asked.
+// parseCheckURL returns the path and port of an HTTP check. The host is ignored, because checks only ever go to the
+// endpoint's own address.
 func askedOverHTTP(text, method string) (path string, port uint16, err error) {
 	u, err := url.Parse(text)
 	switch {

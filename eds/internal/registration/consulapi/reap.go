@@ -12,11 +12,12 @@ import (
 
 const (
 	reapEvery = 10 * time.Second
-	leastDown = time.Minute        // out of service, before a service is deregistered: as in Consul
-	mostDown  = 3 * 24 * time.Hour // for one that says nothing of it, which stays for ever in Consul
+	leastDown = time.Minute // The minimum of DeregisterCriticalServiceAfter, as in Consul.
+	// Also applies to services without that setting, which Consul would keep forever.
+	mostDown = 3 * 24 * time.Hour
 )
 
-// Run deregisters services whose endpoints have been out of service for as long as they say, until ctx ends.
+// Run deregisters services that have been down for longer than their DeregisterCriticalServiceAfter, until ctx is done.
 func (a *Agent) Run(ctx context.Context) {
 	tick := time.NewTicker(reapEvery)
 	defer tick.Stop()
@@ -31,7 +32,8 @@ func (a *Agent) Run(ctx context.Context) {
 	}
 }
 
-// reap deregisters services, and returns since when the endpoints of the others are out of service.
+// reap deregisters the services that have been down for too long. It takes and returns the time since which each
+// endpoint has been down.
 func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key]time.Time {
 	snap, still := a.opts.Snapshot(), make(map[probe.Key]time.Time)
 	for _, s := range snap.Services {
@@ -53,8 +55,8 @@ func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key
 	return still
 }
 
-// failing returns what is kept of the service of an endpoint, if that is out of service for what was found out about it or what
-// its program says, and if this server is the one that its program speaks to.
+// reapable returns an endpoint's record, and whether this server should count the endpoint as down. That requires it to
+// be out of service because of a failed check, and no other live server to be responsible for its registration.
 func (a *Agent) failing(snap *registry.Snapshot, h *registry.Endpoint, key probe.Key) (rec record, yes bool) {
 	switch h.State {
 	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
@@ -74,13 +76,13 @@ func (a *Agent) failing(snap *registry.Snapshot, h *registry.Endpoint, key probe
 
 func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
 	if _, _, err := a.opts.Store.Deregister(service, key.Addr, ""); err != nil {
-		return // it is tried again
+		return // The next pass retries.
 	}
 	a.opts.Store.MarkLeft(key)
 	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow", "service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
 }
 
-// endpointOf returns the endpoint of a registration; nil: the registry does not know it yet.
+// endpointOf returns the endpoint of a registration, or nil if the registry does not know it yet.
 func endpointOf(snap *registry.Snapshot, service string, reg regstore.Registration) *registry.Endpoint {
 	s, _ := snap.Find(service)
 	for h := range s.Each() {

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The statuses of a check, the worst last.
+// The statuses of a check, from best to worst.
 const (
 	passing  = "passing"
 	warning  = "warning"
@@ -21,14 +21,14 @@ const (
 
 var statuses = []string{passing, warning, critical}
 
-// record is what is kept of a service with its registration: what its program has registered, and has said of it since.
+// record is the Consul-specific state of a service, stored as JSON in the note of its lease.
 type record struct {
 	Service     service `json:"Service"`
 	Checks      []check `json:"Checks,omitempty"`
-	Maintenance *string `json:"Maintenance,omitempty"` // why; nil: it is not in maintenance
+	Maintenance *string `json:"Maintenance,omitempty"` // The reason for maintenance mode, or nil if it is off.
 }
 
-// service is a service as its program has registered it, and is answered.
+// service is a service as it was registered, in the format of Consul's responses.
 type service struct {
 	ID                string                   `json:"ID"`
 	Service           string                   `json:"Service"`
@@ -57,14 +57,15 @@ type (
 	}
 )
 
-// check is a check of a service.
+// check is the stored form of a service's check.
 type check struct {
-	ID     string        `json:"ID"`
-	Name   string        `json:"Name"`
-	Type   string        `json:"Type"`
-	Notes  string        `json:"Notes,omitempty"`
-	Status string        `json:"Status"`           // of one with a TTL: what its program has said last
-	Output string        `json:"Output,omitempty"` // and why, when it changed
+	ID    string `json:"ID"`
+	Name  string `json:"Name"`
+	Type  string `json:"Type"`
+	Notes string `json:"Notes,omitempty"`
+	// For a TTL check, the status that the application last reported.
+	Status string        `json:"Status"`
+	Output string        `json:"Output,omitempty"` // The output that came with the last change of Status.
 	TTL    time.Duration `json:"TTL,omitempty"`
 
 	Path     string        `json:"Path,omitempty"`
@@ -72,10 +73,10 @@ type check struct {
 	Interval time.Duration `json:"Interval,omitempty"`
 	Timeout  time.Duration `json:"Timeout,omitempty"`
 
-	Reap time.Duration `json:"Reap,omitempty"` // after so long out of service it is deregistered
+	Reap time.Duration `json:"Reap,omitempty"` // How long the service may be down before it is deregistered.
 }
 
-// asks reports whether EDS servers do the check, not the program.
+// isProbed reports whether the EDS servers run the check. Otherwise it is a TTL check, which the application updates.
 func (c check) asks() bool { return c.TTL == 0 }
 
 func recordOf(r regstore.Registration) (rec record, err error) {
@@ -83,7 +84,7 @@ func recordOf(r regstore.Registration) (rec record, err error) {
 	return rec, err
 }
 
-// status is what its program says of a service: the worst of its checks.
+// status returns the worst status of the TTL checks, or critical in maintenance mode.
 func (r *record) status() string {
 	worst := 0
 	for _, c := range r.Checks {
@@ -97,12 +98,12 @@ func (r *record) status() string {
 	return statuses[worst]
 }
 
-// lease returns how the program keeps its registration: by the ids that it has given at home.
+// lease returns the lease for r, whose names are the service and check IDs on the given machine.
 func (r *record) lease(home netip.Addr) (l regstore.Lease, err error) {
 	l.Names = []string{serviceName(home, r.Service.ID)}
 	for _, c := range r.Checks {
 		l.Names = append(l.Names, checkName(home, c.ID))
-		l.TTL = max(l.TTL, c.TTL) // any of them shows that the program lives
+		l.TTL = max(l.TTL, c.TTL) // An update of any check shows that the application is alive.
 	}
 	if l.TTL == 0 {
 		l.TTL = regstore.Unlimited
@@ -111,12 +112,12 @@ func (r *record) lease(home netip.Addr) (l regstore.Lease, err error) {
 	return l, err
 }
 
-// Names of registrations. An id counts for the IP address that has registered it: many programs call
-// themselves by their name and port, which are the same on every machine.
+// serviceName and checkName return the lease names for Consul IDs. IDs are scoped to the machine that registered them,
+// because many applications build their ID from a name and port that are the same on every machine.
 func serviceName(home netip.Addr, id string) string { return home.String() + " service " + id }
 func checkName(home netip.Addr, id string) string   { return home.String() + " check " + id }
 
-// member returns what an endpoint announces that is registered by r.
+// toMember returns the metadata of the endpoint that r registers.
 func (r *record) member(addr netip.AddrPort) (m fleet.Member, err error) {
 	s := r.Service
 	m = fleet.Member{Version: fleet.FormatVersion, Service: s.Service, Endpoint: fleet.Endpoint{Addr: addr, Weight: uint32(min(s.Weights.Passing, fleet.MaxWeight)), Health: fleet.Healthy}}
@@ -129,7 +130,7 @@ func (r *record) member(addr netip.AddrPort) (m fleet.Member, err error) {
 	tags := tagsOf(s)
 	canary, marked := tags["canary"]
 	m.Endpoint.Canary, m.Endpoint.Locality = marked && canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
-	for _, own := range []string{"canary", "region", "az"} { // which an endpoint has apart from its tags
+	for _, own := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
 		delete(tags, own)
 	}
 	m.Endpoint.Tags = tags
@@ -140,14 +141,15 @@ func (r *record) member(addr netip.AddrPort) (m fleet.Member, err error) {
 	return m, err
 }
 
-// tagsOf returns Consul's tags and the meta data of a service as tags: key=value is one, and another text a key alone.
+// tagsOf converts a service's Consul metadata and tags to rollcall tags. A tag of the form key=value is split, and any
+// other tag becomes a key with an empty value.
 func tagsOf(s service) map[string]string {
 	tags := make(map[string]string, len(s.Meta)+len(s.Tags))
 	maps.Copy(tags, s.Meta)
 	for _, tag := range s.Tags {
 		key, value, pair := strings.Cut(tag, "=")
 		if other, taken := tags[key]; !pair || key == "" || taken && other != value {
-			key, value = tag, "" // it is found as it is written
+			key, value = tag, "" // Keep the tag whole, so that it can be found by its original text.
 		}
 		if key != "" {
 			tags[key] = value
@@ -156,10 +158,11 @@ func tagsOf(s service) map[string]string {
 	return tags
 }
 
-// defaultTimeout is that of a check over HTTP. Consul's is 10 s; here three in a row take a silent endpoint out of service.
+// defaultTimeout is the timeout of an HTTP check. It is shorter than Consul's 10 seconds, because it takes three
+// timeouts in a row to remove an endpoint here.
 const defaultTimeout = 3 * time.Second
 
-// probe returns how EDS servers check the endpoint. They ask one port of it.
+// probe returns the health check that EDS servers run on the endpoint. They support only one port and path.
 func (r *record) probe(port uint16) (p fleet.Probe, err error) {
 	p.Kind = fleet.ProbeTCP
 	asked := false
@@ -189,7 +192,7 @@ func within(d, least time.Duration) time.Duration {
 	return min(max(d, least), fleet.MaxCheck).Truncate(time.Millisecond)
 }
 
-// limit is for how long the endpoint may be out of service before it is deregistered.
+// reapDelay returns how long the endpoint may be down before it is deregistered.
 func (r *record) limit() time.Duration {
 	least := mostDown
 	for _, c := range r.Checks {

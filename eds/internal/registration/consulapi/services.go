@@ -15,11 +15,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// finishWithin is how long the answer to a program that leaves waits until no client has a request there. Clients of Consul
-// end once they have it.
+// drainTimeout is how long a deregistration waits for requests in flight before it responds. Consul clients exit as
+// soon as they have the response.
 const finishWithin = 5 * time.Second
 
-// registerService registers a service, or changes it.
+// registerService registers or updates a service.
 func (a *Agent) registerService(r *http.Request) (any, error) {
 	var d definition
 	if err := readBody(r, &d); err != nil {
@@ -44,12 +44,14 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if a.opts.Store.WaitSaved(r.Context(), addr); before.Addr != addr {
-		a.opts.Store.WaitSaved(r.Context(), before.Addr) // it has moved, and ended there
+		// The service has moved, so its old registration has changed too.
+		a.opts.Store.WaitSaved(r.Context(), before.Addr)
 	}
 	return nil, a.admitted(r.Context(), d.Name, key)
 }
 
-// endpoint returns where a service is. A name is not looked up: it is that of the program's machine, as a loopback address is.
+// endpointAddr returns the address of a service. Host names are not resolved. Like loopback addresses, they are taken
+// to mean the caller's machine.
 func (a *Agent) endpoint(r *http.Request, home netip.Addr, d definition) (netip.AddrPort, error) {
 	ip, err := netip.ParseAddr(d.Address)
 	if err != nil {
@@ -61,8 +63,8 @@ func (a *Agent) endpoint(r *http.Request, home netip.Addr, d definition) (netip.
 	return sender.ResolveEndpoint(r, netip.AddrPortFrom(ip.Unmap(), uint16(d.Port)), a.opts.Home, a.opts.Allow)
 }
 
-// enter registers a service. What is refused changes nothing: neither what its program has registered before, nor what another one has at
-// its address.
+// register stores a service's registration, and ends its previous one if the address has changed. A rejected request
+// changes nothing, neither the previous registration nor another one at the same address.
 func (a *Agent) enter(r *http.Request, home netip.Addr, addr netip.AddrPort, rec *record, replace bool) (key probe.Key, err error) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -85,7 +87,7 @@ func (a *Agent) enter(r *http.Request, home netip.Addr, addr netip.AddrPort, rec
 	if was == nil || was.Addr == addr {
 		return a.keep(r, home, addr, rec, was)
 	}
-	if _, _, err = a.ender(r, *was); err != nil { // its program has another port since it was started again
+	if _, _, err = a.ender(r, *was); err != nil { // The application has restarted on another port.
 		return key, err
 	}
 	if key, err = a.keep(r, home, addr, rec, was); err != nil {
@@ -94,8 +96,8 @@ func (a *Agent) enter(r *http.Request, home netip.Addr, addr netip.AddrPort, rec
 	return key, a.end(r, *was)
 }
 
-// goOn has the checks of a service go on as they were, and those stay that another request has added, unless all are replaced. Of those
-// that EDS servers do there is one, the latest.
+// carryOver copies the maintenance mode and check statuses from the service's previous record. Unless replace is set,
+// it also keeps checks that the new definition omits, except that a new HTTP or TCP check replaces the old one.
 func (r *record) goOn(old record, replace bool) {
 	r.Maintenance = old.Maintenance
 	asked := slices.ContainsFunc(r.Checks, check.asks)
@@ -108,7 +110,7 @@ func (r *record) goOn(old record, replace bool) {
 	}
 }
 
-// admitted returns an error if a service is refused the endpoint that it has registered.
+// checkAdmitted waits for the registry's decision, and returns an error if it rejected the endpoint.
 func (a *Agent) admitted(ctx context.Context, service string, key probe.Key) error {
 	watch := a.opts.Registered.Watch(service, key)
 	defer watch.Close()
@@ -119,7 +121,7 @@ func (a *Agent) admitted(ctx context.Context, service string, key probe.Key) err
 	return nil
 }
 
-// ender returns the service of a registration and who sends a request, if that one may end it.
+// authorizeDeregister checks that the caller may end a registration, and returns its service and the caller's identity.
 func (a *Agent) ender(r *http.Request, was regstore.Registration) (service string, by sender.Registrar, err error) {
 	m, err := was.Member()
 	if err != nil {
@@ -134,7 +136,7 @@ func (a *Agent) ender(r *http.Request, was regstore.Registration) (service strin
 	return m.Service, by, nil
 }
 
-// end begins the end of a registration.
+// deregister starts draining a registration on behalf of the caller.
 func (a *Agent) end(r *http.Request, was regstore.Registration) error {
 	service, by, err := a.ender(r, was)
 	if err != nil {
@@ -146,7 +148,7 @@ func (a *Agent) end(r *http.Request, was regstore.Registration) error {
 	return nil
 }
 
-// deregisterService takes a service from clients, and answers once they have finished there.
+// deregisterService deregisters a service, and responds once clients have finished their requests to it.
 func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	home, err := a.home(r)
 	if err != nil {
@@ -163,7 +165,8 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// leave begins the end of a service. A report of its program that is under way does not bring it back.
+// deregisterByID starts draining a service. It holds mu so that a concurrent check update cannot register the service
+// again.
 func (a *Agent) leave(r *http.Request, home netip.Addr, id string) (probe.Key, error) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -174,7 +177,7 @@ func (a *Agent) leave(r *http.Request, home netip.Addr, id string) (probe.Key, e
 	return probe.Key{ID: was.ID, Addr: was.Addr}, a.end(r, was)
 }
 
-// maintain takes a service out of service for a while, or ends that.
+// setMaintenance turns a service's maintenance mode on or off. A service in maintenance gets no traffic.
 func (a *Agent) maintain(r *http.Request) (any, error) {
 	id, query := r.PathValue("id"), r.URL.Query()
 	enable, err := strconv.ParseBool(query.Get("enable"))
