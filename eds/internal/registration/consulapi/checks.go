@@ -11,7 +11,7 @@ import (
 )
 
 // maxOutputBytes limits the stored output of a check.
-const maxOutput = 200
+const maxOutputBytes = 200
 
 func unknownCheck(id string) error {
 	return problem.Errorf(http.StatusNotFound, "Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
@@ -29,21 +29,21 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 	if d.ServiceID == "" {
 		return nil, problem.Errorf(http.StatusBadRequest, "ServiceID is missing: a check of a whole machine is not supported, register it for each service")
 	}
-	made, err := d.check(d.Name, d.Name)
+	chk, err := d.toCheck(d.Name, d.Name)
 	if err != nil {
 		return nil, err
 	}
-	home, err := a.home(r)
+	machine, err := a.callerAddr(r)
 	if err != nil {
 		return nil, err
 	}
-	unknown := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
-	return nil, a.changeOnDisk(r, home, serviceName(home, d.ServiceID), unknown, func(rec *record) error {
-		if i := rec.find(made.ID); i >= 0 {
-			made.Status, made.Output = rec.Checks[i].Status, rec.Checks[i].Output
-			rec.Checks[i] = made
+	errNotFound := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
+	return nil, a.updateDurably(r, machine, serviceName(machine, d.ServiceID), errNotFound, func(rec *record) error {
+		if i := rec.checkIndex(chk.ID); i >= 0 {
+			chk.Status, chk.Output = rec.Checks[i].Status, rec.Checks[i].Output
+			rec.Checks[i] = chk
 		} else {
-			rec.Checks = append(rec.Checks, made)
+			rec.Checks = append(rec.Checks, chk)
 		}
 		return nil
 	})
@@ -51,54 +51,54 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 
 func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	home, err := a.home(r)
+	machine, err := a.callerAddr(r)
 	if err != nil {
 		return nil, err
 	}
-	return nil, a.changeOnDisk(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
+	return nil, a.updateDurably(r, machine, checkName(machine, id), unknownCheck(id), func(rec *record) error {
 		rec.Checks = slices.DeleteFunc(rec.Checks, func(c check) bool { return c.ID == id })
 		return nil
 	})
 }
 
 // statusHandler returns the handler that sets a TTL check to the given status.
-func (a *Agent) report(status string) handler {
-	return func(r *http.Request) (any, error) { return nil, a.say(r, status, r.URL.Query().Get("note")) }
+func (a *Agent) statusHandler(status string) handler {
+	return func(r *http.Request) (any, error) { return nil, a.setCheckStatus(r, status, r.URL.Query().Get("note")) }
 }
 
 func (a *Agent) updateCheck(r *http.Request) (any, error) {
-	var said struct {
+	var body struct {
 		Status string `json:"Status"`
 		Output string `json:"Output"`
 	}
-	if err := readBody(r, &said); err != nil {
+	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	if !slices.Contains(statuses, said.Status) {
-		return nil, problem.Errorf(http.StatusBadRequest, "Invalid check status: '%.60s'", said.Status)
+	if !slices.Contains(statuses, body.Status) {
+		return nil, problem.Errorf(http.StatusBadRequest, "Invalid check status: '%.60s'", body.Status)
 	}
-	return nil, a.say(r, said.Status, said.Output)
+	return nil, a.setCheckStatus(r, body.Status, body.Output)
 }
 
 // setCheckStatus updates a TTL check, which also renews the registration. The output is stored only when the status
 // changes, because every change is replicated to all EDS servers.
-func (a *Agent) say(r *http.Request, status, why string) error {
+func (a *Agent) setCheckStatus(r *http.Request, status, output string) error {
 	id := r.PathValue("id")
-	home, err := a.home(r)
+	machine, err := a.callerAddr(r)
 	if err != nil {
 		return err
 	}
-	_, err = a.change(r, home, checkName(home, id), unknownCheck(id), func(rec *record) error {
-		i := rec.find(id)
+	_, err = a.update(r, machine, checkName(machine, id), unknownCheck(id), func(rec *record) error {
+		i := rec.checkIndex(id)
 		if i < 0 {
 			return unknownCheck(id)
 		}
 		c := &rec.Checks[i]
-		if c.asks() {
+		if c.isProbed() {
 			return problem.Errorf(http.StatusInternalServerError, "CheckID %.200q does not have associated TTL", id)
 		}
 		if c.Status != status {
-			c.Status, c.Output = status, sanitize.Clip(why, maxOutput)
+			c.Status, c.Output = status, sanitize.Clip(output, maxOutputBytes)
 		}
 		return nil
 	})
@@ -106,12 +106,12 @@ func (a *Agent) say(r *http.Request, status, why string) error {
 }
 
 // checkIndex returns the index of the check with the given ID, or -1.
-func (r *record) find(id string) int {
+func (r *record) checkIndex(id string) int {
 	return slices.IndexFunc(r.Checks, func(c check) bool { return c.ID == id })
 }
 
 // checkResponse is a check in the format of Consul's responses.
-type shownCheck struct {
+type checkResponse struct {
 	Node        string   `json:"Node"`
 	CheckID     string   `json:"CheckID"`
 	Name        string   `json:"Name"`
@@ -130,80 +130,80 @@ type shownCheck struct {
 }
 
 // listServices returns the services that are registered on the caller's machine.
-func (a *Agent) services(r *http.Request) (any, error) {
-	shown := make(map[string]service)
-	err := a.each(r, func(rec record, _ *registry.Endpoint) { shown[rec.Service.ID] = rec.Service })
-	return shown, err
+func (a *Agent) listServices(r *http.Request) (any, error) {
+	response := make(map[string]service)
+	err := a.forEachService(r, func(rec record, _ *registry.Endpoint) { response[rec.Service.ID] = rec.Service })
+	return response, err
 }
 
-func (a *Agent) service(r *http.Request) (any, error) {
+func (a *Agent) getService(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	home, err := a.home(r)
+	machine, err := a.callerAddr(r)
 	if err != nil {
 		return nil, err
 	}
-	was, _, known := a.opts.Store.Find(serviceName(home, id))
+	prev, _, known := a.opts.Store.Find(serviceName(machine, id))
 	if !known {
 		return nil, problem.Errorf(http.StatusNotFound, "unknown service ID: %.200s", id)
 	}
-	rec, err := recordOf(was)
+	rec, err := recordOf(prev)
 	return rec.Service, err
 }
 
 // listChecks returns the checks of the services on the caller's machine.
-func (a *Agent) checks(r *http.Request) (any, error) {
-	shown := make(map[string]shownCheck)
-	err := a.each(r, func(rec record, h *registry.Endpoint) {
+func (a *Agent) listChecks(r *http.Request) (any, error) {
+	response := make(map[string]checkResponse)
+	err := a.forEachService(r, func(rec record, ep *registry.Endpoint) {
 		node := ""
-		if h != nil {
-			node = h.Addr.Addr().String()
+		if ep != nil {
+			node = ep.Addr.Addr().String()
 		}
 		for _, c := range rec.Checks {
-			v := shownCheck{
+			v := checkResponse{
 				Node: node, CheckID: c.ID, Name: c.Name, Status: c.Status, Notes: c.Notes, Output: c.Output, Type: c.Type,
 				Interval: c.Interval.String(), Timeout: c.Timeout.String(),
 			}
-			if c.asks() {
-				v.Status, v.Output = found(h)
+			if c.isProbed() {
+				v.Status, v.Output = probeStatus(ep)
 			}
-			shown[c.ID] = rec.label(v)
+			response[c.ID] = rec.withService(v)
 		}
 		if rec.Maintenance != nil {
 			id := "_service_maintenance:" + rec.Service.ID
-			shown[id] = rec.label(shownCheck{Node: node, CheckID: id, Name: "Service Maintenance Mode", Status: critical, Notes: *rec.Maintenance, Type: "maintenance"})
+			response[id] = rec.withService(checkResponse{Node: node, CheckID: id, Name: "Service Maintenance Mode", Status: critical, Notes: *rec.Maintenance, Type: "maintenance"})
 		}
 	})
-	return shown, err
+	return response, err
 }
 
-func (r *record) label(v shownCheck) shownCheck {
+func (r *record) withService(v checkResponse) checkResponse {
 	v.ServiceID, v.ServiceName, v.ServiceTags = r.Service.ID, r.Service.Service, r.Service.Tags
 	return v
 }
 
 // probeStatus translates an endpoint's health, as the EDS server sees it, to a Consul status and output.
-func found(h *registry.Endpoint) (status, output string) {
+func probeStatus(ep *registry.Endpoint) (status, output string) {
 	switch {
-	case h == nil:
+	case ep == nil:
 		return critical, ""
-	case h.State == registry.StateHealthy:
+	case ep.State == registry.StateHealthy:
 		return passing, ""
-	case h.State == registry.StateDead && !h.Addr.Addr().IsLoopback():
-		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone", h.State, h.Addr)
+	case ep.State == registry.StateDead && !ep.Addr.Addr().IsLoopback():
+		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone", ep.State, ep.Addr)
 	default:
-		return critical, fmt.Sprintf("its endpoint is %s", h.State)
+		return critical, fmt.Sprintf("its endpoint is %s", ep.State)
 	}
 }
 
 // forEachService calls f for each service on the caller's machine. The endpoint is nil if the registry does not know it
 // yet.
-func (a *Agent) each(r *http.Request, f func(record, *registry.Endpoint)) error {
-	home, err := a.home(r)
+func (a *Agent) forEachService(r *http.Request, f func(record, *registry.Endpoint)) error {
+	machine, err := a.callerAddr(r)
 	if err != nil {
 		return err
 	}
 	snap := a.opts.Snapshot()
-	for _, reg := range a.opts.Store.List(serviceName(home, "")) {
+	for _, reg := range a.opts.Store.List(serviceName(machine, "")) {
 		rec, err := recordOf(reg)
 		if err != nil {
 			return err

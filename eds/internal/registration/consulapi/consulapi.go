@@ -44,43 +44,43 @@ type Store interface {
 
 // Options are the dependencies of an Agent.
 type Options struct {
-	Self       uuid.UUID
-	Snapshot   func() *registry.Snapshot
-	Store      Store
-	Registered *lifecycle.Tracker
+	Self     uuid.UUID
+	Snapshot func() *registry.Snapshot
+	Store    Store
+	Tracker  *lifecycle.Tracker
 	// Returns why by may not register the service, or "" if it may.
-	Refuses func(service string, by fleet.Registered) string
+	DenyReason func(service string, by fleet.Registered) string
 	// Networks in which a caller may register addresses other than its own.
 	Allow []netip.Prefix
 	// This machine's IP address, used for callers that connect over loopback.
-	Home   netip.Addr
-	Logger *slog.Logger
+	LocalAddr netip.Addr
+	Logger    *slog.Logger
 }
 
 // Agent serves the routes of a Consul agent. It is safe for concurrent use.
 type Agent struct {
 	http.Handler
-	opts     Options
-	changing sync.Mutex // Serializes read-modify-write updates of registrations.
+	opts Options
+	mu   sync.Mutex // Serializes read-modify-write updates of registrations.
 }
 
 // New returns an Agent.
 func New(opts Options) *Agent {
 	a := &Agent{opts: opts}
 	mux := http.NewServeMux()
-	on := func(method, path string, h handler) { mux.Handle(path, answered(method, h)) }
+	on := func(method, path string, ep handler) { mux.Handle(path, consulHandler(method, ep)) }
 	on(http.MethodPut, "/v1/agent/service/register", a.registerService)
 	on(http.MethodPut, "/v1/agent/service/deregister/{id...}", a.deregisterService)
-	on(http.MethodPut, "/v1/agent/service/maintenance/{id...}", a.maintain)
+	on(http.MethodPut, "/v1/agent/service/maintenance/{id...}", a.setMaintenance)
 	on(http.MethodPut, "/v1/agent/check/register", a.registerCheck)
 	on(http.MethodPut, "/v1/agent/check/deregister/{id...}", a.deregisterCheck)
-	on(http.MethodPut, "/v1/agent/check/pass/{id...}", a.report(passing))
-	on(http.MethodPut, "/v1/agent/check/warn/{id...}", a.report(warning))
-	on(http.MethodPut, "/v1/agent/check/fail/{id...}", a.report(critical))
+	on(http.MethodPut, "/v1/agent/check/pass/{id...}", a.statusHandler(passing))
+	on(http.MethodPut, "/v1/agent/check/warn/{id...}", a.statusHandler(warning))
+	on(http.MethodPut, "/v1/agent/check/fail/{id...}", a.statusHandler(critical))
 	on(http.MethodPut, "/v1/agent/check/update/{id...}", a.updateCheck)
-	on(http.MethodGet, "/v1/agent/services", a.services)
-	on(http.MethodGet, "/v1/agent/service/{id...}", a.service)
-	on(http.MethodGet, "/v1/agent/checks", a.checks)
+	on(http.MethodGet, "/v1/agent/services", a.listServices)
+	on(http.MethodGet, "/v1/agent/service/{id...}", a.getService)
+	on(http.MethodGet, "/v1/agent/checks", a.listChecks)
 	a.Handler = mux
 	return a
 }
@@ -89,17 +89,17 @@ func New(opts Options) *Agent {
 type handler func(r *http.Request) (any, error)
 
 // consulHandler adapts h to an http.Handler that responds like Consul, with JSON results and plain-text errors.
-func answered(method string, h handler) http.Handler {
+func consulHandler(method string, ep handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var v any
 		err := error(problem.Errorf(http.StatusMethodNotAllowed, "method %s not allowed", r.Method))
 		if r.Method == method {
-			v, err = h(r)
+			v, err = ep(r)
 		} else {
 			w.Header().Set("Allow", method)
 		}
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 			return
 		}
 		if v == nil {
@@ -112,7 +112,7 @@ func answered(method string, h handler) http.Handler {
 	})
 }
 
-func refuse(w http.ResponseWriter, err error) {
+func writeError(w http.ResponseWriter, err error) {
 	status, text := http.StatusBadRequest, err.Error()
 	if p, ok := errors.AsType[*problem.Problem](err); ok {
 		status, text = p.Status, p.Detail
@@ -126,31 +126,31 @@ func refuse(w http.ResponseWriter, err error) {
 }
 
 // callerAddr returns the IP address of the caller's machine. Service and check IDs are scoped to that address.
-func (a *Agent) home(r *http.Request) (netip.Addr, error) {
+func (a *Agent) callerAddr(r *http.Request) (netip.Addr, error) {
 	from, err := sender.Address(r)
-	return sender.ExternalAddr(from, a.opts.Home), err
+	return sender.ExternalAddr(from, a.opts.LocalAddr), err
 }
 
 // registrar returns on whose behalf a request registers a service. If an operator updates a registration, its original
 // registrar is kept.
-func (a *Agent) registrar(r *http.Request, service string, was *regstore.Registration) (fleet.Registered, error) {
-	by, err := sender.RegistrarOf(r, service, a.opts.Home)
-	if was != nil && by.Operator {
-		return fleet.Registered{By: was.By, Named: was.Named}, err
+func (a *Agent) registrar(r *http.Request, service string, prev *regstore.Registration) (fleet.Registered, error) {
+	by, err := sender.RegistrarOf(r, service, a.opts.LocalAddr)
+	if prev != nil && by.Operator {
+		return fleet.Registered{By: prev.By, Named: prev.Named}, err
 	}
 	return by.Registered, err
 }
 
 // store creates or updates the registration for rec.
-func (a *Agent) keep(r *http.Request, home netip.Addr, addr netip.AddrPort, rec *record, was *regstore.Registration) (key probe.Key, err error) {
+func (a *Agent) store(r *http.Request, machine netip.Addr, addr netip.AddrPort, rec *record, prev *regstore.Registration) (key probe.Key, err error) {
 	var c regstore.Request
-	if c.By, err = a.registrar(r, rec.Service.Service, was); err != nil {
+	if c.By, err = a.registrar(r, rec.Service.Service, prev); err != nil {
 		return key, err
 	}
-	if c.Member, err = rec.member(addr); err != nil {
+	if c.Member, err = rec.toMember(addr); err != nil {
 		return key, err
 	}
-	if c.Lease, err = rec.lease(home); err != nil {
+	if c.Lease, err = rec.lease(machine); err != nil {
 		return key, err
 	}
 	id, _, err := a.opts.Store.Put(c)
@@ -160,34 +160,34 @@ func (a *Agent) keep(r *http.Request, home netip.Addr, addr netip.AddrPort, rec 
 	if errors.Is(err, regstore.ErrFull) {
 		return key, problem.Errorf(http.StatusInternalServerError, "%v", err)
 	}
-	if err == nil && (was == nil || was.ID != id) {
+	if err == nil && (prev == nil || prev.ID != id) {
 		a.opts.Logger.Info("endpoint registered by a request", "service", c.Member.Service, "address", addr, "id", id, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
 	return probe.Key{ID: id, Addr: addr}, err
 }
 
 // update applies edit to the record with the given lease name. It returns errNotFound if there is none.
-func (a *Agent) change(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) (key probe.Key, err error) {
-	a.changing.Lock()
-	defer a.changing.Unlock()
-	was, _, known := a.opts.Store.Find(name)
+func (a *Agent) update(r *http.Request, machine netip.Addr, name string, errNotFound error, edit func(*record) error) (key probe.Key, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	prev, _, known := a.opts.Store.Find(name)
 	if !known {
-		return key, unknown
+		return key, errNotFound
 	}
-	rec, err := recordOf(was)
+	rec, err := recordOf(prev)
 	if err == nil {
 		err = edit(&rec)
 	}
 	if err != nil {
 		return key, err
 	}
-	return a.keep(r, home, was.Addr, &rec, &was)
+	return a.store(r, machine, prev.Addr, &rec, &prev)
 }
 
 // updateDurably is like update, but also waits for the disk. It is for requests that an application does not repeat,
 // which a crash must not undo.
-func (a *Agent) changeOnDisk(r *http.Request, home netip.Addr, name string, unknown error, edit func(*record) error) error {
-	key, err := a.change(r, home, name, unknown, edit)
+func (a *Agent) updateDurably(r *http.Request, machine netip.Addr, name string, errNotFound error, edit func(*record) error) error {
+	key, err := a.update(r, machine, name, errNotFound, edit)
 	if err == nil {
 		a.opts.Store.WaitSaved(r.Context(), key.Addr)
 	}

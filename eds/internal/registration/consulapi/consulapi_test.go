@@ -66,7 +66,7 @@ func play(t *testing.T, f func(r *rig)) {
 			}
 			return ""
 		}
-		r.Agent = New(Options{Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Registered: follower, Refuses: refuses, Home: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Logger: slog.New(slog.DiscardHandler)})
+		r.Agent = New(Options{Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -328,7 +328,7 @@ func TestALoopbackAddressIsThatOfTheProgramsMachine(t *testing.T) {
 }
 
 func TestDefinitionIsTheSameHoweverItsFileIsSaved(t *testing.T) {
-	textfiletest.Check(t, "{\"Name\":\"web\",\n\"Meta\":{\"raum\":\"büro\"},\"Check\":{\"TTL\":\"10s\"}}\n", func(file string) (d definition, err error) {
+	textfiletest.Check(t, "{\"Name\":\"web\",\n\"Meta\":{\"raum\":\"büro\"},\"Check\":{\"TTL\":\"10s\"}}\n", func(file string) (d serviceDefinition, err error) {
 		err = readBody(httptest.NewRequest(http.MethodPut, "/v1/agent/service/register", strings.NewReader(file)), &d)
 		return d, err
 	})

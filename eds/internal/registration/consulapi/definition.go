@@ -22,10 +22,10 @@ import (
 )
 
 // maxBodyBytes limits the size of a request body.
-const maxBody = 64 << 10
+const maxBodyBytes = 64 << 10
 
 // serviceDefinition is the body of a request that registers a service.
-type definition struct {
+type serviceDefinition struct {
 	ID                string                   `json:"ID"`
 	Name              string                   `json:"Name"`
 	Address           string                   `json:"Address"`
@@ -94,7 +94,7 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 // readBody decodes a JSON body as Consul does: it ignores the Content-Type, and ignores case and underscores in field
 // names.
 func readBody(r *http.Request, v any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return problem.Errorf(http.StatusRequestEntityTooLarge, "Request body too large, max allowed is %d bytes", big.Limit)
 	}
@@ -111,7 +111,7 @@ func readBody(r *http.Request, v any) error {
 }
 
 // firstUnsupported returns the name of the first unknown field that has a non-zero value, or "".
-func unsupported(other map[string]jsontext.Value) string {
+func firstUnsupported(other map[string]jsontext.Value) string {
 	for _, name := range slices.Sorted(maps.Keys(other)) {
 		if !slices.Contains([]string{`""`, "0", "false", "null", "{}", "[]"}, string(other[name])) {
 			return name
@@ -126,7 +126,7 @@ func invalid(format string, args ...any) error {
 }
 
 // toRecord validates d and converts it to the record of a new service.
-func (d *definition) record() (r record, err error) {
+func (d *serviceDefinition) toRecord() (r record, err error) {
 	r.Service = service{
 		ID: cmp.Or(d.ID, d.Name), Service: d.Name, Tags: append([]string{}, d.Tags...), Meta: d.Meta, Port: d.Port, Address: d.Address,
 		TaggedAddresses: d.TaggedAddresses, EnableTagOverride: d.EnableTagOverride, Weights: weights{1, 1}, Locality: d.Locality,
@@ -146,18 +146,18 @@ func (d *definition) record() (r record, err error) {
 		return r, invalid("Invalid Weights: Warning must be greater or equal than 0")
 	case d.Port < 1 || d.Port > 65535:
 		return r, invalid("Validation failed: Port is %d: want 1 to 65535, to which requests can be sent", d.Port)
-	case unsupported(d.Other) != "":
-		return r, invalid("Validation failed: %.60q is not supported: register the service without it", unsupported(d.Other))
+	case firstUnsupported(d.Other) != "":
+		return r, invalid("Validation failed: %.60q is not supported: register the service without it", firstUnsupported(d.Other))
 	}
 	r.Checks, err = d.checks()
 	return r, err
 }
 
 // checks returns the service's checks, with the default IDs and names that Consul would give them.
-func (d *definition) checks() (list []check, err error) {
+func (d *serviceDefinition) checks() (list []check, err error) {
 	var defined []*checkDefinition
 	for _, c := range append([]*checkDefinition{d.Check}, d.Checks...) {
-		if c != nil && !c.empty() {
+		if c != nil && !c.isEmpty() {
 			defined = append(defined, c)
 		}
 	}
@@ -166,52 +166,52 @@ func (d *definition) checks() (list []check, err error) {
 		if len(defined) > 1 {
 			id += ":" + strconv.Itoa(i+1)
 		}
-		made, err := c.check(id, fmt.Sprintf("Service '%s' check", d.Name))
+		chk, err := c.toCheck(id, fmt.Sprintf("Service '%s' check", d.Name))
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, made)
+		list = append(list, chk)
 	}
 	return list, nil
 }
 
-func (c *checkDefinition) empty() bool {
+func (c *checkDefinition) isEmpty() bool {
 	return c.TTL == 0 && c.Interval == 0 && c.HTTP == "" && c.TCP == "" && len(c.Other) == 0
 }
 
 // toCheck validates c and converts it to its stored form. id and name are defaults.
-func (c *checkDefinition) check(id, name string) (check, error) {
-	made := check{
+func (c *checkDefinition) toCheck(id, name string) (check, error) {
+	chk := check{
 		ID: cmp.Or(c.CheckID, c.ID, id), Name: cmp.Or(c.Name, name), Notes: c.Notes, Status: cmp.Or(c.Status, critical),
-		TTL: time.Duration(c.TTL), Interval: time.Duration(c.Interval), Timeout: time.Duration(c.Timeout), Reap: time.Duration(c.DeregisterCriticalServiceAfter),
+		TTL: time.Duration(c.TTL), Interval: time.Duration(c.Interval), Timeout: time.Duration(c.Timeout), DeregisterAfter: time.Duration(c.DeregisterCriticalServiceAfter),
 	}
 	var err error
-	switch asks := c.HTTP != "" || c.TCP != ""; {
-	case unsupported(c.Other) != "":
-		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP", unsupported(c.Other))
-	case !slices.Contains(statuses, made.Status):
+	switch probed := c.HTTP != "" || c.TCP != ""; {
+	case firstUnsupported(c.Other) != "":
+		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP", firstUnsupported(c.Other))
+	case !slices.Contains(statuses, chk.Status):
 		err = invalid("Status for checks must 'passing', 'warning', 'critical'")
-	case made.TTL > 0 && made.Interval > 0:
+	case chk.TTL > 0 && chk.Interval > 0:
 		err = invalid("Invalid check: Interval and TTL cannot both be specified")
-	case asks && made.Interval <= 0:
+	case probed && chk.Interval <= 0:
 		err = invalid("Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks")
-	case !asks && made.TTL <= 0:
+	case !probed && chk.TTL <= 0:
 		err = invalid("Invalid check: TTL must be > 0 for TTL checks")
 	case c.HTTP != "":
-		made.Type = "http"
-		made.Path, made.Port, err = askedOverHTTP(c.HTTP, c.Method)
+		chk.Type = "http"
+		chk.Path, chk.Port, err = parseCheckURL(c.HTTP, c.Method)
 	case c.TCP != "":
-		made.Type = "tcp"
-		made.Port, err = portOf(c.TCP)
+		chk.Type = "tcp"
+		chk.Port, err = portOf(c.TCP)
 	default:
-		made.Type = "ttl"
+		chk.Type = "ttl"
 	}
-	return made, err
+	return chk, err
 }
 
 // parseCheckURL returns the path and port of an HTTP check. The host is ignored, because checks only ever go to the
 // endpoint's own address.
-func askedOverHTTP(text, method string) (path string, port uint16, err error) {
+func parseCheckURL(text, method string) (path string, port uint16, err error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil:

@@ -15,7 +15,7 @@ import (
 // lease.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
-		shownCheck{}, record{}, service{}, weights{}, locality{}, taggedAddress{}, check{},
+		checkResponse{}, record{}, service{}, weights{}, locality{}, taggedAddress{}, check{},
 	)
 }
 
@@ -27,5 +27,5 @@ func TestRequestsKeepTheirFormat(t *testing.T) {
 			return readBody(httptest.NewRequest(http.MethodPut, "/", bytes.NewReader(data)), v)
 		},
 	}
-	golden.Formats(t, "testdata/requests.golden", codec, definition{}, checkDefinition{})
+	golden.Formats(t, "testdata/requests.golden", codec, serviceDefinition{}, checkDefinition{})
 }

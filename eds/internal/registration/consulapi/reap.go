@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	reapEvery = 10 * time.Second
-	leastDown = time.Minute // The minimum of DeregisterCriticalServiceAfter, as in Consul.
+	reapInterval = 10 * time.Second
+	minReapDelay = time.Minute // The minimum of DeregisterCriticalServiceAfter, as in Consul.
 	// Also applies to services without that setting, which Consul would keep forever.
-	mostDown = 3 * 24 * time.Hour
+	maxReapDelay = 3 * 24 * time.Hour
 )
 
 // Run deregisters services that have been down for longer than their DeregisterCriticalServiceAfter, until ctx is done.
 func (a *Agent) Run(ctx context.Context) {
-	tick := time.NewTicker(reapEvery)
+	tick := time.NewTicker(reapInterval)
 	defer tick.Stop()
 	down := make(map[probe.Key]time.Time)
 	for {
@@ -35,11 +35,11 @@ func (a *Agent) Run(ctx context.Context) {
 // reap deregisters the services that have been down for too long. It takes and returns the time since which each
 // endpoint has been down.
 func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key]time.Time {
-	snap, still := a.opts.Snapshot(), make(map[probe.Key]time.Time)
+	snap, downSince := a.opts.Snapshot(), make(map[probe.Key]time.Time)
 	for _, s := range snap.Services {
-		for h := range s.Each() {
-			key := probe.Key{ID: h.ID, Addr: h.Addr}
-			rec, failing := a.failing(snap, h, key)
+		for ep := range s.Each() {
+			key := probe.Key{ID: ep.ID, Addr: ep.Addr}
+			rec, failing := a.reapable(snap, ep, key)
 			if !failing {
 				continue
 			}
@@ -47,27 +47,27 @@ func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key
 			if !known {
 				from = now
 			}
-			if still[key] = from; now.Sub(from) >= rec.limit() {
+			if downSince[key] = from; now.Sub(from) >= rec.reapDelay() {
 				a.remove(s.Name, rec.Service.ID, key, now.Sub(from))
 			}
 		}
 	}
-	return still
+	return downSince
 }
 
 // reapable returns an endpoint's record, and whether this server should count the endpoint as down. That requires it to
 // be out of service because of a failed check, and no other live server to be responsible for its registration.
-func (a *Agent) failing(snap *registry.Snapshot, h *registry.Endpoint, key probe.Key) (rec record, yes bool) {
-	switch h.State {
+func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key probe.Key) (rec record, ok bool) {
+	switch ep.State {
 	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
 	default:
 		return rec, false
 	}
-	if h.Served {
+	if ep.Served {
 		return rec, false
 	}
 	reg, _, known := a.opts.Store.Find(a.opts.Store.Name(key))
-	if other, there := snap.Member(reg.Stamp.Server); !known || there && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
+	if other, exists := snap.Member(reg.Stamp.Server); !known || exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
 		return rec, false
 	}
 	rec, err := recordOf(reg)
@@ -85,9 +85,9 @@ func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
 // endpointOf returns the endpoint of a registration, or nil if the registry does not know it yet.
 func endpointOf(snap *registry.Snapshot, service string, reg regstore.Registration) *registry.Endpoint {
 	s, _ := snap.Find(service)
-	for h := range s.Each() {
-		if h.ID == reg.ID && h.Addr == reg.Addr {
-			return h
+	for ep := range s.Each() {
+		if ep.ID == reg.ID && ep.Addr == reg.Addr {
+			return ep
 		}
 	}
 	return nil

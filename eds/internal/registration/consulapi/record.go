@@ -73,11 +73,11 @@ type check struct {
 	Interval time.Duration `json:"Interval,omitempty"`
 	Timeout  time.Duration `json:"Timeout,omitempty"`
 
-	Reap time.Duration `json:"Reap,omitempty"` // How long the service may be down before it is deregistered.
+	DeregisterAfter time.Duration `json:"Reap,omitempty"` // How long the service may be down before it is deregistered.
 }
 
 // isProbed reports whether the EDS servers run the check. Otherwise it is a TTL check, which the application updates.
-func (c check) asks() bool { return c.TTL == 0 }
+func (c check) isProbed() bool { return c.TTL == 0 }
 
 func recordOf(r regstore.Registration) (rec record, err error) {
 	err = json.Unmarshal(r.Note, &rec)
@@ -88,7 +88,7 @@ func recordOf(r regstore.Registration) (rec record, err error) {
 func (r *record) status() string {
 	worst := 0
 	for _, c := range r.Checks {
-		if !c.asks() {
+		if !c.isProbed() {
 			worst = max(worst, slices.Index(statuses, c.Status))
 		}
 	}
@@ -99,10 +99,10 @@ func (r *record) status() string {
 }
 
 // lease returns the lease for r, whose names are the service and check IDs on the given machine.
-func (r *record) lease(home netip.Addr) (l regstore.Lease, err error) {
-	l.Names = []string{serviceName(home, r.Service.ID)}
+func (r *record) lease(machine netip.Addr) (l regstore.Lease, err error) {
+	l.Names = []string{serviceName(machine, r.Service.ID)}
 	for _, c := range r.Checks {
-		l.Names = append(l.Names, checkName(home, c.ID))
+		l.Names = append(l.Names, checkName(machine, c.ID))
 		l.TTL = max(l.TTL, c.TTL) // An update of any check shows that the application is alive.
 	}
 	if l.TTL == 0 {
@@ -114,11 +114,11 @@ func (r *record) lease(home netip.Addr) (l regstore.Lease, err error) {
 
 // serviceName and checkName return the lease names for Consul IDs. IDs are scoped to the machine that registered them,
 // because many applications build their ID from a name and port that are the same on every machine.
-func serviceName(home netip.Addr, id string) string { return home.String() + " service " + id }
-func checkName(home netip.Addr, id string) string   { return home.String() + " check " + id }
+func serviceName(machine netip.Addr, id string) string { return machine.String() + " service " + id }
+func checkName(machine netip.Addr, id string) string   { return machine.String() + " check " + id }
 
 // toMember returns the metadata of the endpoint that r registers.
-func (r *record) member(addr netip.AddrPort) (m fleet.Member, err error) {
+func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
 	s := r.Service
 	m = fleet.Member{Version: fleet.FormatVersion, Service: s.Service, Endpoint: fleet.Endpoint{Addr: addr, Weight: uint32(min(s.Weights.Passing, fleet.MaxWeight)), Health: fleet.Healthy}}
 	switch r.status() {
@@ -130,8 +130,8 @@ func (r *record) member(addr netip.AddrPort) (m fleet.Member, err error) {
 	tags := tagsOf(s)
 	canary, marked := tags["canary"]
 	m.Endpoint.Canary, m.Endpoint.Locality = marked && canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
-	for _, own := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
-		delete(tags, own)
+	for _, reserved := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
+		delete(tags, reserved)
 	}
 	m.Endpoint.Tags = tags
 	if s.Locality != nil {
@@ -165,21 +165,21 @@ const defaultTimeout = 3 * time.Second
 // probe returns the health check that EDS servers run on the endpoint. They support only one port and path.
 func (r *record) probe(port uint16) (p fleet.Probe, err error) {
 	p.Kind = fleet.ProbeTCP
-	asked := false
+	probed := false
 	for _, c := range r.Checks {
 		switch {
-		case !c.asks():
-		case asked && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
+		case !c.isProbed():
+		case probed && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
 			return p, invalid("Invalid check: %q asks for something else than the one before: a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
-		case !asked || c.Path != "":
-			p.Port, p.Interval, p.Timeout = c.Port, within(c.Interval, fleet.MinInterval), within(c.Timeout, 0)
+		case !probed || c.Path != "":
+			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval, fleet.MinInterval), clampDuration(c.Timeout, 0)
 			if c.Path != "" {
 				p.Kind, p.Path = fleet.ProbeHTTP, c.Path
 			}
 			if p.Timeout == 0 && p.Kind == fleet.ProbeHTTP {
 				p.Timeout = defaultTimeout
 			}
-			asked = true
+			probed = true
 		}
 	}
 	if p.Port == port {
@@ -188,17 +188,17 @@ func (r *record) probe(port uint16) (p fleet.Probe, err error) {
 	return p, nil
 }
 
-func within(d, least time.Duration) time.Duration {
-	return min(max(d, least), fleet.MaxCheck).Truncate(time.Millisecond)
+func clampDuration(d, minimum time.Duration) time.Duration {
+	return min(max(d, minimum), fleet.MaxCheck).Truncate(time.Millisecond)
 }
 
 // reapDelay returns how long the endpoint may be down before it is deregistered.
-func (r *record) limit() time.Duration {
-	least := mostDown
+func (r *record) reapDelay() time.Duration {
+	delay := maxReapDelay
 	for _, c := range r.Checks {
-		if c.Reap > 0 {
-			least = min(least, max(c.Reap, leastDown))
+		if c.DeregisterAfter > 0 {
+			delay = min(delay, max(c.DeregisterAfter, minReapDelay))
 		}
 	}
-	return least
+	return delay
 }

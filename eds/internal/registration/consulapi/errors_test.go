@@ -51,7 +51,7 @@ func TestErrorsHaveConsulsStatusAndText(t *testing.T) {
 			{service, `{"Name":"w","Port":1,"Checks":[{"HTTP":"http://a/1","Interval":"1s"},{"HTTP":"http://a/2","Interval":"1s"}]}`, 400, "a service has one check over HTTP or TCP"},
 			{service, `{"Name":"w","Port":1,"Address":"10.0.0.8"}`, 403, "Permission denied: the request comes from 10.0.0.7"},
 			{service, `{"Name":"a/b","Port":1}`, 400, "contains a slash"},
-			{service, `{"Name":"w","Port":1,"Meta":{"a":"` + strings.Repeat("x", maxBody) + `"}}`, 413, "Request body too large"},
+			{service, `{"Name":"w","Port":1,"Meta":{"a":"` + strings.Repeat("x", maxBodyBytes) + `"}}`, 413, "Request body too large"},
 			{check, `{"Name":"x","TTL":"1s"}`, 400, "a check of a whole machine is not supported"},
 		} {
 			if status, text := r.ask(one, http.MethodPut, tt.path, tt.body); status != tt.status || !strings.Contains(text, tt.text) {
