@@ -1,5 +1,6 @@
-// Package replica has what the replicated stores of an EDS server share. Each is a last-writer-wins map: its records
-// are ordered by a hybrid logical clock, and two servers compare bucketed checksums to find the records that differ.
+// Package replica has the types that the replicated stores of an EDS server have in common. Each store is a
+// last-writer-wins map whose records are ordered by a hybrid logical clock. Two servers compare bucketed checksums to
+// find the records that differ (see package antientropy).
 package replica
 
 import (
@@ -8,7 +9,7 @@ import (
 	"strconv"
 )
 
-// Buckets is how many parts the keys are divided into to compare two servers.
+// Buckets is the number of buckets that keys are hashed into when two servers compare their stores.
 const Buckets = 256
 
 // Digest has a checksum for each bucket of a store, tombstones included: two servers with equal digests have the same
@@ -27,6 +28,5 @@ func ParseID(id string) (uint64, error) {
 	return n, nil
 }
 
-// ErrUnwritten is returned for an override that is in force until this server stops, but is
-// not on disk.
+// ErrUnwritten is returned for a change that has taken effect in memory but could not be written to disk.
 var ErrUnwritten = errors.New("it cannot be written, and is in force after a restart only once another server has sent it again")

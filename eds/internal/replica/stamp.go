@@ -12,12 +12,12 @@ import (
 	"github.com/google/uuid"
 )
 
-// Stamp is a time on a hybrid logical clock: the wall clock, advanced by every stamp seen, so
-// that a later override has a higher stamp even if clocks differ. For each key the highest
+// Stamp is a timestamp from a hybrid logical clock. The clock follows the wall clock but never falls behind a stamp
+// that it has seen, so a later change has a higher stamp even if the servers' clocks differ. For each key, the highest
 // stamp wins.
 type Stamp struct {
-	Wall   int64  // milliseconds since 1970, below 1<<48
-	Count  uint32 // counter within that millisecond
+	Wall   int64  // Unix time in milliseconds, below 1<<48.
+	Count  uint32 // Orders stamps within one millisecond.
 	Server uuid.UUID
 }
 
@@ -25,15 +25,15 @@ const (
 	maxWall  = 1<<48 - 1
 	StampLen = 12 + 1 + 8 + 1 + 32
 
-	// MaxAhead is how far ahead of a clock that is right a stamp may be; see restamp. A clock that is
-	// an hour or a time zone ahead is accepted, and the next override gets a later stamp.
+	// MaxAhead is how far in the future a stamp may be before it counts as wrong (see override.Store.Restamp). It
+	// tolerates a clock that is off by an hour or a time zone. The next change then simply gets a later stamp.
 	MaxAhead = 24 * time.Hour
 )
 
 // ErrAhead is returned for a stamp that is too far in the future.
 var ErrAhead = errors.New("its clock is more than a day ahead of this server's: correct the clocks of the EDS servers")
 
-// Compare orders stamps.
+// Compare orders stamps by time, and breaks ties by server ID.
 func (s Stamp) Compare(other Stamp) int {
 	return cmp.Or(cmp.Compare(s.Wall, other.Wall), cmp.Compare(s.Count, other.Count), bytes.Compare(s.Server[:], other.Server[:]))
 }
@@ -41,7 +41,7 @@ func (s Stamp) Compare(other Stamp) int {
 // IsZero reports whether s is unset.
 func (s Stamp) IsZero() bool { return s == Stamp{} }
 
-// String returns s as text that sorts like stamps.
+// String formats s so that the strings sort in the same order as the stamps.
 func (s Stamp) String() string {
 	return fmt.Sprintf("%012x-%08x-%s", s.Wall, s.Count, hex.EncodeToString(s.Server[:]))
 }
@@ -71,7 +71,7 @@ func (s *Stamp) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Check reports whether s is the stamp of a record.
+// Check returns an error if s is unset or out of range.
 func (s Stamp) Check() error {
 	if s.Wall <= 0 || s.Wall > maxWall || s.Server == uuid.Nil {
 		return errors.New("it has no stamp")
@@ -79,16 +79,16 @@ func (s Stamp) Check() error {
 	return nil
 }
 
-// Ahead reports whether s is so late that its clock or the one that shows now is wrong.
+// IsTooFarAhead reports whether s is more than MaxAhead after now, which means that one of the two clocks is wrong.
 func (s Stamp) Ahead(now time.Time) bool { return s.Wall > now.Add(MaxAhead).UnixMilli() }
 
-// Clock makes stamps. One goroutine at a time may use it.
+// Clock is a hybrid logical clock. It is not safe for concurrent use.
 type Clock struct {
 	Server uuid.UUID
-	Last   Stamp // the highest stamp seen
+	Last   Stamp // The highest stamp seen so far.
 }
 
-// Next returns a stamp above all stamps seen.
+// Next returns a stamp that is higher than every stamp seen so far.
 func (c *Clock) Next(now time.Time) Stamp {
 	s := Stamp{Wall: now.UnixMilli(), Server: c.Server}
 	switch {
@@ -102,7 +102,7 @@ func (c *Clock) Next(now time.Time) Stamp {
 	return s
 }
 
-// Observe takes a checked stamp into account.
+// Observe advances the clock to s, which must have passed Check.
 func (c *Clock) Observe(s Stamp) {
 	if s.Compare(c.Last) > 0 {
 		c.Last = s
