@@ -39,7 +39,7 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
 	}
-	if o.Stamp.Ahead(b.now) && b.store.sameTime(replica.MaxAhead) {
+	if o.Stamp.IsTooFarAhead(b.now) && b.store.sameTime(replica.MaxAhead) {
 		return false, replica.ErrAhead
 	}
 	o = o.begin(b.now)

@@ -17,7 +17,7 @@ const day = 24 * time.Hour
 // Restamp corrects stamps if they are ahead and the clocks agree. Each write does so, too.
 func (s *Store) Restamp() {
 	s.mu.RLock()
-	ahead := s.clock.Last.Ahead(s.now())
+	ahead := s.clock.Last.IsTooFarAhead(s.now())
 	s.mu.RUnlock()
 	if ahead {
 		s.expireAll()
@@ -27,13 +27,13 @@ func (s *Store) Restamp() {
 // restamp corrects the stamps that are ahead, once the clocks agree.
 func (b *batch) restamp() {
 	s := b.store
-	if !b.clock.Last.Ahead(b.now) || !s.sameTime(replica.MaxAhead) {
+	if !b.clock.Last.IsTooFarAhead(b.now) || !s.sameTime(replica.MaxAhead) {
 		return
 	}
 	b.clock.Last = replica.Stamp{}
 	for k := range s.all {
 		r := b.get(k)
-		if r.Stamp.Ahead(b.now) {
+		if r.Stamp.IsTooFarAhead(b.now) {
 			r = r.back(b.now)
 			b.put(put{record: r, fresh: true})
 			b.restamped++
@@ -45,7 +45,7 @@ func (b *batch) restamp() {
 // stampBack returns s at the same time of an earlier day, less than a day ahead: it is later than all stamps
 // of clocks that are right. All servers that have s make the same of it, and keep the order of two.
 func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
-	if s.Ahead(now) {
+	if s.IsTooFarAhead(now) {
 		s.Wall -= (s.Wall - now.UnixMilli()) / day.Milliseconds() * day.Milliseconds()
 	}
 	return s

@@ -43,7 +43,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 				m.set(0)
 
 				s = restarted()
-				if at := s.Newest(drained).Stamp; !at.Ahead(m.now()) {
+				if at := s.Newest(drained).Stamp; !at.IsTooFarAhead(m.now()) {
 					t.Errorf("%s is corrected by a clock that no other server confirms", at)
 				}
 				agree.Store(true)

@@ -80,7 +80,7 @@ func (s Stamp) Check() error {
 }
 
 // IsTooFarAhead reports whether s is more than MaxAhead after now, which means that one of the two clocks is wrong.
-func (s Stamp) Ahead(now time.Time) bool { return s.Wall > now.Add(MaxAhead).UnixMilli() }
+func (s Stamp) IsTooFarAhead(now time.Time) bool { return s.Wall > now.Add(MaxAhead).UnixMilli() }
 
 // Clock is a hybrid logical clock. It is not safe for concurrent use.
 type Clock struct {
