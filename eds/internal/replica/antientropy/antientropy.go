@@ -1,12 +1,11 @@
-// Package antientropy replicates records among EDS servers: overrides, and what programs have registered. A new one is sent to every other
-// server at once. In addition each pair of servers compares checksums when they meet and every
-// second, then the stamps where checksums differ, and sends what the other one lacks, so a lost
-// message delays a record by a second.
+// Package antientropy replicates overrides and registrations among EDS servers. A new record is pushed to every other
+// server at once. In addition, each pair of servers runs anti-entropy when they first meet and then every second: they
+// compare bucket checksums, exchange the stamps in the buckets that differ, and send each other the missing records. A
+// lost message therefore delays a record by about a second.
 //
-// All of that are messages between EDS servers. memberlist's push/pull has no records in it:
-// among a hundred upstreams two servers would seldom meet that way, and each upstream would be sent
-// what it has no use for. A server that has just started waits up to 3 s until it has what the
-// others have, before it answers clients.
+// The messages go directly between EDS servers. memberlist's push/pull is not used, because among a hundred upstreams
+// two servers would rarely pick each other, and upstreams would receive data that they do not need. A server that has
+// just started waits up to 3 seconds to catch up before it serves clients.
 package antientropy
 
 import (
@@ -27,67 +26,71 @@ import (
 
 const (
 	compareEvery = time.Second
-	compareMost  = 10 * time.Second // between two exchanges with a server whose overrides stay different
-	inboxBytes   = 16 << 20         // received, not yet processed
-	warnEvery    = time.Minute      // between two log lines about the same error
+	// Longest delay between stamp exchanges with a server whose records stay different.
+	compareMost = 10 * time.Second
+	inboxBytes  = 16 << 20    // Limit on received messages that have not been processed.
+	warnEvery   = time.Minute // Minimum time between two warnings about the same error.
 )
 
-// Record is what EDS servers share.
+// Record is a value that EDS servers replicate.
 type Record interface {
-	Version() (id string, made replica.Stamp) // which record it is, at every server, and which version of it
-	Length() int                              // roughly, in bytes of what Encode returns
-	Later() bool                              // whether the first versions of EDS servers refuse a message that has it
+	// Returns the record's ID, which is the same on every server, and the stamp of this version.
+	Version() (id string, made replica.Stamp)
+	Length() int // Returns the approximate encoded size in bytes.
+	// Reports whether the earliest EDS servers would reject a message that contains the record.
+	Later() bool
 }
 
-// Store has the records to share.
+// Store is a last-writer-wins map that a Replicator keeps in sync. OutboxReady is signaled when DrainOutbox has local
+// changes to return.
 type Store[R Record] interface {
 	Server() uuid.UUID
 	Digest() replica.Digest
 	Held(wanted func(bucket byte) bool) []R
-	Restamp() // called each second
+	Restamp() // Corrects stamps from a wrong clock. Called every second.
 	Merge(others []R) ([]R, error)
 	Made() <-chan struct{}
 	TakeMade() []R
 }
 
-// Options are the dependencies of a Sharer.
+// Options are the dependencies of a Replicator.
 type Options[R Record] struct {
-	What   string    // its records, for the log
-	Self   uuid.UUID // in the pool
+	What   string    // Plural name of the records, for log messages.
+	Self   uuid.UUID // This server's member ID.
 	Store  Store[R]
 	Encode func([]R) ([]byte, error)
-	Decode func([]byte) ([]R, error)              // reads what Encode wrote at another server; the error names those that are left out
-	Send   func(to *fleet.Member, b []byte) error // must return within a limited time; called from several goroutines
+	Decode func([]byte) ([]R, error)              // Skips invalid records and reports them in the error.
+	Send   func(to *fleet.Member, b []byte) error // Must have a timeout and be safe for concurrent use.
 	Logger *slog.Logger
 }
 
-// Sharer replicates the records of one EDS server.
+// Replicator keeps one Store in sync with the other EDS servers.
 type Sharer[R Record] struct {
 	Options[R]
 	members latest.Value[[]*fleet.Member]
 	arrived latest.Signal
 
-	mu    sync.Mutex // guards the fields below
+	mu    sync.Mutex // Guards the fields below.
 	inbox []letter
-	size  int // bytes in inbox
+	size  int
 
-	behind atomic.Int32 // number of peers that never had the same records
+	behind atomic.Int32 // Number of peers whose digest has not matched ours yet.
 	again  latest.Signal
 
-	// Owned by Run.
-	address netip.AddrPort // of this server, in the pool
+	// Only Run uses the fields below.
+	address netip.AddrPort // This server's gossip address.
 	peers   map[uuid.UUID]*peer[R]
 	sent    chan result
 	warned  map[string]time.Time
 }
 
-// letter is a message and its sender.
+// message is a received message and its sender.
 type letter struct {
 	from *fleet.Member
 	b    []byte
 }
 
-// New returns a Sharer, which does nothing until Run.
+// New returns a Replicator. It does nothing until Run is called.
 func New[R Record](opts Options[R]) *Sharer[R] {
 	return &Sharer[R]{
 		Options: opts, members: latest.New[[]*fleet.Member](), arrived: latest.NewSignal(), again: latest.NewSignal(),
@@ -95,14 +98,14 @@ func New[R Record](opts Options[R]) *Sharer[R] {
 	}
 }
 
-// Members passes on the members of the pool. It never blocks. It has one caller at a time, and
-// the slice must not be modified afterwards.
+// SetMembers updates the list of gossip members. It never blocks. Calls must not be concurrent, and the slice must not
+// be modified afterwards.
 func (s *Sharer[R]) Members(members []*fleet.Member) {
 	s.members.Put(members)
 }
 
-// Receive queues a message from another EDS server. It never blocks: messages that do not fit
-// are dropped, and the next comparison makes up for them. Any goroutine may call it.
+// Receive queues a message from another EDS server. It never blocks: if the inbox is full, the message is dropped and
+// the next comparison repairs the loss. It is safe for concurrent use.
 func (s *Sharer[R]) Receive(from *fleet.Member, b []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +116,7 @@ func (s *Sharer[R]) Receive(from *fleet.Member, b []byte) {
 	s.arrived.Set()
 }
 
-// Run replicates until ctx ends, and waits for messages that are being sent.
+// Run replicates until ctx is done, and then waits for the sends in progress.
 func (s *Sharer[R]) Run(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
@@ -153,15 +156,15 @@ func (s *Sharer[R]) Run(ctx context.Context) {
 	}
 }
 
-// Behind reports whether an EDS server in the pool may have records that this one never
-// received. Any goroutine may call it.
+// IsBehind reports whether another EDS server may have records that this one has never received. It is safe for
+// concurrent use.
 func (s *Sharer[R]) Behind() bool { return s.behind.Load() > 0 }
 
-// Again has records compared with all other servers, since this one was paused. It is behind until
-// that is done. It never blocks; any goroutine may call it.
+// Resync starts a comparison with every other server, for use after this process was paused. IsBehind reports true
+// until the digests match. Resync never blocks and is safe for concurrent use.
 func (s *Sharer[R]) Again() { s.again.Set() }
 
-// meet updates the list of other EDS servers, and compares digests with new ones.
+// updatePeers updates the set of other EDS servers, and starts a comparison with new ones.
 func (s *Sharer[R]) meet(members []*fleet.Member) {
 	there := make(map[uuid.UUID]bool)
 	for _, m := range members {
@@ -186,20 +189,20 @@ func (s *Sharer[R]) meet(members []*fleet.Member) {
 	}
 }
 
-// replaces reports whether p had this server's address before. It has ended, which gossip notices
-// seconds later.
+// isPredecessor reports whether p had this server's address before. Such a peer has exited, although gossip takes a few
+// seconds to notice.
 func (s *Sharer[R]) replaces(p *peer[R]) bool {
 	return s.address.IsValid() && p.member.Gossip == s.address
 }
 
-// compare sends the checksums to p. Of each pair, one server does so.
+// startComparison sends our digest to p, if it is our turn. In each pair, the server with the higher ID starts.
 func (s *Sharer[R]) compare(p *peer[R]) {
 	if p.member.ID.String() < s.Self.String() {
 		s.sums(p)
 	}
 }
 
-// sums sends the checksums to p, and asks for its own unless both were equal before.
+// sendDigest sends our digest to p. Until the digests have matched once, it also asks p to confirm a match.
 func (s *Sharer[R]) sums(p *peer[R]) {
 	k := kindDigest
 	if !p.agreed {
@@ -208,16 +211,16 @@ func (s *Sharer[R]) sums(p *peer[R]) {
 	p.push(encodeDigest(k, s.Store.Digest()))
 }
 
-// spread sends new records of this server to all others.
+// broadcast queues local changes for all peers.
 func (s *Sharer[R]) spread(made []R) {
 	for _, p := range s.peers {
 		p.made(made)
 	}
 }
 
-// read processes all messages that have arrived. Records are stored in one write before
-// checksums are compared, but stamps are answered before that: a record made here that one of
-// these replaces is sent to servers that never received it.
+// processInbox handles all queued messages, in three steps. It answers stamp lists first, so that a local record which
+// is about to be replaced still reaches servers that never saw it. Then it merges all records in one write. It compares
+// digests last, when they include those records.
 func (s *Sharer[R]) read(now time.Time) {
 	s.mu.Lock()
 	inbox := s.inbox
@@ -251,13 +254,12 @@ func (s *Sharer[R]) read(now time.Time) {
 	}
 }
 
-// holds reports whether a message has its sender's stamps.
+// hasStamps reports whether a message contains a stamp list.
 func holds(l letter) bool {
 	return len(l.b) > 0 && (kind(l.b[0]) == kindStamps || kind(l.b[0]) == kindAnswer)
 }
 
-// recompare compares digests at once with senders of records that never had the same
-// ones as this server.
+// recompare sends our digest at once to the senders that are not in sync yet, without waiting for the next tick.
 func (s *Sharer[R]) recompare(inbox []letter) {
 	for _, l := range inbox {
 		if p := s.peers[l.from.ID]; p != nil && !p.agreed && len(p.queue) == 0 {
@@ -266,10 +268,10 @@ func (s *Sharer[R]) recompare(inbox []letter) {
 	}
 }
 
-// answer processes a message that has no records.
+// handleSyncMessage handles a digest or a stamp list.
 func (s *Sharer[R]) answer(now time.Time, l letter) error {
 	p := s.peers[l.from.ID]
-	if p == nil || len(l.b) == 0 { // it knows this server before this server knows it, and will send again
+	if p == nil || len(l.b) == 0 { // The sender learned about us before we learned about it. It will retry.
 		return nil
 	}
 	switch k := kind(l.b[0]); k {
@@ -294,12 +296,13 @@ func (s *Sharer[R]) answer(now time.Time, l letter) error {
 			return err
 		}
 		return s.help(p, theirs, k == kindStamps)
-	default: // from a later version
+	default: // Ignore kinds from newer versions.
 		return nil
 	}
 }
 
-// help sends p what it lacks, and requests what is lacking here.
+// sendMissing sends p the records that it lacks. If mayReply is set and p has records that we need, it also sends our
+// stamps, which prompts p to send them.
 func (s *Sharer[R]) help(p *peer[R], theirs stamps, ask bool) error {
 	held := s.Store.Held(theirs.in.has)
 	lacks, wants := compare(held, theirs.held, s.Store.Server())
@@ -313,9 +316,9 @@ func (s *Sharer[R]) help(p *peer[R], theirs stamps, ask bool) error {
 	return err
 }
 
-// compare returns which of the records in held another server lacks, and whether it has some
-// that are lacking here. A record made here that a later one replaced there is sent, too, so
-// that the audit there has it; so this server wants the earlier ones of others.
+// diffStamps compares our records with another server's stamps. It returns the records to send, and whether we need any
+// of theirs. A record that was made here and has been superseded there is sent too, so that it appears in that server's
+// audit log. For the same reason, we need superseded records that other servers made.
 func compare[R Record](held []R, theirs map[string]replica.Stamp, self uuid.UUID) (lacks []R, wants bool) {
 	same := 0
 	for _, o := range held {
@@ -333,7 +336,7 @@ func compare[R Record](held []R, theirs map[string]replica.Stamp, self uuid.UUID
 	return lacks, wants || same < len(theirs)
 }
 
-// warn logs an error, at debug level if it repeats the last one.
+// warn logs err, if it is not nil. Repeats within warnInterval are logged at debug level.
 func (s *Sharer[R]) warn(now time.Time, from *fleet.Member, err error) {
 	if err == nil {
 		return
@@ -342,7 +345,7 @@ func (s *Sharer[R]) warn(now time.Time, from *fleet.Member, err error) {
 	if now.Sub(s.warned[err.Error()]) < warnEvery {
 		level = slog.LevelDebug
 	} else {
-		clear(s.warned) // limits its size
+		clear(s.warned) // Remember only the last error, to bound memory.
 		s.warned[err.Error()] = now
 	}
 	message := "ignoring " + s.What + " from another EDS server"

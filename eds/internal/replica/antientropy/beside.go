@@ -2,16 +2,18 @@ package antientropy
 
 import "github.com/rollcall-fleet/rollcall/fleet"
 
-// beside is the first byte of a message about other records than overrides: a whole message follows. The first versions
-// of EDS servers ignore it.
+// kindWrapped marks a message for a store other than the overrides. A complete message follows this byte. The earliest
+// EDS servers ignore it.
 const beside kind = 7
 
-// Beside returns what sends messages about other records than overrides.
+// Wrap returns a send function that prefixes each message with kindWrapped, so that several stores can share one
+// channel.
 func Beside(send func(to *fleet.Member, b []byte) error) func(to *fleet.Member, b []byte) error {
 	return func(to *fleet.Member, b []byte) error { return send(to, append([]byte{byte(beside)}, b...)) }
 }
 
-// Receive returns what hands each message to those who know its records.
+// Demux returns a receive function that unwraps the messages sent through Wrap and passes them to others. All other
+// messages go to overrides.
 func Receive(overrides, others func(from *fleet.Member, b []byte)) func(from *fleet.Member, b []byte) {
 	return func(from *fleet.Member, b []byte) {
 		if len(b) > 0 && kind(b[0]) == beside {

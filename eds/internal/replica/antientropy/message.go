@@ -14,16 +14,17 @@ import (
 type kind byte
 
 const (
-	kindDigest  kind = 1 // the checksums of all buckets, eight bytes each
-	kindStamps  kind = 2 // the stamps of the sender's records in some buckets; answered with kindAnswer if the receiver lacks some
-	kindAnswer  kind = 3 // the same as an answer
-	kindRecords kind = 4 // Options.Encode
-	kindAsk     kind = 5 // kindDigest, answered with kindDigest if the checksums match
-	kindLater   kind = 6 // kindRecords of those that are Later: earlier versions ignore the message
+	kindDigest kind = 1 // The checksums of all buckets, eight bytes each.
+	// The sender's stamps in some buckets. The receiver sends kindStampsReply if it needs records.
+	kindStamps  kind = 2
+	kindAnswer  kind = 3 // Like kindStamps, but never answered with stamps.
+	kindRecords kind = 4 // Records, encoded by Options.Encode.
+	kindAsk     kind = 5 // Like kindDigest, but the receiver confirms a match with kindDigest.
+	kindLater   kind = 6 // Like kindRecords, for records that need the extended format. Earlier versions ignore it.
 )
 
 const (
-	chunkSize = 32 << 10 // bytes of records in a message; a single longer one is sent alone
+	chunkSize = 32 << 10 // Target size of a message in bytes. A larger record is sent alone.
 	stampSize = 8 + 8 + 4 + 16
 )
 
@@ -48,13 +49,13 @@ func decodeDigest(b []byte) (replica.Digest, error) {
 	return d, nil
 }
 
-// buckets is a set of buckets.
+// bucketSet is a bitmap of buckets.
 type buckets [replica.Buckets / 8]byte
 
 func (s *buckets) add(i int)       { s[i/8] |= 1 << (i % 8) }
 func (s *buckets) has(i byte) bool { return s[i/8]&(1<<(i%8)) != 0 }
 
-// differing returns the buckets in which the records of two servers differ.
+// differingBuckets returns the buckets in which two digests differ.
 func differing(sums [2]replica.Digest) (set buckets) {
 	for i := range sums[0] {
 		if sums[0][i] != sums[1][i] {
@@ -64,10 +65,10 @@ func differing(sums [2]replica.Digest) (set buckets) {
 	return set
 }
 
-// stamps has the stamps of a server's records in some buckets.
+// stampList holds the stamps of a server's records in some buckets.
 type stamps struct {
 	in   buckets
-	held map[string]replica.Stamp // by the record's id
+	held map[string]replica.Stamp
 }
 
 func (s stamps) encode(k kind) []byte {
@@ -97,7 +98,6 @@ func decodeStamps(b []byte) (stamps, error) {
 	return s, nil
 }
 
-// stampsOf returns the stamps of held.
 func stampsOf[R Record](in buckets, held []R) stamps {
 	s := stamps{in: in, held: make(map[string]replica.Stamp, len(held))}
 	for _, o := range held {
@@ -107,7 +107,7 @@ func stampsOf[R Record](in buckets, held []R) stamps {
 	return s
 }
 
-// chunks encodes records as messages of limited length. It sorts list.
+// encodeChunks encodes records as messages of about chunkSize. It reorders list.
 func chunks[R Record](list []R, encode func([]R) ([]byte, error)) ([][]byte, error) {
 	var messages [][]byte
 	slices.SortStableFunc(list, func(a, b R) int { return cmp.Compare(kindOf(a), kindOf(b)) })
@@ -130,7 +130,7 @@ func kindOf[R Record](r R) kind {
 	return kindRecords
 }
 
-// chunk encodes the first n records as a message.
+// encodeChunk encodes as many records from the start of list as fit in one message, and returns their number.
 func chunk[R Record](list []R, encode func([]R) ([]byte, error)) (b []byte, n int, err error) {
 	k, size := kindOf(list[0]), 0
 	for n < len(list) && kindOf(list[n]) == k && (n == 0 || size < chunkSize) {

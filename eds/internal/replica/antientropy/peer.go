@@ -11,28 +11,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The limits of the queue for one server. What is dropped is found when digests are compared.
+// Limits on the data that is queued for one peer. Anti-entropy repairs whatever is dropped.
 const (
 	queueBytes = 16 << 20
-	queueFresh = 4096 // records
+	queueFresh = 4096 // Counted in records.
 )
 
-// peer is another EDS server. It is sent one message at a time, in a goroutine of its own, so
-// that a server that does not answer delays no other.
+// peer is another EDS server. It is sent one message at a time from a separate goroutine, so an unresponsive server
+// does not delay the others.
 type peer[R Record] struct {
 	member *fleet.Member
-	busy   bool // a message is being sent
-	fresh  []R  // made at this server since; sent first
+	busy   bool // A message is being sent.
+	fresh  []R  // Local changes, which are sent before the queue.
 	queue  [][]byte
-	size   int  // bytes in queue
-	agreed bool // it once had the same records
+	size   int
+	agreed bool // The digests have matched at least once.
 
-	sums  [2]replica.Digest // both checksums at the last exchange
-	again time.Time         // no exchange before this time, unless a checksum changed
-	wait  time.Duration     // between exchanges
+	sums  [2]replica.Digest // Their digest and ours at the last stamp exchange.
+	again time.Time         // Earliest time for the next exchange, unless a digest changes.
+	wait  time.Duration     // Current delay between exchanges.
 }
 
-// result is the outcome of sending a message.
+// sendResult is the outcome of sending a message.
 type result struct {
 	to  uuid.UUID
 	err error
@@ -49,8 +49,8 @@ func (p *peer[R]) made(list []R) {
 	p.fresh = p.fresh[max(0, len(p.fresh)-queueFresh):]
 }
 
-// exchange reports whether to send stamps, given both checksums. It limits how often that is
-// done only if the last exchange changed neither: then one server refuses what the other has.
+// shouldExchange reports whether to send stamps, given both digests. It backs off exponentially if the last exchange
+// changed neither digest, which means that one server rejects the other's records.
 func (p *peer[R]) exchange(now time.Time, sums [2]replica.Digest) bool {
 	moved := sums != p.sums
 	if moved {
@@ -64,21 +64,21 @@ func (p *peer[R]) exchange(now time.Time, sums [2]replica.Digest) bool {
 	return true
 }
 
-// next removes the next message from the queue.
+// next removes and returns the next message to send.
 func (p *peer[R]) next(encode func([]R) ([]byte, error)) ([]byte, error) {
 	if len(p.fresh) > 0 {
 		b, n, err := chunk(p.fresh, encode)
-		clear(p.fresh[:n]) // lest the rest keeps them in memory
+		clear(p.fresh[:n]) // Do not let the backing array keep the records alive.
 		p.fresh = p.fresh[n:]
 		return b, err
 	}
 	b := p.queue[0]
-	p.queue[0] = nil // likewise
+	p.queue[0] = nil // Do not let the backing array keep the message alive.
 	p.queue, p.size = p.queue[1:], p.size-len(b)
 	return b, nil
 }
 
-// send sends the next message, if there is one.
+// sendNext starts sending the next message to p, unless a send is in progress.
 func (s *Sharer[R]) send(ctx context.Context, sending *sync.WaitGroup, p *peer[R]) {
 	if p.busy || len(p.fresh)+len(p.queue) == 0 {
 		return
@@ -99,7 +99,8 @@ func (s *Sharer[R]) send(ctx context.Context, sending *sync.WaitGroup, p *peer[R
 	})
 }
 
-// done records the result of sending. What did not arrive is sent again after digests were compared.
+// onSent handles the result of a send. After a failure it drops everything queued for the peer, and the next comparison
+// repairs the loss.
 func (s *Sharer[R]) done(r result) {
 	p := s.peers[r.to]
 	if r.err != nil {
