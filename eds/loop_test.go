@@ -134,7 +134,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	}
 	opts.Remembered = gossipAddresses(remembered)
 	s := &node{}
-	sharer := antientropy.New(antientropy.Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode,
+	sharer := antientropy.New(antientropy.Options[override.Override]{RecordName: "overrides", Encode: override.Encode, Decode: override.Decode,
 		Self: self.ID, Store: overrides, Logger: slog.New(slog.DiscardHandler),
 		Send: func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) },
 	})
@@ -142,11 +142,11 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	registrations := antientropy.New(antientropy.Options[regstore.Registration]{What: "registrations", Encode: regstore.Encode, Decode: regstore.Decode,
+	registrations := antientropy.New(antientropy.Options[regstore.Registration]{RecordName: "registrations", Encode: regstore.Encode, Decode: regstore.Decode,
 		Self: self.ID, Store: s.programs, Logger: slog.New(slog.DiscardHandler),
-		Send: antientropy.Beside(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) }),
+		Send: antientropy.Wrap(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) }),
 	})
-	opts.Shared = antientropy.Receive(sharer.Receive, registrations.Receive)
+	opts.Shared = antientropy.Demux(sharer.Receive, registrations.Receive)
 	s.pool = w.join(self, opts)
 	programs := lifecycle.New(lifecycle.Options{Store: s.programs})
 	endings := reconcile.NewEndings(overrides, slog.New(slog.DiscardHandler))
@@ -163,13 +163,13 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		w.t.Fatal(err)
 	}
 	s.Loop = decide.New(decide.Options{
-		Pool: s.pool, Registrations: s.programs, Overrides: overrides, OverridesBehind: sharer.Behind, SyncOverrides: sharer.Again, Prober: prober, Outliers: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
+		Pool: s.pool, Registrations: s.programs, Overrides: overrides, OverridesBehind: sharer.IsBehind, SyncOverrides: sharer.Resync, Prober: prober, Outliers: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
 		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, ProbeRound: registry.DefaultProbeRound, PriorStates: past},
 		HasSeeds: len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, ForgetAfter: gossip.DefaultForget,
 		Store: mem.Update,
 		Feed: decide.NewFeed(s.record, w.published, endings.Update, claims.Update, states.Update, programs.Update, func(snap *registry.Snapshot) {
-			sharer.Members(snap.Members)
-			registrations.Members(snap.Members)
+			sharer.SetMembers(snap.Members)
+			registrations.SetMembers(snap.Members)
 		}),
 	})
 	ctx, cancel := context.WithCancel(context.Background())

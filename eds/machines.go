@@ -143,14 +143,14 @@ func openJoinHandler(opts Options, verifier *joinserver.Gate, selfAddrs joinclie
 		Servers: func() []joinclient.Server { return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...) },
 	})
 	replicator := antientropy.New(antientropy.Options[joinserver.Machine]{
-		What: "machines", Self: verifier.Store.Server(), Store: verifier.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Beside(antientropy.Beside(pool.Share)), Logger: opts.Logger,
+		RecordName: "machines", Self: verifier.Store.Server(), Store: verifier.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Wrap(antientropy.Wrap(pool.Share)), Logger: opts.Logger,
 	})
 	return joinHandler, []component{
 		// It waits until the HTTP port is serving.
 		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},
-		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) { replicator.Members(snap.Members) }},
+		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) { replicator.SetMembers(snap.Members) }},
 	}, replicator.Receive
 }
 

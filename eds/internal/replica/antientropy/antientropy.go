@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	compareEvery = time.Second
+	compareInterval = time.Second
 	// Longest delay between stamp exchanges with a server whose records stay different.
-	compareMost = 10 * time.Second
-	inboxBytes  = 16 << 20    // Limit on received messages that have not been processed.
-	warnEvery   = time.Minute // Minimum time between two warnings about the same error.
+	maxBackoff    = 10 * time.Second
+	maxInboxBytes = 16 << 20    // Limit on received messages that have not been processed.
+	warnInterval  = time.Minute // Minimum time between two warnings about the same error.
 )
 
 // Record is a value that EDS servers replicate.
@@ -55,118 +55,118 @@ type Store[R Record] interface {
 
 // Options are the dependencies of a Replicator.
 type Options[R Record] struct {
-	What   string    // Plural name of the records, for log messages.
-	Self   uuid.UUID // This server's member ID.
-	Store  Store[R]
-	Encode func([]R) ([]byte, error)
-	Decode func([]byte) ([]R, error)              // Skips invalid records and reports them in the error.
-	Send   func(to *fleet.Member, b []byte) error // Must have a timeout and be safe for concurrent use.
-	Logger *slog.Logger
+	RecordName string    // Plural name of the records, for log messages.
+	Self       uuid.UUID // This server's member ID.
+	Store      Store[R]
+	Encode     func([]R) ([]byte, error)
+	Decode     func([]byte) ([]R, error)              // Skips invalid records and reports them in the error.
+	Send       func(to *fleet.Member, b []byte) error // Must have a timeout and be safe for concurrent use.
+	Logger     *slog.Logger
 }
 
 // Replicator keeps one Store in sync with the other EDS servers.
-type Sharer[R Record] struct {
+type Replicator[R Record] struct {
 	Options[R]
 	members latest.Value[[]*fleet.Member]
 	arrived latest.Signal
 
-	mu    sync.Mutex // Guards the fields below.
-	inbox []letter
-	size  int
+	mu         sync.Mutex // Guards the fields below.
+	inbox      []message
+	inboxBytes int
 
-	behind atomic.Int32 // Number of peers whose digest has not matched ours yet.
-	again  latest.Signal
+	unsyncedPeers atomic.Int32 // Number of peers whose digest has not matched ours yet.
+	resync        latest.Signal
 
 	// Only Run uses the fields below.
 	address netip.AddrPort // This server's gossip address.
 	peers   map[uuid.UUID]*peer[R]
-	sent    chan result
+	sent    chan sendResult
 	warned  map[string]time.Time
 }
 
 // message is a received message and its sender.
-type letter struct {
+type message struct {
 	from *fleet.Member
-	b    []byte
+	data []byte
 }
 
 // New returns a Replicator. It does nothing until Run is called.
-func New[R Record](opts Options[R]) *Sharer[R] {
-	return &Sharer[R]{
-		Options: opts, members: latest.New[[]*fleet.Member](), arrived: latest.NewSignal(), again: latest.NewSignal(),
-		peers: make(map[uuid.UUID]*peer[R]), sent: make(chan result), warned: make(map[string]time.Time),
+func New[R Record](opts Options[R]) *Replicator[R] {
+	return &Replicator[R]{
+		Options: opts, members: latest.New[[]*fleet.Member](), arrived: latest.NewSignal(), resync: latest.NewSignal(),
+		peers: make(map[uuid.UUID]*peer[R]), sent: make(chan sendResult), warned: make(map[string]time.Time),
 	}
 }
 
 // SetMembers updates the list of gossip members. It never blocks. Calls must not be concurrent, and the slice must not
 // be modified afterwards.
-func (s *Sharer[R]) Members(members []*fleet.Member) {
+func (s *Replicator[R]) SetMembers(members []*fleet.Member) {
 	s.members.Put(members)
 }
 
 // Receive queues a message from another EDS server. It never blocks: if the inbox is full, the message is dropped and
 // the next comparison repairs the loss. It is safe for concurrent use.
-func (s *Sharer[R]) Receive(from *fleet.Member, b []byte) {
+func (s *Replicator[R]) Receive(from *fleet.Member, b []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.size+len(b) > inboxBytes {
+	if s.inboxBytes+len(b) > maxInboxBytes {
 		return
 	}
-	s.inbox, s.size = append(s.inbox, letter{from, b}), s.size+len(b)
+	s.inbox, s.inboxBytes = append(s.inbox, message{from, b}), s.inboxBytes+len(b)
 	s.arrived.Set()
 }
 
 // Run replicates until ctx is done, and then waits for the sends in progress.
-func (s *Sharer[R]) Run(ctx context.Context) {
+func (s *Replicator[R]) Run(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	tick := time.NewTicker(compareEvery)
+	tick := time.NewTicker(compareInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case members := <-s.members:
-			s.meet(members)
+			s.updatePeers(members)
 		case <-s.Store.Made():
-			s.spread(s.Store.TakeMade())
+			s.broadcast(s.Store.TakeMade())
 		case <-s.arrived:
-			s.read(time.Now())
-		case <-s.again:
+			s.processInbox(time.Now())
+		case <-s.resync:
 			for _, p := range s.peers {
-				p.agreed = false
-				s.sums(p)
+				p.synced = false
+				s.sendDigest(p)
 			}
 		case r := <-s.sent:
-			s.done(r)
+			s.onSent(r)
 		case <-tick.C:
 			s.Store.Restamp()
 			for _, p := range s.peers {
-				s.compare(p)
+				s.startComparison(p)
 			}
 		}
 		behind := int32(0)
 		for _, p := range s.peers {
-			s.send(ctx, &sending, p)
-			if !p.agreed && !s.replaces(p) {
+			s.sendNext(ctx, &sending, p)
+			if !p.synced && !s.isPredecessor(p) {
 				behind++
 			}
 		}
-		s.behind.Store(behind)
+		s.unsyncedPeers.Store(behind)
 	}
 }
 
 // IsBehind reports whether another EDS server may have records that this one has never received. It is safe for
 // concurrent use.
-func (s *Sharer[R]) Behind() bool { return s.behind.Load() > 0 }
+func (s *Replicator[R]) IsBehind() bool { return s.unsyncedPeers.Load() > 0 }
 
 // Resync starts a comparison with every other server, for use after this process was paused. IsBehind reports true
 // until the digests match. Resync never blocks and is safe for concurrent use.
-func (s *Sharer[R]) Again() { s.again.Set() }
+func (s *Replicator[R]) Resync() { s.resync.Set() }
 
 // updatePeers updates the set of other EDS servers, and starts a comparison with new ones.
-func (s *Sharer[R]) meet(members []*fleet.Member) {
-	there := make(map[uuid.UUID]bool)
+func (s *Replicator[R]) updatePeers(members []*fleet.Member) {
+	alive := make(map[uuid.UUID]bool)
 	for _, m := range members {
 		if m.ID == s.Self {
 			s.address = m.Gossip
@@ -174,16 +174,16 @@ func (s *Sharer[R]) meet(members []*fleet.Member) {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == s.Self {
 			continue
 		}
-		there[m.ID] = true
+		alive[m.ID] = true
 		if p := s.peers[m.ID]; p != nil {
 			p.member = m
 			continue
 		}
 		s.peers[m.ID] = &peer[R]{member: m}
-		s.compare(s.peers[m.ID])
+		s.startComparison(s.peers[m.ID])
 	}
 	for id := range s.peers {
-		if !there[id] {
+		if !alive[id] {
 			delete(s.peers, id)
 		}
 	}
@@ -191,111 +191,111 @@ func (s *Sharer[R]) meet(members []*fleet.Member) {
 
 // isPredecessor reports whether p had this server's address before. Such a peer has exited, although gossip takes a few
 // seconds to notice.
-func (s *Sharer[R]) replaces(p *peer[R]) bool {
+func (s *Replicator[R]) isPredecessor(p *peer[R]) bool {
 	return s.address.IsValid() && p.member.Gossip == s.address
 }
 
 // startComparison sends our digest to p, if it is our turn. In each pair, the server with the higher ID starts.
-func (s *Sharer[R]) compare(p *peer[R]) {
+func (s *Replicator[R]) startComparison(p *peer[R]) {
 	if p.member.ID.String() < s.Self.String() {
-		s.sums(p)
+		s.sendDigest(p)
 	}
 }
 
 // sendDigest sends our digest to p. Until the digests have matched once, it also asks p to confirm a match.
-func (s *Sharer[R]) sums(p *peer[R]) {
+func (s *Replicator[R]) sendDigest(p *peer[R]) {
 	k := kindDigest
-	if !p.agreed {
-		k = kindAsk
+	if !p.synced {
+		k = kindDigestRequest
 	}
 	p.push(encodeDigest(k, s.Store.Digest()))
 }
 
 // broadcast queues local changes for all peers.
-func (s *Sharer[R]) spread(made []R) {
+func (s *Replicator[R]) broadcast(records []R) {
 	for _, p := range s.peers {
-		p.made(made)
+		p.addToOutbox(records)
 	}
 }
 
 // processInbox handles all queued messages, in three steps. It answers stamp lists first, so that a local record which
 // is about to be replaced still reaches servers that never saw it. Then it merges all records in one write. It compares
 // digests last, when they include those records.
-func (s *Sharer[R]) read(now time.Time) {
+func (s *Replicator[R]) processInbox(now time.Time) {
 	s.mu.Lock()
 	inbox := s.inbox
-	s.inbox, s.size = nil, 0
+	s.inbox, s.inboxBytes = nil, 0
 	s.mu.Unlock()
 	var records []R
-	var others []letter
-	for _, l := range inbox {
-		if holds(l) {
-			s.warn(now, l.from, s.answer(now, l))
+	var others []message
+	for _, msg := range inbox {
+		if hasStamps(msg) {
+			s.warn(now, msg.from, s.handleSyncMessage(now, msg))
 			continue
 		}
-		if len(l.b) == 0 || kind(l.b[0]) != kindRecords && kind(l.b[0]) != kindLater {
-			others = append(others, l)
+		if len(msg.data) == 0 || kind(msg.data[0]) != kindRecords && kind(msg.data[0]) != kindExtendedRecords {
+			others = append(others, msg)
 			continue
 		}
-		list, err := s.Decode(l.b[1:])
-		s.warn(now, l.from, err)
+		list, err := s.Decode(msg.data[1:])
+		s.warn(now, msg.from, err)
 		records = append(records, list...)
 	}
 	if len(records) > 0 {
 		defer s.recompare(inbox)
-		news, err := s.Store.Merge(records)
+		accepted, err := s.Store.Merge(records)
 		s.warn(now, inbox[0].from, err)
-		if len(news) > 0 {
-			s.Logger.Info(s.What+" received from another EDS server", s.What, len(news))
+		if len(accepted) > 0 {
+			s.Logger.Info(s.RecordName+" received from another EDS server", s.RecordName, len(accepted))
 		}
 	}
-	for _, l := range others {
-		s.warn(now, l.from, s.answer(now, l))
+	for _, msg := range others {
+		s.warn(now, msg.from, s.handleSyncMessage(now, msg))
 	}
 }
 
 // hasStamps reports whether a message contains a stamp list.
-func holds(l letter) bool {
-	return len(l.b) > 0 && (kind(l.b[0]) == kindStamps || kind(l.b[0]) == kindAnswer)
+func hasStamps(msg message) bool {
+	return len(msg.data) > 0 && (kind(msg.data[0]) == kindStamps || kind(msg.data[0]) == kindStampsReply)
 }
 
 // recompare sends our digest at once to the senders that are not in sync yet, without waiting for the next tick.
-func (s *Sharer[R]) recompare(inbox []letter) {
-	for _, l := range inbox {
-		if p := s.peers[l.from.ID]; p != nil && !p.agreed && len(p.queue) == 0 {
-			s.sums(p)
+func (s *Replicator[R]) recompare(inbox []message) {
+	for _, msg := range inbox {
+		if p := s.peers[msg.from.ID]; p != nil && !p.synced && len(p.queue) == 0 {
+			s.sendDigest(p)
 		}
 	}
 }
 
 // handleSyncMessage handles a digest or a stamp list.
-func (s *Sharer[R]) answer(now time.Time, l letter) error {
-	p := s.peers[l.from.ID]
-	if p == nil || len(l.b) == 0 { // The sender learned about us before we learned about it. It will retry.
+func (s *Replicator[R]) handleSyncMessage(now time.Time, msg message) error {
+	p := s.peers[msg.from.ID]
+	if p == nil || len(msg.data) == 0 { // The sender learned about us before we learned about it. It will retry.
 		return nil
 	}
-	switch k := kind(l.b[0]); k {
-	case kindDigest, kindAsk:
-		d, err := decodeDigest(l.b[1:])
+	switch k := kind(msg.data[0]); k {
+	case kindDigest, kindDigestRequest:
+		d, err := decodeDigest(msg.data[1:])
 		if err != nil {
 			return err
 		}
-		sums := [2]replica.Digest{d, s.Store.Digest()}
-		same := sums[0] == sums[1]
-		p.agreed = p.agreed || same
-		if p.exchange(now, sums) {
-			in := differing(sums)
+		digests := [2]replica.Digest{d, s.Store.Digest()}
+		same := digests[0] == digests[1]
+		p.synced = p.synced || same
+		if p.shouldExchange(now, digests) {
+			in := differingBuckets(digests)
 			p.push(stampsOf(in, s.Store.Held(in.has)).encode(kindStamps))
-		} else if same && k == kindAsk {
+		} else if same && k == kindDigestRequest {
 			p.push(encodeDigest(kindDigest, d))
 		}
 		return nil
-	case kindStamps, kindAnswer:
-		theirs, err := decodeStamps(l.b[1:])
+	case kindStamps, kindStampsReply:
+		theirs, err := decodeStamps(msg.data[1:])
 		if err != nil {
 			return err
 		}
-		return s.help(p, theirs, k == kindStamps)
+		return s.sendMissing(p, theirs, k == kindStamps)
 	default: // Ignore kinds from newer versions.
 		return nil
 	}
@@ -303,13 +303,13 @@ func (s *Sharer[R]) answer(now time.Time, l letter) error {
 
 // sendMissing sends p the records that it lacks. If mayReply is set and p has records that we need, it also sends our
 // stamps, which prompts p to send them.
-func (s *Sharer[R]) help(p *peer[R], theirs stamps, ask bool) error {
-	held := s.Store.Held(theirs.in.has)
-	lacks, wants := compare(held, theirs.held, s.Store.Server())
-	if ask && wants {
-		p.push(stampsOf(theirs.in, held).encode(kindAnswer))
+func (s *Replicator[R]) sendMissing(p *peer[R], theirs stampList, mayReply bool) error {
+	records := s.Store.Held(theirs.buckets.has)
+	toSend, needTheirs := diffStamps(records, theirs.byID, s.Store.Server())
+	if mayReply && needTheirs {
+		p.push(stampsOf(theirs.buckets, records).encode(kindStampsReply))
 	}
-	messages, err := chunks(lacks, s.Encode)
+	messages, err := encodeChunks(toSend, s.Encode)
 	for _, b := range messages {
 		p.push(b)
 	}
@@ -319,38 +319,38 @@ func (s *Sharer[R]) help(p *peer[R], theirs stamps, ask bool) error {
 // diffStamps compares our records with another server's stamps. It returns the records to send, and whether we need any
 // of theirs. A record that was made here and has been superseded there is sent too, so that it appears in that server's
 // audit log. For the same reason, we need superseded records that other servers made.
-func compare[R Record](held []R, theirs map[string]replica.Stamp, self uuid.UUID) (lacks []R, wants bool) {
+func diffStamps[R Record](records []R, theirs map[string]replica.Stamp, self uuid.UUID) (toSend []R, needTheirs bool) {
 	same := 0
-	for _, o := range held {
-		id, made := o.Version()
+	for _, o := range records {
+		id, ours := o.Version()
 		stamp, ok := theirs[id]
-		c := made.Compare(stamp)
+		c := ours.Compare(stamp)
 		if ok {
 			same++
-			wants = wants || c < 0 || c > 0 && stamp.Server != self
+			needTheirs = needTheirs || c < 0 || c > 0 && stamp.Server != self
 		}
-		if !ok || c > 0 || c < 0 && made.Server == self {
-			lacks = append(lacks, o)
+		if !ok || c > 0 || c < 0 && ours.Server == self {
+			toSend = append(toSend, o)
 		}
 	}
-	return lacks, wants || same < len(theirs)
+	return toSend, needTheirs || same < len(theirs)
 }
 
 // warn logs err, if it is not nil. Repeats within warnInterval are logged at debug level.
-func (s *Sharer[R]) warn(now time.Time, from *fleet.Member, err error) {
+func (s *Replicator[R]) warn(now time.Time, from *fleet.Member, err error) {
 	if err == nil {
 		return
 	}
 	level := slog.LevelWarn
-	if now.Sub(s.warned[err.Error()]) < warnEvery {
+	if now.Sub(s.warned[err.Error()]) < warnInterval {
 		level = slog.LevelDebug
 	} else {
 		clear(s.warned) // Remember only the last error, to bound memory.
 		s.warned[err.Error()] = now
 	}
-	message := "ignoring " + s.What + " from another EDS server"
+	message := "ignoring " + s.RecordName + " from another EDS server"
 	if errors.Is(err, replica.ErrUnwritten) {
-		message = s.What + " from another EDS server are in force but cannot be written: look at the disk of --data-dir"
+		message = s.RecordName + " from another EDS server are in force but cannot be written: look at the disk of --data-dir"
 	}
 	s.Logger.Log(context.Background(), level, message, "server", from.ID, "err", err)
 }

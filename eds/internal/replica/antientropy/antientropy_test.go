@@ -40,7 +40,7 @@ type world struct {
 
 type server struct {
 	*override.Store
-	sharer *Sharer[override.Override]
+	sharer *Replicator[override.Override]
 	member fleet.Member
 	ahead  atomic.Int64 // of the time, its clock: a time.Duration
 }
@@ -80,7 +80,7 @@ func (w *world) add(db *bbolt.DB) *server {
 		w.t.Fatal(err)
 	}
 	s.Store = store
-	s.sharer = New(Options[override.Override]{What: "overrides", Encode: override.Encode, Decode: override.Decode, Self: s.member.ID, Store: store, Logger: slog.New(slog.DiscardHandler), Send: func(to *fleet.Member, b []byte) error {
+	s.sharer = New(Options[override.Override]{RecordName: "overrides", Encode: override.Encode, Decode: override.Decode, Self: s.member.ID, Store: store, Logger: slog.New(slog.DiscardHandler), Send: func(to *fleet.Member, b []byte) error {
 		return w.carry(s.member, *to, b)
 	}})
 	w.servers = append(w.servers, s)
@@ -112,7 +112,7 @@ func (w *world) known(b []byte) bool {
 		list, err := override.Decode(b[1:])
 		return err == nil && !slices.ContainsFunc(list, func(o override.Override) bool { return o.Key.Later() })
 	}
-	return kind(b[0]) < kindLater
+	return kind(b[0]) < kindExtendedRecords
 }
 
 // traffic returns the number of messages sent, and their bytes.
@@ -136,7 +136,7 @@ func (w *world) meet(see bool) {
 			}
 			members = append(members, new(m))
 		}
-		s.sharer.Members(members)
+		s.sharer.SetMembers(members)
 	}
 }
 
@@ -317,11 +317,11 @@ func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
 			w.mu.Lock()
 			w.cut = false
 			w.mu.Unlock()
-			first.sharer.Members(members)
+			first.sharer.SetMembers(members)
 			time.Sleep(700 * time.Millisecond)
 			first.override(t, first.member.ID.String(), 1)
-			a.sharer.Members(members)
-			b.sharer.Members(members)
+			a.sharer.SetMembers(members)
+			b.sharer.SetMembers(members)
 			list, _ := first.InForce()
 			w.agree(len(list), 2*time.Second)
 		}
@@ -347,12 +347,12 @@ func TestNewServerLearnsAllOverridesThoughMessagesAreLost(t *testing.T) {
 		w.mu.Unlock()
 		w.meet(true)
 		synctest.Wait()
-		if !w.servers[1].sharer.Behind() {
+		if !w.servers[1].sharer.IsBehind() {
 			t.Error("it takes what it has for all there is")
 		}
 		took := w.agree(many, time.Minute)
 		time.Sleep(10 * time.Second) // messages are lost
-		if w.servers[0].sharer.Behind() || w.servers[1].sharer.Behind() {
+		if w.servers[0].sharer.IsBehind() || w.servers[1].sharer.IsBehind() {
 			t.Error("they do not know that they agree")
 		}
 		if sent, size := w.traffic(); size > 4<<20 {
@@ -380,7 +380,7 @@ func TestUnresponsiveServerDelaysNoOther(t *testing.T) {
 
 func FuzzMessages(f *testing.F) {
 	f.Add(encodeDigest(kindDigest, replica.Digest{1, 2}))
-	f.Add(stampsOf(buckets{1}, []override.Override{{ID: "0123456789abcdef", Stamp: replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}}}).encode(kindStamps))
+	f.Add(stampsOf(bucketSet{1}, []override.Override{{ID: "0123456789abcdef", Stamp: replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}}}).encode(kindStamps))
 	f.Add([]byte{byte(kindRecords), '[', ']'})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -391,7 +391,7 @@ func FuzzMessages(f *testing.F) {
 			t.Error("a digest changes on its way")
 		}
 		if s, err := decodeStamps(b[1:]); err == nil {
-			if back, err := decodeStamps(s.encode(kindStamps)[1:]); err != nil || len(back.held) != len(s.held) || back.in != s.in {
+			if back, err := decodeStamps(s.encode(kindStamps)[1:]); err != nil || len(back.byID) != len(s.byID) || back.buckets != s.buckets {
 				t.Errorf("stamps change on their way: %v", err)
 			}
 		}

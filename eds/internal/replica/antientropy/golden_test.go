@@ -15,17 +15,17 @@ import (
 // EDS servers of different versions compare their overrides.
 func TestComparisonsKeepTheirFormOnTheWire(t *testing.T) {
 	digest := replica.Digest{0: 1, replica.Buckets - 1: 1 << 40}
-	one := stamps{held: map[string]replica.Stamp{replica.FormatID(7): {Wall: 1 << 40, Count: 2, Server: uuid.UUID{3, 15: 4}}}}
-	one.in.add(0)
-	one.in.add(replica.Buckets - 1)
+	one := stampList{byID: map[string]replica.Stamp{replica.FormatID(7): {Wall: 1 << 40, Count: 2, Server: uuid.UUID{3, 15: 4}}}}
+	one.buckets.add(0)
+	one.buckets.add(replica.Buckets - 1)
 	golden.Holds(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n%x\n%x\n",
-		encodeDigest(kindDigest, digest), encodeDigest(kindAsk, digest), one.encode(kindStamps), one.encode(kindAnswer)))
+		encodeDigest(kindDigest, digest), encodeDigest(kindDigestRequest, digest), one.encode(kindStamps), one.encode(kindStampsReply)))
 }
 
 // Earlier servers refuse a reason with joiners, so what is sent is what override.Encode makes of it.
 func TestWhatIsSentCanBeReadByEarlierServers(t *testing.T) {
 	o := override.Override{Key: override.Key{Service: "shop", Endpoint: "10.0.0.1:80"}, State: override.Drain, Reason: "می\u200cخواهم"}
-	b, _, err := chunk([]override.Override{o}, override.Encode)
+	b, _, err := encodeChunk([]override.Override{o}, override.Encode)
 	if err != nil || !strings.Contains(string(b), `"Exact"`) {
 		t.Errorf("%s, %v", b, err)
 	}

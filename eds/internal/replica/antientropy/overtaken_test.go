@@ -23,18 +23,18 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 		}
 		earlier, later := w.servers[0], w.servers[1]
 		made, _ := earlier.InForce()
-		in := differing([2]replica.Digest{earlier.Digest(), later.Digest()})
+		in := differingBuckets([2]replica.Digest{earlier.Digest(), later.Digest()})
 		held := later.Held(in.has)
-		overrides, err := chunks(held, override.Encode)
+		overrides, err := encodeChunks(held, override.Encode)
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := &peer[override.Override]{member: new(later.member)}
 		earlier.sharer.peers[later.member.ID] = p
-		for _, b := range append(overrides, stampsOf(in, held).encode(kindAnswer)) {
+		for _, b := range append(overrides, stampsOf(in, held).encode(kindStampsReply)) {
 			earlier.sharer.Receive(&later.member, b)
 		}
-		earlier.sharer.read(time.Now())
+		earlier.sharer.processInbox(time.Now())
 		if now, _ := earlier.InForce(); len(now) != 1 || now[0].Stamp != held[0].Stamp {
 			t.Fatalf("it holds %+v", now)
 		}

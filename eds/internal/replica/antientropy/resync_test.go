@@ -27,13 +27,13 @@ func TestServerThatComparesAgainIsBehindUntilItHasWhatItMissed(t *testing.T) {
 			w.mu.Lock()
 			w.deaf = uuid.Nil
 			w.mu.Unlock()
-			s.sharer.Again()
+			s.sharer.Resync()
 			synctest.Wait()
-			for since := time.Now(); s.sharer.Behind() && time.Since(since) < 10*time.Second; {
+			for since := time.Now(); s.sharer.IsBehind() && time.Since(since) < 10*time.Second; {
 				time.Sleep(10 * time.Millisecond)
 			}
-			if list, _ := s.InForce(); s.sharer.Behind() || len(list) != 1 {
-				w.t.Errorf("server %d has %d overrides, behind: %t", missed, len(list), s.sharer.Behind())
+			if list, _ := s.InForce(); s.sharer.IsBehind() || len(list) != 1 {
+				w.t.Errorf("server %d has %d overrides, behind: %t", missed, len(list), s.sharer.IsBehind())
 			}
 		})
 	}
@@ -47,9 +47,9 @@ func TestServerDoesNotWaitForTheOneThatItReplaces(t *testing.T) {
 			self, crashed := s.member, s.member
 			crashed.ID = uuid.New()
 			self.Gossip, crashed.Gossip = netip.MustParseAddrPort("10.0.0.1:7946"), netip.MustParseAddrPort(address)
-			s.sharer.Members([]*fleet.Member{&self, &crashed})
+			s.sharer.SetMembers([]*fleet.Member{&self, &crashed})
 			synctest.Wait()
-			if s.sharer.Behind() != behind {
+			if s.sharer.IsBehind() != behind {
 				t.Errorf("a server of before at %s is waited for: %t, want %t", address, !behind, behind)
 			}
 		})
