@@ -350,7 +350,7 @@ func (s *Replicator[R]) warn(now time.Time, from *fleet.Member, err error) {
 	}
 	message := "ignoring " + s.RecordName + " from another EDS server"
 	if errors.Is(err, replica.ErrUnwritten) {
-		message = s.RecordName + " from another EDS server are in force but cannot be written: look at the disk of --data-dir"
+		message = s.RecordName + " from another EDS server are active but cannot be written: check the disk of --data-dir"
 	}
 	s.Logger.Log(context.Background(), level, message, "server", from.ID, "err", err)
 }
