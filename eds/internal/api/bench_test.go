@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// crowd makes members of 1,000 services with 10 endpoints each.
-func crowd() []*fleet.Member {
+// tenThousandMembers makes members of 1,000 services with 10 endpoints each.
+func tenThousandMembers() []*fleet.Member {
 	var members []*fleet.Member
 	for i := range 10_000 {
 		m := upstream()
@@ -28,7 +28,7 @@ func crowd() []*fleet.Member {
 // BenchmarkAllServices asks for 10,000 endpoints.
 func BenchmarkAllServices(b *testing.B) {
 	r := newRig(b)
-	r.registry.members = crowd()
+	r.registry.members = tenThousandMembers()
 	r.registry.stale = r.registry.Snapshot()
 	handler := middleware.New(New(r.opts), middleware.Options{Logger: r.opts.Logger})
 	for _, path := range []string{"/edsservice", "/prometheus/sd"} {

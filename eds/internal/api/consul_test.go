@@ -10,14 +10,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// catalog is Consul's API with one reader.
-type catalog struct{}
+// fakeConsulAPI is Consul's API with one reader.
+type fakeConsulAPI struct{}
 
-func (catalog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (fakeConsulAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, "consul "+r.URL.Path)
 }
 
-func (catalog) Clients() []ledger.Client {
+func (fakeConsulAPI) Clients() []ledger.Client {
 	return []ledger.Client{{Node: "Prometheus", Transport: ledger.TransportConsul, Peer: "10.0.0.1:1", Connected: start, Seen: start, Services: []ledger.Progress{{Name: "web", Sent: "7", Acked: "7"}}}}
 }
 
@@ -25,7 +25,7 @@ func TestConsulIsServedWhereItIsOn(t *testing.T) {
 	r := newRig(t)
 	const path = "/v1/health/service/web"
 	r.must(http.StatusNotFound, http.MethodGet, path, "")
-	r.opts.Consul = catalog{}
+	r.opts.Consul = fakeConsulAPI{}
 	server := httptest.NewServer(New(r.opts))
 	t.Cleanup(server.Close)
 	r.url = server.URL

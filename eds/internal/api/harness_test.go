@@ -127,7 +127,7 @@ func newRig(t testing.TB) *rig {
 	}
 	reg := &merged{store: store, registered: registrations, settled: true, members: []*fleet.Member{upstream(), quarantined()}}
 	connected, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
-	clients := func() []ledger.Client { return append(connected.Clients(), rejecting()) }
+	clients := func() []ledger.Client { return append(connected.Clients(), nackingClient()) }
 	discovery := xds.New(xds.Options{Ledger: connected, Loads: reports, Logger: logger})
 	discovery.Update(reg.Snapshot())
 	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
@@ -167,9 +167,9 @@ func newRig(t testing.TB) *rig {
 			r.asked = append(r.asked, q)
 			return r.behind == nil, 2, r.behind
 		},
-		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &ring{}, OnLimitReached: func(string) {},
+		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &fakeKeyring{}, OnLimitReached: func(string) {},
 		TimeSeries: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
-		History:    past, RouteAcks: func(fleet.Route) ledger.AckStatus {
+		History:    fakeHistory, RouteAcks: func(fleet.Route) ledger.AckStatus {
 			return ledger.AckStatus{Have: 2, Of: 3, Behind: []string{"edge-1"}}
 		},
 		Clients:     clients,
@@ -177,9 +177,9 @@ func newRig(t testing.TB) *rig {
 		CertReports: new(certreports.Table),
 		StatusInput: func(now time.Time) status.Input {
 			inForce, _ := store.InForce()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: others{}.Servers(), FailingClients: reports.Failing}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers(), FailingClients: reports.Failing}
 		},
-		Address: "127.0.0.1:8080", Peers: others{}, Probe: probes,
+		Address: "127.0.0.1:8080", Peers: fakePeers{}, Probe: fakeProbe,
 		Metrics: promhttp.HandlerFor(prometheus.NewRegistry(), promhttp.HandlerOpts{}), Logger: logger,
 	}
 	server := httptest.NewServer(New(r.opts))
@@ -188,8 +188,8 @@ func newRig(t testing.TB) *rig {
 	return r
 }
 
-// past is the history of the endpoint that q asks for.
-func past(q history.Query) []client.StateChange {
+// fakeHistory is the history of the endpoint that q asks for.
+func fakeHistory(q history.Query) []client.StateChange {
 	slow := []client.SlowClient{{Node: "edge-7", MS: 796}}
 	return []client.StateChange{
 		{At: start, Service: q.Service, Host: q.Endpoint, ID: memberID.String(), Kind: history.KindEndpoint, State: registry.StateDead,
@@ -216,8 +216,8 @@ func quarantined() *fleet.Member {
 	}
 }
 
-// rejecting is a client that rejected its last response.
-func rejecting() ledger.Client {
+// nackingClient is a client that rejected its last response.
+func nackingClient() ledger.Client {
 	return ledger.Client{
 		Node: "envoy-1", Transport: ledger.TransportDeltaADS, Peer: "127.0.0.1:40000", Connected: start, Seen: start,
 		Services: []ledger.Progress{{Name: "myservice", Sent: "b", Acked: "a"}},
@@ -225,30 +225,30 @@ func rejecting() ledger.Client {
 	}
 }
 
-// others are two other EDS servers, of which one answers.
-type others struct{}
+// fakePeers are two other EDS servers, of which one answers.
+type fakePeers struct{}
 
 var otherID = uuid.MustParse("22222222-2222-4333-8444-555555555555")
 
-func (others) Servers() []status.Server {
+func (fakePeers) Servers() []status.Server {
 	return []status.Server{{ID: otherID, Address: "10.0.0.2:7946", Reached: true, Agrees: true}, {ID: uuid.UUID{3}, Address: "10.0.0.3:7946"}}
 }
 
-func (others) APIs() []string { return []string{"10.0.0.2:8080"} }
+func (fakePeers) APIs() []string { return []string{"10.0.0.2:8080"} }
 
-func (others) Reports(context.Context) ([]status.Report, []client.Server, error) {
+func (fakePeers) Reports(context.Context) ([]status.Report, []client.Server, error) {
 	return []status.Report{{Status: client.Status{Server: client.Server{ID: otherID.String(), Address: "10.0.0.2:8080"}}, GossipAddr: "10.0.0.2:7946"}}, []client.Server{{ID: uuid.UUID{3}.String(), Address: "10.0.0.3:7946"}}, nil
 }
 
-func (others) LegacyServers() []string { return nil }
+func (fakePeers) LegacyServers() []string { return nil }
 
-func (others) Acks(context.Context, []string, []string) []peers.Acks { return nil }
+func (fakePeers) Acks(context.Context, []string, []string) []peers.Acks { return nil }
 
-func (others) Holders(context.Context, string, netip.AddrPort) ledger.Holders {
+func (fakePeers) Holders(context.Context, string, netip.AddrPort) ledger.Holders {
 	return ledger.Holders{}
 }
 
-func (others) Get(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error) {
+func (fakePeers) Get(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error) {
 	switch {
 	case server != otherID:
 		return peers.Response{}, peers.ErrUnknownServer
@@ -260,7 +260,7 @@ func (others) Get(_ context.Context, server uuid.UUID, method, path string, by a
 	return peers.Response{Status: 200, Type: "application/json", Body: fmt.Appendf(nil, `{"asked":%q,"by":%q}`, method+" "+path, by.Name), Headers: map[string]string{"Link": `<edsservice?after=a>; rel="next"`}}, nil
 }
 
-func probes(_ context.Context, k probe.Key) (probe.Evidence, probe.Answer, bool) {
+func fakeProbe(_ context.Context, k probe.Key) (probe.Evidence, probe.Answer, bool) {
 	return probe.Evidence{Verdict: probe.Good, Since: start}, probe.Answer{At: start, Took: 1234 * time.Microsecond}, k.ID == memberID
 }
 

@@ -26,13 +26,13 @@ import (
 
 // joining is another EDS server that joins while a program holds its request.
 type joining struct {
-	others
+	fakePeers
 	joined atomic.Bool
 }
 
 func (j *joining) APIs() []string {
 	if j.joined.Load() {
-		return j.others.APIs()
+		return j.fakePeers.APIs()
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-// ring has one key, and refuses what the real keyring refuses.
-type ring struct{ without []string }
+// fakeKeyring has one key, and refuses what the real keyring refuses.
+type fakeKeyring struct{ without []string }
 
-func (r *ring) List(context.Context) (client.Keys, error) {
+func (r *fakeKeyring) List(context.Context) (client.Keys, error) {
 	return client.Keys{
 		Members: 2, Keys: []client.Key{{Fingerprint: "0123456789abcdef", Members: 2, Primary: 1}},
 		Silent: []string{"c"}, Problems: []client.KeyProblem{{Member: "a", Problem: "no"}},
@@ -22,7 +22,7 @@ func (r *ring) List(context.Context) (client.Keys, error) {
 	}, nil
 }
 
-func (r *ring) Use(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error) {
+func (r *fakeKeyring) Use(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error) {
 	r.without = without
 	switch fingerprint {
 	case "fe":
@@ -36,7 +36,7 @@ func (r *ring) Use(ctx context.Context, fingerprint string, without []string) (s
 	return "", client.Keys{}, KeyRejectedError("not all have it")
 }
 
-func (r *ring) Remove(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
+func (r *fakeKeyring) Remove(_ context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	if fingerprint == "9" {
 		return "", client.Keys{}, KeyNotFoundError("no key has it")
 	}
@@ -45,7 +45,7 @@ func (r *ring) Remove(_ context.Context, fingerprint string, _ []string) (string
 
 func TestKeysAreListedAndKeptWhileInUse(t *testing.T) {
 	r := newRig(t)
-	keys := r.opts.Keys.(*ring)
+	keys := r.opts.Keys.(*fakeKeyring)
 	check := r.form()
 	for _, step := range []answers{
 		{200, "GET", "/keys", ""},

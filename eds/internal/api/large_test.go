@@ -45,7 +45,7 @@ func TestPageOfTheAuditIsBoundedInBytes(t *testing.T) {
 
 func TestPagesTogetherHaveAllServices(t *testing.T) {
 	r := newRig(t)
-	r.registry.members = crowd()
+	r.registry.members = tenThousandMembers()
 	for _, name := range []string{"refused & odd?", "service-0500+"} {
 		m := quarantined()
 		m.Service = name

@@ -75,7 +75,7 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub := events.New(events.Options{
 			Overrides: func() ([]override.Override, uint64) { return r.store.InForce() },
-			Clients:   func(uint64) ([]ledger.Client, uint64) { return []ledger.Client{rejecting()}, 1 },
+			Clients:   func(uint64) ([]ledger.Client, uint64) { return []ledger.Client{nackingClient()}, 1 },
 			Rollouts:  laggard{},
 		})
 		ctx, stop := context.WithCancel(t.Context())
