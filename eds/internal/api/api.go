@@ -108,7 +108,7 @@ type Options struct {
 	// RouteAcks returns which clients have acknowledged a route.
 	RouteAcks func(r fleet.Route) ledger.AckStatus
 	// WaitForAcks waits until the clients of all EDS servers have acknowledged a change.
-	WaitForAcks func(ctx context.Context, q await.Question, most time.Duration) (acked bool, by int, behind []string)
+	WaitForAcks func(ctx context.Context, q await.Question, timeout time.Duration) (acked bool, by int, behind []string)
 	// PreviewAssignment returns the version that a service's assignment would have, and how many clients would receive
 	// it.
 	PreviewAssignment func(registry.Service) (version string, clients int)

@@ -31,7 +31,7 @@ type Registrations interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
 	Check(c regstore.Request) error
 	IsActive(service string, addr netip.AddrPort) bool
-	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, stands bool)
+	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 

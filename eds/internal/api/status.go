@@ -24,7 +24,7 @@ type Peers interface {
 	Acks(ctx context.Context, services, routes []string) []peers.Acks
 	Holders(ctx context.Context, service string, addr netip.AddrPort) ledger.Holders
 	// Reports returns the other servers' status reports, and lists the servers that did not respond.
-	Reports(ctx context.Context) (heard []status.Report, unheard []client.Server, err error)
+	Reports(ctx context.Context) (reports []status.Report, unreachable []client.Server, err error)
 
 	APIs() []string          // APIs returns the addresses of the other servers' HTTP APIs.
 	LegacyServers() []string // The gossip addresses of the servers that predate HTTP registration.
