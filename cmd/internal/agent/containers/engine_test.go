@@ -52,19 +52,19 @@ func TestAnEngineMayStartLater(t *testing.T) {
 		t.Errorf("without an engine: %v", err)
 	}
 	t.Setenv("DOCKER_HOST", "unix://"+path)
-	answering(t, path, `"well"`)
+	serveFixedResponse(t, path, `"well"`)
 	if err := e.getJSON(t.Context(), "/", nil, 1000, &text); err != nil || text != "well" {
 		t.Errorf("%q, %v", text, err)
 	}
 }
 
-// answering is an engine with one answer.
-func answering(t *testing.T, path, text string) {
+// serveFixedResponse is an engine with one answer.
+func serveFixedResponse(t *testing.T, path, text string) {
 	t.Helper()
-	answer(t, path, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(text)) })
+	serveEngine(t, path, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(text)) })
 }
 
-func answer(t *testing.T, path string, h http.HandlerFunc) {
+func serveEngine(t *testing.T, path string, h http.HandlerFunc) {
 	t.Helper()
 	listener, err := net.Listen("unix", path)
 	if err != nil {
@@ -77,7 +77,7 @@ func answer(t *testing.T, path string, h http.HandlerFunc) {
 
 func TestAnAnswerHasABound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "engine.sock")
-	answering(t, path, `"`+strings.Repeat("a", 1000)+`"`)
+	serveFixedResponse(t, path, `"`+strings.Repeat("a", 1000)+`"`)
 	e := newEngineClient(path)
 	var text string
 	if err := e.getJSON(t.Context(), "/", nil, 1002, &text); err != nil || len(text) != 1000 {
@@ -91,7 +91,7 @@ func TestAnAnswerHasABound(t *testing.T) {
 func TestStartOfWhichNoEventComesIsNoticed(t *testing.T) {
 	var reads atomic.Int32
 	path := filepath.Join(t.TempDir(), "engine.sock")
-	answer(t, path, func(w http.ResponseWriter, r *http.Request) {
+	serveEngine(t, path, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasPrefix(r.URL.Path, "/events"):
 			w.(http.Flusher).Flush()

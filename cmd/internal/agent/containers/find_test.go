@@ -12,7 +12,7 @@ import (
 )
 
 func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.run(here, "web", os.Getpid())
 	f.set(here, map[string]any{"Config.StopTimeout": 30})
 	c, known, err := containers.Find(t.Context(), f.socket, here)
@@ -31,7 +31,7 @@ func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
 }
 
 func TestContainerIsFoundBeforeItsEvent(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	again, known := make(chan chan<- struct{}), make(chan int, 10)
 	o := f.options(io.Discard)
 	o.Refresh = again

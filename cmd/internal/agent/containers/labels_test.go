@@ -13,10 +13,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// recorded returns what Podman 4.3.1 says of a container that has the labels instead of its own. Its name says how it was
+// recordedContainer returns what Podman 4.3.1 says of a container that has the labels instead of its own. Its name says how it was
 // started: published (-p 8080), loopback (-p 127.0.0.1:8081:8080), two (-p 8082:8080 -p 9090), unpublished, host (--network
 // host), lan (in a macvlan network), joins (--network container:published), checked (published, with --health-cmd).
-func recorded(t *testing.T, name string, labels ...string) *container {
+func recordedContainer(t *testing.T, name string, labels ...string) *container {
 	t.Helper()
 	b, err := os.ReadFile("testdata/podman/" + name + ".json")
 	if err != nil {
@@ -42,8 +42,8 @@ var home = hostNetwork{
 	networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("10.1.0.7/24"), netip.MustParsePrefix("10.88.0.1/16")},
 }
 
-// shown has what matters of endpoints and refusals, each on its own line.
-func shown(served []Endpoint, refused []Refusal) string {
+// formatResults has what matters of endpoints and refusals, each on its own line.
+func formatResults(served []Endpoint, refused []Refusal) string {
 	var lines []string
 	for _, e := range served {
 		line := fmt.Sprintf("%s at %s, inside %s, checked by %s", e.Member.Service, e.Member.Endpoint.Addr, e.DirectAddr, e.Health)
@@ -90,14 +90,14 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.service=shop rollcall.admin.port=no", "shop" + at + "tcp\n" + `admin refused: label rollcall.admin.port: "no" is no port: want the one at which the program listens in the container, 1 to 65535`},
 		{"rollcall.service=shop rollcall.admin.port=8080 rollcall.admin.prot=1", "shop" + at + "tcp\nadmin refused: label rollcall.admin.prot is unknown: did you mean rollcall.admin.port?"},
 	} {
-		if got := shown(endpointsFromLabels(recorded(t, "published", strings.Fields(tt.labels)...), home)); got != tt.want {
+		if got := formatResults(endpointsFromLabels(recordedContainer(t, "published", strings.Fields(tt.labels)...), home)); got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.labels, got, tt.want)
 		}
 	}
 }
 
 func TestLabelsDescribeTheEndpoint(t *testing.T) {
-	c := recorded(t, "published", "rollcall.service=shop", "rollcall.weight=5", "rollcall.zone=a", "rollcall.region=eu", "rollcall.canary=true",
+	c := recordedContainer(t, "published", "rollcall.service=shop", "rollcall.weight=5", "rollcall.zone=a", "rollcall.region=eu", "rollcall.canary=true",
 		"rollcall.route=shop.example.org/api, example.org", "rollcall.protocol=h2", "rollcall.tag.version=2", "rollcall.tag.built.by=ci", "rollcall.health=/healthz")
 	served, refused := endpointsFromLabels(c, home)
 	if len(served) != 1 || len(refused) > 0 {
@@ -125,7 +125,7 @@ func TestTheImagesOwnCheckCountsWhereNothingElseIsSaid(t *testing.T) {
 		"": "tcp true ", "none": "tcp true ", "healthy": "image true ",
 		"starting": "image false the health check of its image has not passed yet", "unhealthy": "image false the health check of its image fails",
 	} {
-		c := recorded(t, "checked", "rollcall.service=shop", "rollcall.admin.port=8080", "rollcall.admin.health=/live")
+		c := recordedContainer(t, "checked", "rollcall.service=shop", "rollcall.admin.port=8080", "rollcall.admin.health=/live")
 		c.State.Health.Status = status
 		served, _ := endpointsFromLabels(c, home)
 		if got := fmt.Sprint(served[0].Health, " ", served[0].Ready, " ", served[0].NotReadyReason); got != want {
@@ -165,8 +165,8 @@ func TestWhereOthersReachAContainer(t *testing.T) {
 		{"lan", "rollcall.network=lan", home, "shop at 10.1.0.2:8080, inside nowhere, checked by tcp"},
 		{"joins", "", home, "shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp"},
 	} {
-		c := recorded(t, tt.name, append(strings.Fields(tt.labels), "rollcall.service=shop")...)
-		if got := shown(endpointsFromLabels(c, tt.hostNetwork)); got != tt.want {
+		c := recordedContainer(t, tt.name, append(strings.Fields(tt.labels), "rollcall.service=shop")...)
+		if got := formatResults(endpointsFromLabels(c, tt.hostNetwork)); got != tt.want {
 			t.Errorf("%s %s, machine %s:\n got %s\nwant %s", tt.name, tt.labels, tt.hostNetwork.addr, got, tt.want)
 		}
 	}
@@ -174,7 +174,7 @@ func TestWhereOthersReachAContainer(t *testing.T) {
 
 func TestAPublishedPortOfEachFamily(t *testing.T) {
 	v6 := hostNetwork{addr: netip.MustParseAddr("fd00::7")}
-	c := recorded(t, "published", "rollcall.service=shop")
+	c := recordedContainer(t, "published", "rollcall.service=shop")
 	for text, want := range map[string]string{ // as Docker has them
 		"0.0.0.0:1 [::]:2":    "10.1.0.7:1 [fd00::7]:2",
 		"[::]:2 0.0.0.0:1":    "10.1.0.7:1 [fd00::7]:2",
@@ -201,7 +201,7 @@ func TestServicesOfAContainerStandAlone(t *testing.T) {
 	for i := range 5 {
 		maps.Copy(labels, map[string]string{fmt.Sprintf("rollcall.s%d.port", i): "8080", fmt.Sprintf("rollcall.s%d.weight", i): fmt.Sprint(i)})
 	}
-	c := recorded(t, "published")
+	c := recordedContainer(t, "published")
 	c.Config.Labels = labels
 	if served, refused := endpointsFromLabels(c, home); len(served) != 5 || len(refused) != 1 || refused[0].Service != "s0" {
 		t.Errorf("%d are served, refused is %v", len(served), refused)

@@ -112,7 +112,7 @@ func testPodman(t *testing.T, dir string) {
 		_ = service.Process.Kill()
 		_ = service.Wait()
 	}()
-	filter, refused := filtered(t, socket)
+	filter, refused := readOnlyProxy(t, socket)
 	views := make(chan snapshot, 100)
 	logged := new(strings.Builder)
 	options := containers.Options{Socket: filter, Address: netip.MustParseAddr("192.0.2.7"), Logger: slog.New(slog.NewTextHandler(logged, nil))}
@@ -143,7 +143,7 @@ func testPodman(t *testing.T, dir string) {
 	t.Log("known", up.at.Sub(start), "after podman run was typed")
 	first := up.endpoints[0]
 	for _, addr := range []netip.AddrPort{first.Member.Endpoint.Addr, first.DirectAddr} {
-		answers(t, addr)
+		wantResponse(t, addr)
 	}
 	e.podman("run", "--detach", "--name", "local", "--publish", "127.0.0.1::8080", "--label", "rollcall.service=shop", "program")
 	if v := await(t, views, "a refusal", func(v snapshot) bool { return len(v.refusals) == 1 }); !strings.Contains(v.refusals[0].Reason, "port 8080 is published at 127.0.0.1:") {
@@ -176,7 +176,7 @@ func testPodman(t *testing.T, dir string) {
 	await(t, views, "nothing after podman rm", named(""))
 }
 
-func answers(t *testing.T, addr netip.AddrPort) {
+func wantResponse(t *testing.T, addr netip.AddrPort) {
 	t.Helper()
 	var err error
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
@@ -190,11 +190,11 @@ func answers(t *testing.T, addr netip.AddrPort) {
 	t.Error(err)
 }
 
-// three are the requests that the package may send.
-var three = regexp.MustCompile(`^(/events|/containers/json|/containers/[0-9a-f]{64}/json)$`)
+// allowedRequests are the requests that the package may send.
+var allowedRequests = regexp.MustCompile(`^(/events|/containers/json|/containers/[0-9a-f]{64}/json)$`)
 
-// filtered returns a socket that passes on these requests alone, and the number of others.
-func filtered(t *testing.T, engine string) (string, *atomic.Int32) {
+// readOnlyProxy returns a socket that passes on these requests alone, and the number of others.
+func readOnlyProxy(t *testing.T, engine string) (string, *atomic.Int32) {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "engine"})
 	proxy.FlushInterval = -1
 	proxy.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -208,7 +208,7 @@ func filtered(t *testing.T, engine string) (string, *atomic.Int32) {
 		t.Fatal(err)
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet || !three.MatchString(r.URL.Path) {
+		if r.Method != http.MethodGet || !allowedRequests.MatchString(r.URL.Path) {
 			refused.Add(1)
 			http.Error(w, "only three requests", http.StatusForbidden)
 			return

@@ -32,7 +32,7 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 		{"SIGRTMIN+3", 37, true}, // systemd
 		{"nonsense", syscall.SIGHUP, false},
 	} {
-		c := recorded(t, "published")
+		c := recordedContainer(t, "published")
 		c.Config.StopSignal = tt.image
 		var table containerTable
 		table.put(c, home)
@@ -45,7 +45,7 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 }
 
 func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
-	c := recorded(t, "published")
+	c := recordedContainer(t, "published")
 	c.Config.StopTimeout = 30
 	var table containerTable
 	table.put(c, home)
@@ -58,7 +58,7 @@ func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 	if after := back.Sub(now); after != 90*time.Second {
 		t.Errorf("it is back after %s, want its time to stop and a minute", after)
 	}
-	table.put(recorded(t, "published"), home) // an event comes, and the engine knows nothing of signals
+	table.put(recordedContainer(t, "published"), home) // an event comes, and the engine knows nothing of signals
 	for at, ready := range map[time.Time]bool{now: false, back.Add(-time.Millisecond): false, back: true} {
 		if served := table.snapshot(at).served; served[0].Ready != ready {
 			t.Errorf("after %s it is ready: %v, want %v", at.Sub(now), served[0].Ready, ready)
@@ -67,7 +67,7 @@ func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 }
 
 func TestWhatCameToAnInstanceDoesNotCountForTheNext(t *testing.T) {
-	old, next := recorded(t, "published"), recorded(t, "published")
+	old, next := recordedContainer(t, "published"), recordedContainer(t, "published")
 	next.State.StartedAt = time.Now().Format(time.RFC3339Nano)
 	var table containerTable
 	table.put(old, home)
@@ -89,7 +89,7 @@ func TestWhatCameToAnInstanceDoesNotCountForTheNext(t *testing.T) {
 }
 
 func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
-	c, joins := recorded(t, "published", "rollcall.service=shop", "rollcall.admin.port=8080"), recorded(t, "joins")
+	c, joins := recordedContainer(t, "published", "rollcall.service=shop", "rollcall.admin.port=8080"), recordedContainer(t, "joins")
 	var table containerTable
 	table.put(joins, home)
 	table.put(c, home)
@@ -99,14 +99,14 @@ func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
 		"shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp",
 		"admin refused: " + fmt.Sprintf(also, "shop", "joins"), "shop refused: " + fmt.Sprintf(also, "shop", "joins"),
 	}
-	if got := shown(v.served, v.refused); got != strings.Join(want, "\n") {
+	if got := formatResults(v.served, v.refused); got != strings.Join(want, "\n") {
 		t.Errorf("got %s\nwant %s", got, strings.Join(want, "\n"))
 	}
 }
 
 // An engine may be slow to answer about a container that an earlier agent has registered.
 func TestContainerThatCannotBeReadIsNotForgotten(t *testing.T) {
-	c := recorded(t, "published")
+	c := recordedContainer(t, "published")
 	var table containerTable
 	unread := func() int {
 		n := 0

@@ -24,31 +24,31 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// fake is an engine that answers as Podman 4.3.1 did. Its containers run as processes of the test.
-type fake struct {
+// fakeEngine is an engine that answers as Podman 4.3.1 did. Its containers run as processes of the test.
+type fakeEngine struct {
 	*testing.T
 	socket string
 
 	mu       sync.Mutex
-	boxes    map[string]*box
+	boxes    map[string]*fakeContainer
 	filtered bool        // no request for events is let through
 	stream   chan string // events to send; closed, and made again, when the engine restarts
 	server   *http.Server
 }
 
-// box is a container: what GET /containers/ID/json answers.
-type box map[string]any
+// fakeContainer is a container: what GET /containers/ID/json answers.
+type fakeContainer map[string]any
 
-func (b box) part(name string) map[string]any { return b[name].(map[string]any) }
+func (b fakeContainer) part(name string) map[string]any { return b[name].(map[string]any) }
 
-func newFake(t *testing.T) *fake {
-	f := &fake{T: t, socket: filepath.Join(t.TempDir(), "engine.sock"), boxes: make(map[string]*box)}
+func newFakeEngine(t *testing.T) *fakeEngine {
+	f := &fakeEngine{T: t, socket: filepath.Join(t.TempDir(), "engine.sock"), boxes: make(map[string]*fakeContainer)}
 	f.start()
 	t.Cleanup(f.stop)
 	return f
 }
 
-func (f *fake) start() {
+func (f *fakeEngine) start() {
 	listener, err := net.Listen("unix", f.socket)
 	if err != nil {
 		f.Fatal(err)
@@ -63,14 +63,14 @@ func (f *fake) start() {
 	go func(s *http.Server) { _ = s.Serve(listener) }(f.server)
 }
 
-func (f *fake) stop() {
+func (f *fakeEngine) stop() {
 	f.mu.Lock()
 	server := f.server
 	f.mu.Unlock()
 	_ = server.Close()
 }
 
-func (f *fake) events(w http.ResponseWriter, r *http.Request) {
+func (f *fakeEngine) events(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	stream, filtered := f.stream, f.filtered
 	f.mu.Unlock()
@@ -89,7 +89,7 @@ func (f *fake) events(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (f *fake) list(w http.ResponseWriter, _ *http.Request) {
+func (f *fakeEngine) list(w http.ResponseWriter, _ *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all := []map[string]any{}
@@ -99,7 +99,7 @@ func (f *fake) list(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(all)
 }
 
-func (f *fake) inspect(w http.ResponseWriter, r *http.Request) {
+func (f *fakeEngine) inspect(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b := f.boxes[r.PathValue("id")]
@@ -115,13 +115,13 @@ func (f *fake) inspect(w http.ResponseWriter, r *http.Request) {
 }
 
 // run adds a container that was recorded.
-func (f *fake) run(id, name string, pid int) {
+func (f *fakeEngine) run(id, name string, pid int) {
 	f.Helper()
 	recorded, err := os.ReadFile("testdata/podman/published.json")
 	if err != nil {
 		f.Fatal(err)
 	}
-	b := new(box)
+	b := new(fakeContainer)
 	if err := json.Unmarshal(recorded, b); err != nil {
 		f.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func (f *fake) run(id, name string, pid int) {
 }
 
 // set changes fields of a container, such as State.Paused.
-func (f *fake) set(id string, fields map[string]any) {
+func (f *fakeEngine) set(id string, fields map[string]any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, value := range fields {
@@ -146,8 +146,8 @@ func (f *fake) set(id string, fields map[string]any) {
 	}
 }
 
-// say sends an event. Attributes are pairs of a name and a value.
-func (f *fake) say(id, action string, attributes map[string]string) {
+// sendEvent sends an event. Attributes are pairs of a name and a value.
+func (f *fakeEngine) sendEvent(id, action string, attributes map[string]string) {
 	all, kind := map[string]string{"name": "any"}, "container"
 	maps.Copy(all, attributes)
 	if all["container"] != "" {
@@ -162,17 +162,17 @@ func (f *fake) say(id, action string, attributes map[string]string) {
 	f.stream <- string(e)
 }
 
-// lines are what is logged.
-type lines chan string
+// logLines are what is logged.
+type logLines chan string
 
-func (l lines) Write(line []byte) (int, error) {
+func (l logLines) Write(line []byte) (int, error) {
 	l <- string(line)
 	return len(line), nil
 }
 
-// follow returns what Follow tells, and what it logs until end, which ends it.
-func (f *fake) follow() (_ <-chan snapshot, log lines, end func()) {
-	views, log := make(chan snapshot, 100), make(lines, 100)
+// watch returns what Follow tells, and what it logs until end, which ends it.
+func (f *fakeEngine) watch() (_ <-chan snapshot, log logLines, end func()) {
+	views, log := make(chan snapshot, 100), make(logLines, 100)
 	ctx, cancel := context.WithCancel(f.Context())
 	done := make(chan struct{})
 	go func() {
@@ -187,7 +187,7 @@ func (f *fake) follow() (_ <-chan snapshot, log lines, end func()) {
 	return views, log, end
 }
 
-func (f *fake) options(log io.Writer) containers.Options {
+func (f *fakeEngine) options(log io.Writer) containers.Options {
 	return containers.Options{Socket: f.socket, Address: netip.MustParseAddr("10.1.0.7"), Logger: slog.New(slog.NewTextHandler(log, nil))}
 }
 
@@ -228,9 +228,9 @@ func (v snapshot) String() string {
 
 // TestWhatBecomesOfAContainer has the answer to each thing that can happen to one.
 func TestWhatBecomesOfAContainer(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.run(here, "web", os.Getpid())
-	views, _, _ := f.follow()
+	views, _, _ := f.watch()
 	is := func(want string) func(snapshot) bool { return func(v snapshot) bool { return v.String() == want } }
 	await(t, views, "the container", is("web"))
 	for _, tt := range []struct {
@@ -255,36 +255,36 @@ func TestWhatBecomesOfAContainer(t *testing.T) {
 		{"a crash, with a restart policy that waits", map[string]any{"State.Pid": 0, "State.Status": "restarting"}, "die", nil, ""},
 	} {
 		f.set(here, tt.says)
-		f.say(here, tt.event, tt.attributes)
+		f.sendEvent(here, tt.event, tt.attributes)
 		await(t, views, tt.what+": "+tt.want, is(tt.want))
 	}
 }
 
 func TestAnotherImageUnderTheSameNameIsAnotherInstance(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.run("old", "web", os.Getpid())
-	views, _, _ := f.follow()
+	views, _, _ := f.watch()
 	old := await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]
 	f.mu.Lock()
 	delete(f.boxes, "old")
 	f.mu.Unlock()
-	f.say("old", "die", nil)
+	f.sendEvent("old", "die", nil)
 	await(t, views, "no container", func(v snapshot) bool { return v.String() == "" })
 	f.run("new", "web", os.Getpid())
-	f.say("new", "start", nil)
+	f.sendEvent("new", "start", nil)
 	if next := await(t, views, "the next", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]; next.Instance == old.Instance {
 		t.Errorf("both are %s", next.Instance)
 	}
 }
 
 func TestTheEndOfAProcessNeedsNoEngine(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	process := exec.CommandContext(t.Context(), "sleep", "60")
 	if err := process.Start(); err != nil {
 		t.Fatal(err)
 	}
 	f.run(here, "web", process.Process.Pid)
-	views, log, end := f.follow()
+	views, log, end := f.watch()
 	await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" })
 	f.stop()
 	if err := process.Process.Kill(); err != nil {
@@ -304,12 +304,12 @@ func TestTheEndOfAProcessNeedsNoEngine(t *testing.T) {
 
 func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	const stays, ends = "1111111111111111111111111111111111111111111111111111111111111111", "2222222222222222222222222222222222222222222222222222222222222222"
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.stop()
 	f.run(stays, "stays", os.Getpid())
 	f.run(ends, "ends", os.Getpid())
 	f.set(ends, map[string]any{"NetworkSettings.Ports": map[string]any{"8080/tcp": []any{map[string]any{"HostPort": "1"}}}})
-	views, log, end := f.follow()
+	views, log, end := f.watch()
 	logs := func(want string) {
 		t.Helper()
 		if line := <-log; !strings.Contains(line, want) {
@@ -330,7 +330,7 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	f.mu.Unlock()
 	f.start()
 	await(t, views, "the one that stays", func(v snapshot) bool { return v.String() == "stays" })
-	f.say(stays, "kill", map[string]string{"signal": "15"})
+	f.sendEvent(stays, "kill", map[string]string{"signal": "15"})
 	await(t, views, "its end", func(v snapshot) bool { return v.String() == "stays it was told to stop (signal 15)" })
 	end()
 	for len(log) > 0 {
@@ -341,9 +341,9 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 }
 
 func TestWithoutEventsTheEngineIsAskedAgain(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.filtered = true
-	views, log, _ := f.follow()
+	views, log, _ := f.watch()
 	await(t, views, "nothing", func(v snapshot) bool { return v.String() == "" })
 	f.run(here, "web", os.Getpid())
 	await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" })
@@ -353,7 +353,7 @@ func TestWithoutEventsTheEngineIsAskedAgain(t *testing.T) {
 }
 
 func TestListSaysWhatIsThere(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.run(here, "web", os.Getpid())
 	f.run("wrong", "db", os.Getpid())
 	f.set("wrong", map[string]any{"Config.Labels": map[string]any{"rollcall.prot": "1"}})
@@ -361,7 +361,7 @@ func TestListSaysWhatIsThere(t *testing.T) {
 	f.set("without", map[string]any{"Config.Labels": nil})
 	f.run("broken", "ill", os.Getpid())
 	f.set("broken", map[string]any{"broken": true})
-	log := make(lines, 100)
+	log := make(logLines, 100)
 	endpoints, refusals, err := containers.List(t.Context(), f.options(log))
 	if len(endpoints) != 1 || endpoints[0].Container != "web" || len(refusals) != 2 || !refusals[0].Unread || refusals[1].Container != "db" || err != nil {
 		t.Errorf("%+v, %+v, %v", endpoints, refusals, err)
@@ -377,7 +377,7 @@ func TestListSaysWhatIsThere(t *testing.T) {
 
 // Docker says nothing of the network of a container that is in another one's.
 func TestAContainerInTheNetworkOfAnother(t *testing.T) {
-	f := newFake(t)
+	f := newFakeEngine(t)
 	f.run("owner", "vpn", os.Getpid())
 	f.set("owner", map[string]any{"Config.Labels": nil})
 	f.run(here, "web", os.Getpid())
