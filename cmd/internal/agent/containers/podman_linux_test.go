@@ -146,7 +146,7 @@ func testPodman(t *testing.T, dir string) {
 		wantResponse(t, addr)
 	}
 	e.podman("run", "--detach", "--name", "local", "--publish", "127.0.0.1::8080", "--label", "rollcall.service=shop", "program")
-	if v := await(t, views, "a refusal", func(v snapshot) bool { return len(v.refusals) == 1 }); !strings.Contains(v.refusals[0].Reason, "port 8080 is published at 127.0.0.1:") {
+	if v := await(t, views, "a refusal", func(v snapshot) bool { return len(v.refusals) == 1 }); !strings.Contains(v.refusals[0].Reason, "port 8080 is published only at 127.0.0.1:") {
 		t.Errorf("refused is %+v", v.refusals)
 	}
 

@@ -170,7 +170,7 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// watch returns what Follow tells, and what it logs until end, which ends it.
+// watch runs Watch until end is called, and returns its snapshots and its log.
 func (f *fakeEngine) watch() (_ <-chan snapshot, log logLines, end func()) {
 	views, log := make(chan snapshot, 100), make(logLines, 100)
 	ctx, cancel := context.WithCancel(f.Context())
@@ -194,14 +194,14 @@ func (f *fakeEngine) options(log io.Writer) containers.Options {
 // here is in the mounts of each process, as the id of a container is in those of its own.
 const here = "proc"
 
-// snapshot is what Follow tells.
+// snapshot holds the arguments of one Watch callback.
 type snapshot struct {
 	endpoints []containers.Endpoint
 	refusals  []containers.Refusal
 	at        time.Time
 }
 
-// await returns the next view that is as wanted.
+// await returns the next snapshot that satisfies wanted.
 func await(t *testing.T, views <-chan snapshot, what string, wanted func(snapshot) bool) snapshot {
 	t.Helper()
 	var last snapshot
@@ -251,7 +251,7 @@ func TestWhatBecomesOfAContainer(t *testing.T) {
 		{"docker stop", nil, "kill", map[string]string{"signal": "15"}, "shop it was told to stop (signal 15)"},
 		{"its program ends", map[string]any{"State.Pid": 0, "State.Status": "exited"}, "die", nil, ""},
 		{"docker start, or its restart policy", map[string]any{"State.Pid": os.Getpid(), "State.Status": "running", "State.StartedAt": "2030-01-01T00:00:00Z"}, "start", nil, "shop"},
-		{"podman stop, while its program goes on", map[string]any{"State.Status": "stopping"}, "kill", nil, "shop it stops"},
+		{"podman stop, while its program goes on", map[string]any{"State.Status": "stopping"}, "kill", nil, "shop it is stopping"},
 		{"a crash, with a restart policy that waits", map[string]any{"State.Pid": 0, "State.Status": "restarting"}, "die", nil, ""},
 	} {
 		f.set(here, tt.says)
@@ -296,7 +296,7 @@ func TestTheEndOfAProcessNeedsNoEngine(t *testing.T) {
 	_ = process.Wait()
 	end()
 	for len(log) > 0 {
-		if line := <-log; strings.Contains(line, "cannot be seen") {
+		if line := <-log; strings.Contains(line, "cannot see container processes") {
 			t.Error(line)
 		}
 	}
@@ -316,14 +316,14 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 			t.Errorf("it logs %swant %q", line, want)
 		}
 	}
-	logs("cannot follow the container engine")
+	logs("cannot watch the container engine")
 	if len(views) > 0 {
 		t.Errorf("without an engine it tells %q", <-views)
 	}
 	f.start()
 	await(t, views, "both", func(v snapshot) bool { return v.String() == "ends, stays" })
-	logs("processes of containers cannot be seen") // what runs is this test
-	logs("following the container engine again")
+	logs("cannot see container processes") // what runs is this test
+	logs("reconnected to the container engine")
 	f.stop()
 	f.mu.Lock()
 	delete(f.boxes, ends)
@@ -334,7 +334,7 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	await(t, views, "its end", func(v snapshot) bool { return v.String() == "stays it was told to stop (signal 15)" })
 	end()
 	for len(log) > 0 {
-		if line := <-log; strings.Contains(line, "cannot be seen") {
+		if line := <-log; strings.Contains(line, "cannot see container processes") {
 			t.Errorf("it says again: %s", line)
 		}
 	}
@@ -366,7 +366,7 @@ func TestListSaysWhatIsThere(t *testing.T) {
 	if len(endpoints) != 1 || endpoints[0].Container != "web" || len(refusals) != 2 || !refusals[0].Unread || refusals[1].Container != "db" || err != nil {
 		t.Errorf("%+v, %+v, %v", endpoints, refusals, err)
 	}
-	if line := <-log; !strings.Contains(line, "says nothing of a container") || !strings.Contains(line, "layer does not exist") {
+	if line := <-log; !strings.Contains(line, "cannot inspect a container") || !strings.Contains(line, "layer does not exist") {
 		t.Errorf("of the container that the engine cannot read it logs %s", line)
 	}
 	f.stop()
