@@ -32,8 +32,8 @@ const box = "feb06a10c71b"
 
 var at = netip.MustParseAddrPort("192.0.2.7:32768")
 
-// running is a table with a container that serves shop, which nobody checks.
-func running(t *testing.T, ctx context.Context, log io.Writer) *endpointTable {
+// newTestTable is a table with a container that serves shop, which nobody checks.
+func newTestTable(t *testing.T, ctx context.Context, log io.Writer) *endpointTable {
 	t.Helper()
 	tab := newTable(Options{Name: "web-1", Socket: "of the engine", Logger: slog.New(slog.NewTextHandler(log, nil))})
 	go tab.run(ctx)
@@ -47,11 +47,11 @@ func running(t *testing.T, ctx context.Context, log io.Writer) *endpointTable {
 			}
 		}
 	}()
-	tab.setContainers([]containers.Endpoint{endpoint("1")}, nil)
+	tab.setContainers([]containers.Endpoint{testEndpoint("1")}, nil)
 	return tab
 }
 
-func endpoint(start string) containers.Endpoint {
+func testEndpoint(start string) containers.Endpoint {
 	return containers.Endpoint{
 		Member:    fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: at, Weight: 1, Health: fleet.Healthy}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
 		Container: "shop-1", Instance: box + " " + start, Health: containers.HealthNone, Ready: true,
@@ -64,13 +64,13 @@ func (t *endpointTable) entry() string {
 	return fmt.Sprintf("%s%s", now[at].State, strings.TrimPrefix(now[at].Instance, box))
 }
 
-// asker asks the agent over a socket of its own.
-type asker struct {
+// controlClient asks the agent over a socket of its own.
+type controlClient struct {
 	*testing.T
 	http *http.Client
 }
 
-func ask(t *testing.T, tab *endpointTable) asker {
+func newControlClient(t *testing.T, tab *endpointTable) controlClient {
 	t.Helper()
 	socket := "@rollcall-test-" + uuid.NewString()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -81,14 +81,14 @@ func ask(t *testing.T, tab *endpointTable) asker {
 	}
 	serving.Go(func() { tab.serveControl(ctx, listener) })
 	t.Cleanup(func() { cancel(); serving.Wait() })
-	return asker{t, &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	return controlClient{t, &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "unix", socket)
 	}}}}
 }
 
 // drain begins a drain, and returns its lines.
-func (c asker) drain(ctx context.Context, query string) (*http.Response, *json.Decoder) {
+func (c controlClient) drain(ctx context.Context, query string) (*http.Response, *json.Decoder) {
 	c.Helper()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/drain/"+box+query, nil)
 	if err != nil {
@@ -102,7 +102,7 @@ func (c asker) drain(ctx context.Context, query string) (*http.Response, *json.D
 	return resp, json.NewDecoder(resp.Body)
 }
 
-func (c asker) next(lines *json.Decoder) (p Progress) {
+func (c controlClient) next(lines *json.Decoder) (p Progress) {
 	c.Helper()
 	if err := lines.Decode(&p); err != nil {
 		c.Error(err)
@@ -110,7 +110,7 @@ func (c asker) next(lines *json.Decoder) (p Progress) {
 	return p
 }
 
-func (c asker) becomes(tab *endpointTable, want string) {
+func (c controlClient) becomes(tab *endpointTable, want string) {
 	c.Helper()
 	// The sleep paces a bounded poll.
 	for end := time.Now().Add(10 * time.Second); tab.entry() != want; time.Sleep(time.Millisecond) {
@@ -123,8 +123,8 @@ func (c asker) becomes(tab *endpointTable, want string) {
 const usual = "?wait=30s&ends=10s"
 
 func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
-	c := ask(t, tab)
+	tab := newTestTable(t, t.Context(), io.Discard)
+	c := newControlClient(t, tab)
 	_, lines := c.drain(t.Context(), usual)
 	if got := tab.entry(); got != "leaves 1" {
 		t.Errorf("EDS servers get %q", got)
@@ -142,15 +142,15 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 		t.Errorf("before it is stopped, EDS servers get %q", got)
 	}
 	tab.setContainers(nil, nil)
-	tab.setContainers([]containers.Endpoint{endpoint("2")}, nil)
+	tab.setContainers([]containers.Endpoint{testEndpoint("2")}, nil)
 	if got := tab.entry(); got != " 2" {
 		t.Errorf("after it was started again, EDS servers get %q", got)
 	}
 }
 
 func TestDrainHasABound(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
-	c := ask(t, tab)
+	tab := newTestTable(t, t.Context(), io.Discard)
+	c := newControlClient(t, tab)
 	_, lines := c.drain(t.Context(), "?wait=10ms&ends=10s")
 	if p := c.next(lines); !p.Done || len(p.Behind) != 1 {
 		t.Errorf("without an answer: %+v", p)
@@ -163,8 +163,8 @@ func TestDrainHasABound(t *testing.T) {
 }
 
 func TestContainerIsServedAgainAfterADrainThatWasInterrupted(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
-	c := ask(t, tab)
+	tab := newTestTable(t, t.Context(), io.Discard)
+	c := newControlClient(t, tab)
 	ctx, interrupt := context.WithCancel(t.Context())
 	c.drain(ctx, usual)
 	interrupt()
@@ -186,7 +186,7 @@ func TestContainerIsServedAgainAfterADrainThatWasInterrupted(t *testing.T) {
 }
 
 func TestLaterDrainTakesOver(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
+	tab := newTestTable(t, t.Context(), io.Discard)
 	first, second := tab.startDrain(box), tab.startDrain(box)
 	if tab.cancelDrain(first) || tab.entry() != "leaves 1" {
 		t.Error("the end of the first one gives back what the second one has taken")
@@ -204,7 +204,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		log := new(strings.Builder)
-		tab := running(t, ctx, log)
+		tab := newTestTable(t, ctx, log)
 		tab.scheduleUndo(tab.startDrain(box), 30*time.Second)
 		time.Sleep(89 * time.Second)
 		if got := tab.entry(); got != "leaves 1" {
@@ -219,7 +219,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 }
 
 func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
+	tab := newTestTable(t, t.Context(), io.Discard)
 	d := tab.startDrain(box)
 	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
 	list, _ := tab.drainingEndpoints(d)
@@ -233,7 +233,7 @@ func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 }
 
 func TestContainerIsServedAgainAfterAnAgentThatEndedInADrain(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
+	tab := newTestTable(t, t.Context(), io.Discard)
 	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)
@@ -275,10 +275,10 @@ func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		tab := running(t, ctx, io.Discard)
-		next := endpoint("1")
+		tab := newTestTable(t, ctx, io.Discard)
+		next := testEndpoint("1")
 		next.Member.Endpoint.Addr, next.Instance, next.Container = netip.AddrPortFrom(at.Addr(), 32769), "77ab 1", "shop-2"
-		tab.setContainers([]containers.Endpoint{endpoint("1"), next}, nil)
+		tab.setContainers([]containers.Endpoint{testEndpoint("1"), next}, nil)
 		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("neither serves: %v", err)
 		}

@@ -23,8 +23,8 @@ import (
 
 const patience = 20 * time.Second // for what takes milliseconds
 
-// rig is an open port whose relay speaks with an EDS server.
-type rig struct {
+// relayFixture is an open port whose relay speaks with an EDS server.
+type relayFixture struct {
 	*testing.T
 	relay *relay
 	eds   *httptest.Server
@@ -40,10 +40,10 @@ type request struct {
 	over context.Context // done once the request is
 }
 
-// newRig starts a rig in which h answers for the EDS server.
-func newRig(t *testing.T, ports Ports, h http.HandlerFunc) *rig {
+// newRelayFixture starts a rig in which h answers for the EDS server.
+func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixture {
 	t.Helper()
-	r := &rig{T: t, asked: make(chan request, 10)}
+	r := &relayFixture{T: t, asked: make(chan request, 10)}
 	r.eds = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, asked *http.Request) {
 		body, _ := io.ReadAll(asked.Body)
 		r.asked <- request{asked, string(body), asked.Context()}
@@ -75,12 +75,12 @@ func newRig(t *testing.T, ports Ports, h http.HandlerFunc) *rig {
 	serving.Go(func() { open[0].serve(ctx, r.relay) })
 	r.stop = func() { cancel(); serving.Wait() }
 	t.Cleanup(r.stop)
-	r.hear()
+	r.connect()
 	return r
 }
 
-// hear has the EDS server hear the agent.
-func (r *rig) hear() {
+// connect has the EDS server hear the agent.
+func (r *relayFixture) connect() {
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	r.Cleanup(transport.CloseIdleConnections)
@@ -88,7 +88,7 @@ func (r *rig) hear() {
 }
 
 // ask sends a request as a program, which has the answer read.
-func (r *rig) ask(method, path, body string, header ...string) *http.Response {
+func (r *relayFixture) ask(method, path, body string, header ...string) *http.Response {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	r.Cleanup(cancel)
@@ -111,7 +111,7 @@ func (r *rig) ask(method, path, body string, header ...string) *http.Response {
 }
 
 // text reads what is left of an answer.
-func (r *rig) text(answer *http.Response) string {
+func (r *relayFixture) text(answer *http.Response) string {
 	r.Helper()
 	b, err := io.ReadAll(answer.Body)
 	if err != nil {
@@ -121,7 +121,7 @@ func (r *rig) text(answer *http.Response) string {
 }
 
 // until waits for the end of ctx.
-func (r *rig) until(ctx context.Context, what string) {
+func (r *relayFixture) until(ctx context.Context, what string) {
 	r.Helper()
 	select {
 	case <-ctx.Done():
@@ -131,7 +131,7 @@ func (r *rig) until(ctx context.Context, what string) {
 }
 
 func TestAProgramAsksTheEDSServerThroughItsAgent(t *testing.T) {
-	r := newRig(t, Ports{Consul: true}, func(w http.ResponseWriter, r *http.Request) {
+	r := newRelayFixture(t, Ports{Consul: true}, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusConflict)
 		fmt.Fprint(w, "taken")
 	})
@@ -151,15 +151,15 @@ func TestAProgramAsksTheEDSServerThroughItsAgent(t *testing.T) {
 	}
 }
 
-// held answers with a line, and then when its context ends.
-func held(w http.ResponseWriter, r *http.Request) {
+// holdOpen answers with a line, and then when its context ends.
+func holdOpen(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, `{"served":true}`)
 	_ = http.NewResponseController(w).Flush()
 	<-r.Context().Done()
 }
 
 func TestARequestThatStaysOpenEndsWithItsProgram(t *testing.T) {
-	r := newRig(t, Ports{}, held)
+	r := newRelayFixture(t, Ports{}, holdOpen)
 	for _, body := range []string{"", `{"health":"/healthz"}`} {
 		conn, err := net.Dial("tcp", r.host)
 		if err != nil {
@@ -183,7 +183,7 @@ func TestARequestThatStaysOpenEndsWithItsProgram(t *testing.T) {
 }
 
 func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
-	r := newRig(t, Ports{Consul: true}, held)
+	r := newRelayFixture(t, Ports{Consul: true}, holdOpen)
 	answer := r.ask("PUT", "/register/shop/127.0.0.1:9000?hold=true", "")
 	<-r.asked
 	r.eds.CloseClientConnections()
@@ -203,16 +203,16 @@ func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
 }
 
 func TestAProgramThatLeavesBetweenTwoEDSServersIsAnswered(t *testing.T) {
-	r := newRig(t, Ports{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"acked":true}`) })
+	r := newRelayFixture(t, Ports{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"acked":true}`) })
 	r.relay.setDisconnected(errors.New("it was restarted"))
-	time.AfterFunc(failoverTimeout/10, r.hear)
+	time.AfterFunc(failoverTimeout/10, r.connect)
 	if text := r.text(r.ask("DELETE", "/register/shop/127.0.0.1:9000?wait=acked", "")); text != `{"acked":true}` {
 		t.Errorf("the answer is %s", text)
 	}
 }
 
 func TestNoRequestLeadsElsewhere(t *testing.T) {
-	r := newRig(t, Ports{}, held)
+	r := newRelayFixture(t, Ports{}, holdOpen)
 	for _, path := range []string{
 		"/", "/machine", "/register/../machine", "/containers/json", "/v1.41/containers/json", "/events", "/edsservice/shop", "/members", "/v1/catalog/services", "//register/a",
 	} {
@@ -228,7 +228,7 @@ func TestNoRequestLeadsElsewhere(t *testing.T) {
 }
 
 func TestAPageInABrowserRegistersNothing(t *testing.T) {
-	r := newRig(t, Ports{Consul: true}, func(http.ResponseWriter, *http.Request) {})
+	r := newRelayFixture(t, Ports{Consul: true}, func(http.ResponseWriter, *http.Request) {})
 	const register, read = "/register/shop/127.0.0.1:9000", "/v1/catalog/services"
 	for _, tt := range []struct {
 		method, path string
@@ -253,7 +253,7 @@ func TestAPageInABrowserRegistersNothing(t *testing.T) {
 }
 
 func TestProgramsThatReadLeaveRoomForThoseThatRegister(t *testing.T) {
-	r := newRig(t, Ports{Consul: true}, func(http.ResponseWriter, *http.Request) {})
+	r := newRelayFixture(t, Ports{Consul: true}, func(http.ResponseWriter, *http.Request) {})
 	if !r.relay.readSlots.TryAcquire(maxConcurrentReads) {
 		t.Fatal("somebody reads")
 	}
@@ -265,14 +265,14 @@ func TestProgramsThatReadLeaveRoomForThoseThatRegister(t *testing.T) {
 	}
 }
 
-// pipe is a listener with one connection.
-type pipe struct {
+// singleConnListener is a listener with one connection.
+type singleConnListener struct {
 	conn   chan net.Conn
 	closed context.Context
 	close  context.CancelFunc
 }
 
-func (p pipe) Accept() (net.Conn, error) {
+func (p singleConnListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-p.conn:
 		return conn, nil
@@ -281,9 +281,9 @@ func (p pipe) Accept() (net.Conn, error) {
 	}
 }
 
-func (p pipe) Close() error { p.close(); return nil }
+func (p singleConnListener) Close() error { p.close(); return nil }
 
-func (p pipe) Addr() net.Addr { return &net.TCPAddr{} }
+func (p singleConnListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func TestAnAnswerMayComeLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -297,7 +297,7 @@ func TestAnAnswerMayComeLate(t *testing.T) {
 			}
 		})})
 		program, conn := net.Pipe()
-		p := pipe{conn: make(chan net.Conn, 1)}
+		p := singleConnListener{conn: make(chan net.Conn, 1)}
 		p.closed, p.close = context.WithCancel(ctx)
 		p.conn <- conn
 		var serving sync.WaitGroup
@@ -315,9 +315,9 @@ func TestAnAnswerMayComeLate(t *testing.T) {
 // What stays open ends with the agent; a program that leaves is answered.
 func TestAnAgentThatStopsAnswersWhatIsUnderWay(t *testing.T) {
 	leave := make(chan struct{})
-	r := newRig(t, Ports{}, func(w http.ResponseWriter, r *http.Request) {
+	r := newRelayFixture(t, Ports{}, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut {
-			held(w, r)
+			holdOpen(w, r)
 			return
 		}
 		<-leave

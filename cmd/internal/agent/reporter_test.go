@@ -16,17 +16,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// servers are a pool of three at 10.0.0.1 and on, which counts the tunnels to each. The last one takes none.
-type servers struct{ tunnels [3]int }
+// fakePool are a pool of three at 10.0.0.1 and on, which counts the tunnels to each. The last one takes none.
+type fakePool struct{ tunnels [3]int }
 
-func (s *servers) Members() (all []*fleet.Member) {
+func (s *fakePool) Members() (all []*fleet.Member) {
 	for i := range byte(len(s.tunnels)) {
 		all = append(all, &fleet.Member{ID: uuid.UUID{i}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, 1 + i}), 7946)})
 	}
 	return all
 }
 
-func (s *servers) Tunnel(_ context.Context, server *fleet.Member) (net.Conn, error) {
+func (s *fakePool) Tunnel(_ context.Context, server *fleet.Member) (net.Conn, error) {
 	if s.tunnels[server.ID[0]]++; server.ID[0] == 2 {
 		return nil, io.EOF
 	}
@@ -37,7 +37,7 @@ func (s *servers) Tunnel(_ context.Context, server *fleet.Member) (net.Conn, err
 func TestAgentNamesAnEDSServerThatDoesNotHearAgents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged strings.Builder
-		pool := new(servers)
+		pool := new(fakePool)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		(&compatChecker{pool: pool, logger: slog.New(slog.NewTextHandler(&logged, nil))}).run(ctx, uuid.UUID{0})
@@ -52,7 +52,7 @@ func TestAgentNamesAnEDSServerThatDoesNotHearAgents(t *testing.T) {
 
 func TestAgentTriesAllEDSServersBeforeOneThatHasFailed(t *testing.T) {
 	var s reporter
-	members := new(servers).Members()
+	members := new(fakePool).Members()
 	for range 20 {
 		chosen := make(map[uuid.UUID]bool)
 		for range members {

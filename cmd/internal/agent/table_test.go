@@ -20,13 +20,13 @@ import (
 func TestWhatIsNotCheckedYetIsNotSaidToHaveEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	tab := running(t, ctx, io.Discard)
+	tab := newTestTable(t, ctx, io.Discard)
 	slow, err := net.Listen("tcp", "127.0.0.1:0") // never answers a request
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer slow.Close()
-	checked := endpoint("1")
+	checked := testEndpoint("1")
 	checked.Health, checked.DirectAddr = "/healthz", netip.MustParseAddrPort(slow.Addr().String())
 	tab.setContainers([]containers.Endpoint{checked}, nil)
 	now, complete := tab.entries()
@@ -51,9 +51,9 @@ func TestTableIsNotAllWhileAContainerIsUnread(t *testing.T) {
 func TestProgramThatIsCheckedElsewhereIsTheSame(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	tab := running(t, ctx, io.Discard)
+	tab := newTestTable(t, ctx, io.Discard)
 	tab.cancelDrain(tab.startDrain(box))
-	moved := endpoint("1")
+	moved := testEndpoint("1")
 	moved.DirectAddr = netip.MustParseAddrPort("192.0.2.8:8080")
 	tab.setContainers([]containers.Endpoint{moved}, nil)
 	if got := tab.entry(); got != " 1+1" {
@@ -63,8 +63,8 @@ func TestProgramThatIsCheckedElsewhereIsTheSame(t *testing.T) {
 
 // Metadata has 512 bytes.
 func TestContainerWithLongLabelsIsServedWithoutTheTagsOfItsAgent(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
-	long := endpoint("1")
+	tab := newTestTable(t, t.Context(), io.Discard)
+	long := testEndpoint("1")
 	long.Container = strings.Repeat("c", 60)
 	long.Member.Endpoint.Tags = map[string]string{"a": strings.Repeat("a", 120), "b": strings.Repeat("b", 120), "c": strings.Repeat("c", 60)}
 	tab.setContainers([]containers.Endpoint{long}, nil)
@@ -77,7 +77,7 @@ func TestContainerWithLongLabelsIsServedWithoutTheTagsOfItsAgent(t *testing.T) {
 
 // A signature takes longer than all else that a change of the table costs.
 func TestEndpointIsSignedOnce(t *testing.T) {
-	tab := running(t, t.Context(), io.Discard)
+	tab := newTestTable(t, t.Context(), io.Discard)
 	public := make(map[string]ed25519.PublicKey)
 	signed := func(service string) bool {
 		t.Helper()
@@ -97,7 +97,7 @@ func TestEndpointIsSignedOnce(t *testing.T) {
 	if !signed("shop") {
 		t.Error("it is signed again without a reason")
 	}
-	other := endpoint("1")
+	other := testEndpoint("1")
 	other.Member.Service = "cart"
 	tab.setContainers([]containers.Endpoint{other}, nil)
 	if !signed("cart") {
