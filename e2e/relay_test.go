@@ -25,7 +25,7 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	}
 	servers := map[string]*localfleet.Process{"10.0.0.5": eds("10.0.0.5", ""), "10.0.0.6": eds("10.0.0.6", " --join 10.0.0.5")}
 	agent := m.on(machine, "rollcall agent --insecure --containers none --join 10.0.0.5,10.0.0.6 --http 127.0.0.1:8080 --consul-http 127.0.0.1:8500")
-	const hears = "an EDS server hears this agent"
+	const hears = "connected to an EDS server"
 	logs(t, agent, hears)
 	first, other := "10.0.0.5", "10.0.0.6"
 	if strings.Contains(agent.Log(), "server="+m.addr(other)+":7946") {

@@ -212,7 +212,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if got := tab.entry(); got != " 1+1" || !strings.Contains(log.String(), "container runs on") {
+		if got := tab.entry(); got != " 1+1" || !strings.Contains(log.String(), "drained container was not stopped") {
 			t.Errorf("a minute later EDS servers get %q\n%s", got, log)
 		}
 	})
@@ -260,7 +260,7 @@ func TestMachineHasOneAgentForEachEngine(t *testing.T) {
 		defer listener.Close()
 		sockets = append(sockets, ControlSocket(engine))
 	}
-	if err := Run(t.Context(), Options{Control: ControlSocket(link), Socket: link, Logger: logger}); err == nil || !strings.Contains(err.Error(), "follows the container engine at "+docker) {
+	if err := Run(t.Context(), Options{Control: ControlSocket(link), Socket: link, Logger: logger}); err == nil || !strings.Contains(err.Error(), "watches the container engine at "+docker) {
 		t.Errorf("a second one of the same engine: %v", err)
 	}
 	found, err := ControlSockets()

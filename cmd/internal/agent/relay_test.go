@@ -79,7 +79,7 @@ func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixtur
 	return r
 }
 
-// connect has the EDS server hear the agent.
+// connect connects the relay to the EDS server.
 func (r *relayFixture) connect() {
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
 	transport.Protocols.SetUnencryptedHTTP2(true)
@@ -191,7 +191,7 @@ func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
 		t.Errorf("the answer was %q", text)
 	}
 	r.eds.Listener.Close()
-	for _, why := range []string{"does not answer: ", "no EDS server hears the agent of this machine: it was restarted"} {
+	for _, why := range []string{"does not answer: ", "this machine's agent is not connected to an EDS server: it was restarted"} {
 		for path, kind := range map[string]string{"/register/shop/127.0.0.1:9000": "application/problem+json", "/v1/agent/service/register": "text/plain; charset=utf-8"} {
 			answer := r.ask("PUT", path, "")
 			if text := r.text(answer); answer.StatusCode != http.StatusServiceUnavailable || answer.Header.Get("Retry-After") != "1" || answer.Header.Get("Content-Type") != kind || !strings.Contains(text, why) {
