@@ -21,8 +21,8 @@ func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 const id = "feb06a10c71b"
 
-// machine has an engine with a container, and an agent, which answer as a test says.
-type machine struct {
+// fakeMachine has an engine with a container, and an agent, which answer as a test says.
+type fakeMachine struct {
 	*testing.T
 	stop.Options
 
@@ -30,25 +30,25 @@ type machine struct {
 	asked []string
 }
 
-// answers are by the beginning of a request. One without a status is an answer that begins, and goes on.
-type answers map[string]string
+// cannedResponses are by the beginning of a request. One without a status is an answer that begins, and goes on.
+type cannedResponses map[string]string
 
 const runs = `200 {"Id":"` + id + `","Name":"/shop-1","State":{"Pid":7},"Config":{"StopTimeout":20}}`
 
-func newMachine(t *testing.T, says answers) *machine {
+func newFakeMachine(t *testing.T, says cannedResponses) *fakeMachine {
 	t.Helper()
-	m := &machine{T: t}
+	m := &fakeMachine{T: t}
 	m.Options = stop.Options{Engine: m.listen("engine", says), Agents: []string{m.listen("agent", says)}, DrainTimeout: time.Second, OnProgress: func(said string) { m.note("tells " + said) }}
 	return m
 }
 
-func (m *machine) note(what string) {
+func (m *fakeMachine) note(what string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.asked = append(m.asked, what)
 }
 
-func (m *machine) listen(name string, says answers) string {
+func (m *fakeMachine) listen(name string, says cannedResponses) string {
 	socket := filepath.Join(m.TempDir(), name)
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
@@ -90,29 +90,29 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 	for _, tt := range []struct {
 		what  string
 		ends  *int
-		says  answers
+		says  cannedResponses
 		asked []string
 		want  stop.Result
 		err   string
 	}{
-		{"served", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
+		{"served", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
-		{"with a time to end", &five, answers{inspect: runs, drain: `200 {"done":true}`, end: "304"},
+		{"with a time to end", &five, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: "304"},
 			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true}, ""},
-		{"not served", nil, answers{inspect: runs, drain: "404", end: "204"},
+		{"not served", nil, cannedResponses{inspect: runs, drain: "404", end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true}, ""},
-		{"with a request that does not end", nil, answers{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
+		{"with a request that does not end", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true, WasServed: true, PendingClients: []string{"shop: envoy-1"}}, ""},
-		{"that the engine does not stop", nil, answers{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
+		{"that the engine does not stop", nil, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Result{WasRunning: true, WasServed: true}, "the container engine does not stop it: it hangs"},
-		{"whose agent ends", nil, answers{inspect: runs, drain: "200"},
+		{"whose agent ends", nil, cannedResponses{inspect: runs, drain: "200"},
 			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it runs on"},
-		{"that is drained by another command", nil, answers{inspect: runs, drain: `200 {"undone":true}`},
+		{"that is drained by another command", nil, cannedResponses{inspect: runs, drain: `200 {"undone":true}`},
 			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it runs on"},
-		{"that does not run", nil, answers{inspect: `200 {"Id":"a"}`}, []string{inspect}, stop.Result{}, ""},
-		{"that does not exist", nil, answers{inspect: "404"}, []string{inspect}, stop.Result{}, stop.ErrNoSuchContainer.Error()},
+		{"that does not run", nil, cannedResponses{inspect: `200 {"Id":"a"}`}, []string{inspect}, stop.Result{}, ""},
+		{"that does not exist", nil, cannedResponses{inspect: "404"}, []string{inspect}, stop.Result{}, stop.ErrNoSuchContainer.Error()},
 	} {
-		m := newMachine(t, tt.says)
+		m := newFakeMachine(t, tt.says)
 		m.StopTimeout = tt.ends
 		got, err := stop.Container(t.Context(), m.Options, "shop-1")
 		got.DrainTime, got.TotalTime = 0, 0
@@ -123,7 +123,7 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 }
 
 func TestContainerIsNotStoppedWithoutItsAgent(t *testing.T) {
-	m := newMachine(t, answers{inspect: runs})
+	m := newFakeMachine(t, cannedResponses{inspect: runs})
 	m.Agents[0] += "-of-another"
 	if _, err := stop.Container(t.Context(), m.Options, "shop-1"); err == nil || !strings.Contains(err.Error(), "start rollcall agent") || len(m.asked) != 1 {
 		t.Errorf("%v, after %q", err, m.asked)
@@ -144,9 +144,9 @@ func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
 		{refuses, "404", stop.Result{WasRunning: true}, stop.ErrLeftRunning},
 		{"404", refuses, stop.Result{WasRunning: true}, stop.ErrLeftRunning},
 	} {
-		m := newMachine(t, answers{inspect: runs, drain: tt.first, end: "204"})
+		m := newFakeMachine(t, cannedResponses{inspect: runs, drain: tt.first, end: "204"})
 		ended := m.TempDir() + "/ended"
-		m.Agents = []string{ended, m.Agents[0], m.listen("second", answers{drain: tt.second}), ended}
+		m.Agents = []string{ended, m.Agents[0], m.listen("second", cannedResponses{drain: tt.second}), ended}
 		got, err := stop.Container(t.Context(), m.Options, "shop-1")
 		got.DrainTime, got.TotalTime = 0, 0
 		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !errors.Is(err, tt.err) {
@@ -156,7 +156,7 @@ func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
 }
 
 func TestInterruptedStopLeavesTheContainerRunning(t *testing.T) {
-	m := newMachine(t, answers{inspect: runs, drain: `{"behind":["shop: envoy-1"]}` + "\n"})
+	m := newFakeMachine(t, cannedResponses{inspect: runs, drain: `{"behind":["shop: envoy-1"]}` + "\n"})
 	ctx, cancel := context.WithCancel(t.Context())
 	m.OnProgress = func(string) { cancel() }
 	if _, err := stop.Container(ctx, m.Options, "shop-1"); !errors.Is(err, context.Canceled) {
