@@ -15,9 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// story is what happens to a supervisor; times count from its start.
-type story struct {
-	lives    []script
+// scenario is what happens to a supervisor; times count from its start.
+type scenario struct {
+	lives    []programBehavior
 	restart  bool
 	register error
 	signals  map[time.Duration]syscall.Signal
@@ -26,8 +26,8 @@ type story struct {
 	taken    []span        // when another process answers at the address
 }
 
-// script is what a program does in one life; further lives repeat the last one.
-type script struct {
+// programBehavior is what a program does in one life; further lives repeat the last one.
+type programBehavior struct {
 	sick  []span        // when its health check fails; it passes otherwise
 	lasts time.Duration // zero: until SIGTERM
 	code  int           // with which it ends by itself
@@ -38,9 +38,9 @@ type script struct {
 
 type span struct{ from, to time.Duration } // since the start of the life
 
-// world plays a story in virtual time, and records what the supervisor does.
-type world struct {
-	story
+// simulation plays a story in virtual time, and records what the supervisor does.
+type simulation struct {
+	scenario
 	began time.Time
 
 	mu      sync.Mutex
@@ -50,26 +50,26 @@ type world struct {
 	failure chan error
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *simulation) note(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.journal = append(w.journal, fmt.Sprintf("%v %s", time.Since(w.began).Round(time.Millisecond), fmt.Sprintf(format, args...)))
 }
 
-func (w *world) start() (process, error) {
+func (w *simulation) start() (process, error) {
 	w.note("start")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.lives[min(w.lived, len(w.lives)-1)]
 	w.lived++
-	w.now = &fakeProcess{world: w, script: s, began: time.Now(), ended: make(chan exitStatus, 1)}
+	w.now = &fakeProcess{simulation: w, programBehavior: s, began: time.Now(), ended: make(chan exitStatus, 1)}
 	if s.lasts > 0 {
 		w.now.endsIn(s.lasts, s.code)
 	}
 	return w.now, nil
 }
 
-func (w *world) free(context.Context) error {
+func (w *simulation) free(context.Context) error {
 	now := time.Since(w.began)
 	if slices.ContainsFunc(w.taken, func(s span) bool { return s.from <= now && now < s.to }) {
 		w.note("taken")
@@ -78,7 +78,7 @@ func (w *world) free(context.Context) error {
 	return nil
 }
 
-func (w *world) check(context.Context) error {
+func (w *simulation) check(context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	age := time.Since(w.now.began)
@@ -89,8 +89,8 @@ func (w *world) check(context.Context) error {
 }
 
 type fakeProcess struct {
-	*world
-	script
+	*simulation
+	programBehavior
 	began time.Time
 	once  sync.Once
 	ended chan exitStatus
@@ -134,7 +134,7 @@ func (p *fakeProcess) stopGroup(time.Duration) {
 	}
 }
 
-type fakeRegistration struct{ *world }
+type fakeRegistration struct{ *simulation }
 
 func (r fakeRegistration) SetHealth(health fleet.Health) error {
 	r.note("publish %s", health)

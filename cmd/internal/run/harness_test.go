@@ -40,7 +40,7 @@ const asProgram = "TEST_TEST_PROGRAM"
 // that was under way at the shutdown may go on for some seconds.
 func TestMain(m *testing.M) {
 	if what := os.Getenv(asProgram); what != "" {
-		os.Exit(play(what, os.Args[1:]))
+		os.Exit(runTestProgram(what, os.Args[1:]))
 	}
 	_ = flag.Set("test.parallel", "16") // they wait for programs, not for a processor
 	code := m.Run()
@@ -57,11 +57,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// play is the other side: it prints what happens to it, a line each.
-func play(what string, args []string) int {
+// runTestProgram is the other side: it prints what happens to it, a line each.
+func runTestProgram(what string, args []string) int {
 	switch what {
 	case "server", "deaf server":
-		return playServer(args[0], what == "deaf server")
+		return runTestServer(args[0], what == "deaf server")
 	case "runner": // of the server at an address
 		o := run.Options{Endpoint: endpoint(netip.MustParseAddrPort(args[0]), "tcp"), Program: []string{os.Args[0], args[0]}, Stdout: os.Stdout}
 		os.Setenv(asProgram, "server")
@@ -81,9 +81,9 @@ func play(what string, args []string) int {
 	return 99
 }
 
-// playServer serves until SIGTERM. It is healthy until it is asked for /sicken,
+// runTestServer serves until SIGTERM. It is healthy until it is asked for /sicken,
 // and ends with the code of /exit?code.
-func playServer(addr string, deaf bool) int {
+func runTestServer(addr string, deaf bool) int {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGINT, syscall.SIGTERM)
 	var sick atomic.Bool
@@ -274,14 +274,14 @@ func (o observer) await(t *testing.T, what string, wanted func(fleet.Member) boo
 	}
 }
 
-func is(health fleet.Health) func(fleet.Member) bool {
+func hasHealth(health fleet.Health) func(fleet.Member) bool {
 	return func(m fleet.Member) bool { return m.Liveness == fleet.Alive && m.Endpoint.Health == health }
 }
 
-func left(m fleet.Member) bool { return m.Liveness == fleet.Left }
+func hasLeft(m fleet.Member) bool { return m.Liveness == fleet.Left }
 
-// unused returns an address without a listener, on which none will start by chance.
-func unused(t *testing.T) netip.AddrPort {
+// unusedAddr returns an address without a listener, on which none will start by chance.
+func unusedAddr(t *testing.T) netip.AddrPort {
 	t.Helper()
 	port, err := localfleet.FreePort()
 	if err != nil {
@@ -292,7 +292,7 @@ func unused(t *testing.T) netip.AddrPort {
 
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", unused(t).String())
+	ln, err := net.Listen("tcp", unusedAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,19 +317,19 @@ func get(t *testing.T, addr netip.AddrPort, path string) int {
 	return resp.StatusCode
 }
 
-// gone waits until the process pid no longer exists.
-func gone(t *testing.T, pid int) {
+// awaitProcessExit waits until the process pid no longer exists.
+func awaitProcessExit(t *testing.T, pid int) {
 	t.Helper()
 	// The sleep paces a bounded poll.
-	for end := time.Now().Add(patience); syscall.Kill(pid, 0) == nil && !zombie(pid); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(patience); syscall.Kill(pid, 0) == nil && !isZombie(pid); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("process %d is still there", pid)
 		}
 	}
 }
 
-// zombie reports whether pid has ended but was not reaped by its parent.
-func zombie(pid int) bool {
+// isZombie reports whether pid has ended but was not reaped by its parent.
+func isZombie(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && strings.Contains(string(stat), ") Z ")
 }

@@ -107,9 +107,9 @@ func TestHTTPIsHealthyWhenItAnswers2xx(t *testing.T) {
 	addr := srv.Listener.Addr().(*net.TCPAddr).AddrPort()
 	for path, want := range map[string]string{"/fine?x=1": "", "/none": "", "/moved": "302 Found", "/bad": "500 Internal"} {
 		wantCheck(t, path, addr, want)
-		wantCheck(t, srv.URL+path, unused(t), want)
+		wantCheck(t, srv.URL+path, unusedAddr(t), want)
 	}
-	wantCheck(t, "/", unused(t), "refused")
+	wantCheck(t, "/", unusedAddr(t), "refused")
 }
 
 func TestTCPIsHealthyWhenItAccepts(t *testing.T) {
@@ -148,9 +148,9 @@ func TestACommandIsHealthyWhenItEndsWith0(t *testing.T) {
 		"exec:exit 4":                           "exit status 4",
 		"exec:echo '" + long + "'; no-such-cmd": "exit status 127",
 	} {
-		wantCheck(t, s, unused(t), want)
+		wantCheck(t, s, unusedAddr(t), want)
 	}
-	if got := check(t, "exec:printf '"+long+"'; exit 1 #", unused(t)); !strings.HasSuffix(got, "the end") {
+	if got := check(t, "exec:printf '"+long+"'; exit 1 #", unusedAddr(t)); !strings.HasSuffix(got, "the end") {
 		t.Errorf("what the command said at its end is missing in %q", got)
 	}
 }
@@ -173,7 +173,7 @@ func TestWhatACommandLeavesBehindIsEndedAndItsExitCodeCounts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		gone(t, atoi(t, strings.TrimSpace(string(pid))))
+		awaitProcessExit(t, atoi(t, strings.TrimSpace(string(pid))))
 	}
 }
 
@@ -207,5 +207,5 @@ func TestACommandThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 	if err := receive(t, checked, "the check's end"); err == nil || !strings.Contains(err.Error(), "context canceled") {
 		t.Errorf("Check = %v", err)
 	}
-	gone(t, atoi(t, strings.TrimSpace(string(pid))))
+	awaitProcessExit(t, atoi(t, strings.TrimSpace(string(pid))))
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// told is a registration in a state, and what a service manager hears of it.
-type told struct {
+// stubRegistration is a registration in a state, and what a service manager hears of it.
+type stubRegistration struct {
 	fakeRegistration
 	joined, ready chan struct{}
 	status        upstream.Status
 }
 
-func (r told) Joined() <-chan struct{} { return r.joined }
-func (r told) Ready() <-chan struct{}  { return r.ready }
-func (r told) Status() upstream.Status { return r.status }
+func (r stubRegistration) Joined() <-chan struct{} { return r.joined }
+func (r stubRegistration) Ready() <-chan struct{}  { return r.ready }
+func (r stubRegistration) Status() upstream.Status { return r.status }
 
 func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 	done, never := make(chan struct{}), make(chan struct{})
@@ -33,16 +33,16 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 	serves, drains := waits, waits
 	serves.Ready, drains.Draining = true, []string{"envoy-7 still has it"}
 	for name, tt := range map[string]struct {
-		member  told
+		member  stubRegistration
 		serving bool
 		timeout time.Duration
 		want    []string
 	}{
-		"in the pool":              {told{joined: done, ready: never, status: waits}, false, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=0"}},
-		"in service":               {told{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
-		"in service, but too slow": {told{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
-		"not in service yet":       {told{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint"}},
-		"drains":                   {told{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
+		"in the pool":              {stubRegistration{joined: done, ready: never, status: waits}, false, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=0"}},
+		"in service":               {stubRegistration{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
+		"in service, but too slow": {stubRegistration{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
+		"not in service yet":       {stubRegistration{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint"}},
+		"drains":                   {stubRegistration{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "notify")
@@ -78,16 +78,16 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 
 func TestTheServiceManagerHearsOfAStopOfThisProcessAlone(t *testing.T) {
 	for name, tt := range map[string]struct {
-		story
+		scenario
 		want int // how often
 	}{
-		"a program that hangs is started again": {story{lives: []script{{lasts: time.Second, code: 1}, {sick: []span{{0, ever}}}, {lasts: time.Second}}, restart: true}, 0},
-		"SIGTERM":                               {story{lives: []script{{}}, signals: map[time.Duration]syscall.Signal{time.Second: syscall.SIGTERM}}, 2},
-		"a program that never gets healthy":     {story{lives: []script{{sick: []span{{0, ever}}}}}, 1},
+		"a program that hangs is started again": {scenario{lives: []programBehavior{{lasts: time.Second, code: 1}, {sick: []span{{0, ever}}}, {lasts: time.Second}}, restart: true}, 0},
+		"SIGTERM":                               {scenario{lives: []programBehavior{{}}, signals: map[time.Duration]syscall.Signal{time.Second: syscall.SIGTERM}}, 2},
+		"a program that never gets healthy":     {scenario{lives: []programBehavior{{sick: []span{{0, ever}}}}}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			heard := listen(t)
-			tell(t, tt.story)
+			runScenario(t, tt.scenario)
 			if got := strings.Count(heard(), systemd.Stopping); got != tt.want {
 				t.Errorf("it hears %d times that this process stops, want %d", got, tt.want)
 			}
@@ -97,7 +97,7 @@ func TestTheServiceManagerHearsOfAStopOfThisProcessAlone(t *testing.T) {
 
 func TestTheServiceManagerIsAskedForTheTimeThatAStartMayTake(t *testing.T) {
 	heard := listen(t)
-	logs := logsOf(t, script{})
+	logs := logsOf(t, programBehavior{})
 	asks := systemd.Extend(DefaultStartTimeout + DefaultReadyTimeout + timeoutExtension)
 	if got := strings.Count(heard(), asks); got != len(logs) {
 		t.Errorf("%d of %d commands ask for it", got, len(logs))

@@ -39,7 +39,7 @@ func TestADrainThatNobodyWaitsForIsIncompleteOnlyIfThereIsARegistration(t *testi
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, registered := range []bool{false, true} {
-		in, conn := connected(t, registered)
+		in, conn := newConnectedNested(t, registered)
 		if complete := in.drain(ended); complete == registered {
 			t.Errorf("with a registration, %t: complete, %t", registered, complete)
 		}
@@ -49,7 +49,7 @@ func TestADrainThatNobodyWaitsForIsIncompleteOnlyIfThereIsARegistration(t *testi
 }
 
 func TestRegistrationsAreAcceptedAfterAShortageOfDescriptors(t *testing.T) {
-	in, conn := connected(t, true)
+	in, conn := newConnectedNested(t, true)
 	defer in.close()
 	defer conn.Close()
 	drained := make(chan bool)
@@ -65,7 +65,7 @@ func TestRegistrationsAreAcceptedAfterAShortageOfDescriptors(t *testing.T) {
 
 func TestWhatOutlivesAProgramThatEndsIsNotDrained(t *testing.T) {
 	for range 20 {
-		in, conn := connected(t, true)
+		in, conn := newConnectedNested(t, true)
 		in.close()
 		if n, _ := io.Copy(io.Discard, conn); n > 0 {
 			t.Error("it is asked to drain")
@@ -74,14 +74,14 @@ func TestWhatOutlivesAProgramThatEndsIsNotDrained(t *testing.T) {
 	}
 }
 
-// short is a listener that lacks descriptors at first.
-type short struct {
+// flakyListener is a listener that lacks descriptors at first.
+type flakyListener struct {
 	net.Listener
 	lacks int
 	taken chan struct{} // closed once a connection is accepted
 }
 
-func (s *short) Accept() (net.Conn, error) {
+func (s *flakyListener) Accept() (net.Conn, error) {
 	if s.lacks--; s.lacks >= 0 {
 		return nil, syscall.EMFILE
 	}
@@ -92,13 +92,13 @@ func (s *short) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-// connected returns an inner and a connection to it, which is that of a registration or was never used.
-func connected(t *testing.T, registered bool) (*nestedRegistrations, net.Conn) {
+// newConnectedNested returns an inner and a connection to it, which is that of a registration or was never used.
+func newConnectedNested(t *testing.T, registered bool) (*nestedRegistrations, net.Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &short{Listener: listener, lacks: 3, taken: make(chan struct{})}
+	s := &flakyListener{Listener: listener, lacks: 3, taken: make(chan struct{})}
 	in := newNestedRegistrations(s)
 	if !registered {
 		conn, _ := net.Pipe()

@@ -20,20 +20,20 @@ import (
 
 func TestAProgramIsRegisteredWhileItIsHealthyAndDrainedBeforeItIsStopped(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	r := start(t, "server", run.Options{Endpoint: endpoint(addr, "/healthz", o.seed(), upstream.WithDrainTimeout(time.Hour))})
 	pid := r.started(t)
-	m := o.await(t, "healthy", is(fleet.Healthy))
+	m := o.await(t, "healthy", hasHealth(fleet.Healthy))
 	if want := (fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}); m.Endpoint.Addr != addr || m.Probe != want {
 		t.Errorf("it is announced at %s with probe %+v, want %s and %+v", m.Endpoint.Addr, m.Probe, addr, want)
 	}
 	get(t, addr, "/sicken")
-	o.await(t, "unhealthy", is(fleet.Unhealthy))
+	o.await(t, "unhealthy", hasHealth(fleet.Unhealthy))
 	get(t, addr, "/heal")
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 
 	r.signals <- syscall.SIGTERM
-	o.await(t, "draining", is(fleet.Draining))
+	o.await(t, "draining", hasHealth(fleet.Draining))
 	select {
 	case line := <-r.lines:
 		t.Errorf("the program says %q while it drains", line)
@@ -45,13 +45,13 @@ func TestAProgramIsRegisteredWhileItIsHealthyAndDrainedBeforeItIsStopped(t *test
 	r.signals <- syscall.SIGTERM // ends the drain, which would take an hour
 	r.says(t, "terminated")
 	r.ends(t, 0, "")
-	o.await(t, "gone of its own accord", left)
-	gone(t, pid)
+	o.await(t, "gone of its own accord", hasLeft)
+	awaitProcessExit(t, pid)
 }
 
 func TestOtherSignalsArePassedOn(t *testing.T) {
 	t.Parallel()
-	addr := unused(t)
+	addr := unusedAddr(t)
 	r := start(t, "server", run.Options{Endpoint: endpoint(addr, "tcp")})
 	r.started(t)
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
@@ -65,7 +65,7 @@ func TestTheExitCodeIsTheProgramsOwn(t *testing.T) {
 	for script, code := range map[string]int{"exit 0": 0, "exit 7": 7, "kill -KILL $$": 137, "kill -USR1 $$": 138} {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()
-			r := start(t, "", run.Options{Endpoint: endpoint(unused(t), "tcp"), Program: []string{"sh", "-c", script}})
+			r := start(t, "", run.Options{Endpoint: endpoint(unusedAddr(t), "tcp"), Program: []string{"sh", "-c", script}})
 			r.ends(t, code, "")
 		})
 	}
@@ -73,28 +73,28 @@ func TestTheExitCodeIsTheProgramsOwn(t *testing.T) {
 
 func TestAProgramThatEndsByItselfLeavesThePool(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	r := start(t, "server", run.Options{Endpoint: endpoint(addr, "tcp", o.seed(), upstream.WithDrainTimeout(time.Hour))})
 	r.started(t)
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 	r.joins(t)
 	get(t, addr, "/exit?3")
-	o.await(t, "gone of its own accord", left)
+	o.await(t, "gone of its own accord", hasLeft)
 	r.ends(t, 3, "")
 }
 
 func TestAProgramThatFailsIsStartedAgainAndKeepsItsPlace(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	r := start(t, "server", run.Options{Endpoint: endpoint(addr, "/healthz", o.seed()), RestartOnFailure: true})
 	first := r.started(t)
-	was := o.await(t, "healthy", is(fleet.Healthy))
+	was := o.await(t, "healthy", hasHealth(fleet.Healthy))
 	get(t, addr, "/exit?3")
-	o.await(t, "unhealthy", is(fleet.Unhealthy))
+	o.await(t, "unhealthy", hasHealth(fleet.Unhealthy))
 	if second := r.started(t); second == first {
 		t.Errorf("process %d has started twice", first)
 	}
-	if m := o.await(t, "healthy", is(fleet.Healthy)); m.ID != was.ID {
+	if m := o.await(t, "healthy", hasHealth(fleet.Healthy)); m.ID != was.ID {
 		t.Error("it has a new id")
 	}
 	get(t, addr, "/exit?0")
@@ -103,7 +103,7 @@ func TestAProgramThatFailsIsStartedAgainAndKeepsItsPlace(t *testing.T) {
 
 func TestAProgramThatDoesNotGetHealthyIsStopped(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	e := endpoint(addr, "exec:echo no database; false", o.seed())
 	e.StartTimeout = 5 * time.Second
 	r := start(t, "", run.Options{
@@ -112,7 +112,7 @@ func TestAProgramThatDoesNotGetHealthyIsStopped(t *testing.T) {
 	})
 	pid := r.started(t)
 	r.ends(t, 1, "not passed within 5s of the program's start: echo no database; false: exit status 1: no database")
-	gone(t, pid)
+	awaitProcessExit(t, pid)
 	if n := len(o.Members()); n != 1 {
 		t.Errorf("the pool has %d members, want the observer alone", n)
 	}
@@ -120,12 +120,12 @@ func TestAProgramThatDoesNotGetHealthyIsStopped(t *testing.T) {
 
 func TestAProgramThatDoesNotStopIsKilled(t *testing.T) {
 	t.Parallel()
-	r := start(t, "deaf server", run.Options{Endpoint: endpoint(unused(t), "tcp"), StopTimeout: 2 * time.Second})
+	r := start(t, "deaf server", run.Options{Endpoint: endpoint(unusedAddr(t), "tcp"), StopTimeout: 2 * time.Second})
 	pid := r.started(t)
 	r.signals <- syscall.SIGTERM
 	r.says(t, "terminated")
 	r.ends(t, 137, "")
-	gone(t, pid)
+	awaitProcessExit(t, pid)
 }
 
 func TestWhatTheProgramLeavesBehindIsStoppedToo(t *testing.T) {
@@ -133,7 +133,7 @@ func TestWhatTheProgramLeavesBehindIsStoppedToo(t *testing.T) {
 	for what, stopTimeout := range map[string]time.Duration{"server": patience, "deaf server": 2 * time.Second} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			addr := unused(t)
+			addr := unusedAddr(t)
 			// The shell waits for its child, and does not pass SIGTERM on.
 			script := asProgram + "='" + what + "' " + os.Args[0] + " " + addr.String() + " & wait"
 			r := start(t, "", run.Options{
@@ -143,14 +143,14 @@ func TestWhatTheProgramLeavesBehindIsStoppedToo(t *testing.T) {
 			r.signals <- syscall.SIGTERM
 			r.says(t, "terminated")
 			r.ends(t, 143, "")
-			gone(t, pid)
+			awaitProcessExit(t, pid)
 		})
 	}
 }
 
 func TestTheProgramEndsWithTheProcessThatRunsIt(t *testing.T) {
 	t.Parallel()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], unused(t).String())
+	cmd := exec.CommandContext(t.Context(), os.Args[0], unusedAddr(t).String())
 	cmd.Env = append(os.Environ(), asProgram+"=runner")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -169,11 +169,11 @@ func TestTheProgramEndsWithTheProcessThatRunsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd.Wait()
-	gone(t, pid)
+	awaitProcessExit(t, pid)
 }
 
 func TestTheEnvironmentOfAProgramAndItsChecksHasItsIdentityAlone(t *testing.T) {
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	t.Setenv("ROLLCALL_GOSSIP_KEY_FILE", "secret")
 	t.Setenv("ROLLCALL_PORT", "1")
 	path := filepath.Join(t.TempDir(), "env")
@@ -182,7 +182,7 @@ func TestTheEnvironmentOfAProgramAndItsChecksHasItsIdentityAlone(t *testing.T) {
 		Endpoint: endpoint(addr, "exec:env > "+checks+".new && mv "+checks+".new "+checks+" && test -s "+path, o.seed(), upstream.WithDrainTimeout(0)),
 		Program:  []string{"/bin/sh", "-c", "env > " + path + "; exec sleep 60"},
 	})
-	m := o.await(t, "healthy", is(fleet.Healthy))
+	m := o.await(t, "healthy", hasHealth(fleet.Healthy))
 	r.joins(t)
 	r.signals <- syscall.SIGTERM
 	r.ends(t, 143, "") // no check writes any more
@@ -209,23 +209,23 @@ func TestAPythonProgramNeedsNoChange(t *testing.T) {
 	if err != nil {
 		prereq.Missing(t, "this test needs Python: install python3")
 	}
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	r := start(t, "", run.Options{
 		Endpoint: endpoint(addr, "/", o.seed(), upstream.WithDrainTimeout(0)),
 		Program:  []string{python, "-u", "-m", "http.server", strconv.Itoa(int(addr.Port())), "--bind", "127.0.0.1", "--directory", t.TempDir()},
 	})
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 	r.joins(t)
 	r.signals <- syscall.SIGTERM
 	r.ends(t, 143, "") // it does not handle SIGTERM
-	o.await(t, "gone of its own accord", left)
+	o.await(t, "gone of its own accord", hasLeft)
 }
 
 func TestMistakesAreFoundBeforeTheProgramStarts(t *testing.T) {
 	t.Parallel()
 	ln := listen(t)
 	t.Cleanup(func() { ln.Close() })
-	addr, taken := unused(t), ln.Addr().String()
+	addr, taken := unusedAddr(t), ln.Addr().String()
 	for want, change := range map[string]func(*run.Options){
 		taken + " is in use": func(o *run.Options) { o.Address = netip.MustParseAddrPort(taken) },
 
@@ -311,18 +311,18 @@ func TestScriptOfWindowsStartsWhereItsInterpreterIsFound(t *testing.T) {
 
 func TestWhatRunsAlreadyIsRegisteredUntilTheContextEnds(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	program := start(t, "server", run.Options{Endpoint: endpoint(addr, "tcp", upstream.WithFleet("another"))})
 	program.started(t)
 
 	r := register(t, endpoint(addr, "/healthz", o.seed(), upstream.WithDrainTimeout(0)))
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 	get(t, addr, "/sicken")
-	o.await(t, "unhealthy", is(fleet.Unhealthy))
+	o.await(t, "unhealthy", hasHealth(fleet.Unhealthy))
 	get(t, addr, "/heal")
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 	r.stop()
-	o.await(t, "gone of its own accord", left)
+	o.await(t, "gone of its own accord", hasLeft)
 	if err := receive(t, r.ended, "Register's end"); err != nil {
 		t.Errorf("Register = %v", err)
 	}
@@ -333,11 +333,11 @@ func TestWhatRunsAlreadyIsRegisteredUntilTheContextEnds(t *testing.T) {
 
 func TestWhatIsNotHealthyYetIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	o, addr := observe(t), unused(t)
+	o, addr := observe(t), unusedAddr(t)
 	r := register(t, endpoint(addr, "tcp", o.seed(), upstream.WithDrainTimeout(0)))
 	program := start(t, "server", run.Options{Endpoint: endpoint(addr, "tcp", upstream.WithFleet("another"))})
 	program.started(t)
-	o.await(t, "healthy", is(fleet.Healthy))
+	o.await(t, "healthy", hasHealth(fleet.Healthy))
 	r.stop()
 	if err := receive(t, r.ended, "Register's end"); err != nil {
 		t.Errorf("Register = %v", err)
@@ -346,7 +346,7 @@ func TestWhatIsNotHealthyYetIsWaitedFor(t *testing.T) {
 
 func TestRegisterEndsBeforeAnythingIsHealthy(t *testing.T) {
 	t.Parallel()
-	r := register(t, endpoint(unused(t), "tcp"))
+	r := register(t, endpoint(unusedAddr(t), "tcp"))
 	r.stop()
 	if err := receive(t, r.ended, "Register's end"); err != nil {
 		t.Errorf("Register = %v", err)
@@ -355,7 +355,7 @@ func TestRegisterEndsBeforeAnythingIsHealthy(t *testing.T) {
 
 func TestRegisterEndsWhenTheHealthCheckDoesNotPassInTime(t *testing.T) {
 	t.Parallel()
-	e := endpoint(unused(t), "exec:echo no database; false")
+	e := endpoint(unusedAddr(t), "exec:echo no database; false")
 	e.StartTimeout = 2 * time.Second
 	err := receive(t, register(t, e).ended, "Register's end")
 	if err == nil || !strings.Contains(err.Error(), "has not passed within 2s") || !strings.Contains(err.Error(), "no database") {

@@ -24,10 +24,10 @@ const (
 	drainTime = 5 * time.Second
 )
 
-// tell plays s, and returns the journal and the result of the supervisor.
-func tell(t *testing.T, s story) (journal []string, code int, err error) {
+// runScenario plays s, and returns the journal and the result of the supervisor.
+func runScenario(t *testing.T, s scenario) (journal []string, code int, err error) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{story: s, began: time.Now(), failure: make(chan error, 1)}
+		w := &simulation{scenario: s, began: time.Now(), failure: make(chan error, 1)}
 		signals := make(chan os.Signal, 8)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -52,7 +52,7 @@ func tell(t *testing.T, s story) (journal []string, code int, err error) {
 		defer o.Manager.Close()
 		register := func(context.Context) (registration, error) {
 			w.note("register")
-			return fakeRegistration{world: w}, s.register
+			return fakeRegistration{simulation: w}, s.register
 		}
 		v := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
 		code, err = v.run(ctx)
@@ -62,14 +62,14 @@ func tell(t *testing.T, s story) (journal []string, code int, err error) {
 }
 
 // logsOf returns what run and register log in a minute of a program's life.
-func logsOf(t *testing.T, life script) map[string]string {
+func logsOf(t *testing.T, life programBehavior) map[string]string {
 	t.Helper()
 	logs, socket := make(map[string]string), os.Getenv("NOTIFY_SOCKET")
 	for _, name := range []string{"run", "register"} {
 		synctest.Test(t, func(t *testing.T) {
 			t.Setenv("NOTIFY_SOCKET", socket) // which the first of them takes
 			var log bytes.Buffer
-			w := &world{story: story{lives: []script{life}}, began: time.Now(), failure: make(chan error, 1)}
+			w := &simulation{scenario: scenario{lives: []programBehavior{life}}, began: time.Now(), failure: make(chan error, 1)}
 			o := &Options{Program: []string{"program"}, StopTimeout: DefaultStopTimeout, Endpoint: Endpoint{
 				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 				StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.NewTextHandler(&log, nil)),
@@ -78,7 +78,7 @@ func logsOf(t *testing.T, life script) map[string]string {
 			defer o.Manager.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			register := func(context.Context) (registration, error) { return fakeRegistration{world: w}, nil }
+			register := func(context.Context) (registration, error) { return fakeRegistration{simulation: w}, nil }
 			var err error
 			if name == "run" {
 				_, err = (&supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}).run(ctx)
@@ -96,7 +96,7 @@ func logsOf(t *testing.T, life script) map[string]string {
 }
 
 func TestTheEndOfADrainIsLogged(t *testing.T) {
-	for name, log := range logsOf(t, script{}) {
+	for name, log := range logsOf(t, programBehavior{}) {
 		if _, after, _ := strings.Cut(log, "msg=draining"); !strings.Contains(after, "msg=drained") {
 			t.Errorf("%s logs\n%s", name, log)
 		}
@@ -104,7 +104,7 @@ func TestTheEndOfADrainIsLogged(t *testing.T) {
 }
 
 func TestTheReasonWhyAProgramIsNotRegisteredYetIsLoggedNowAndThen(t *testing.T) {
-	for name, log := range logsOf(t, script{sick: []span{{0, 25 * time.Second}}}) {
+	for name, log := range logsOf(t, programBehavior{sick: []span{{0, 25 * time.Second}}}) {
 		var levels []string
 		for line := range strings.Lines(log) {
 			if _, after, ok := strings.Cut(line, "level="); ok && strings.Contains(line, `msg="waiting for the health check to pass"`) && strings.Contains(line, `err="it is sick"`) {
@@ -127,136 +127,136 @@ func TestSupervising(t *testing.T) {
 	slowStart := []span{{0, 250 * ms}}
 	const background = `the program went to the background, where rollcall run cannot follow it: run it in the foreground, as with nginx -g "daemon off;"`
 	for name, tc := range map[string]struct {
-		story
+		scenario
 		journal string
 		code    int
 		err     string
 	}{
 		"it registers when the health check first passes": {
-			story:   story{lives: []script{{sick: slowStart, lasts: 2050 * ms, code: 3}}},
-			journal: "0s start, 298ms register, 2.05s program ends, 2.05s publish unhealthy, 2.051s sweep, 2.051s leave",
-			code:    3,
+			scenario: scenario{lives: []programBehavior{{sick: slowStart, lasts: 2050 * ms, code: 3}}},
+			journal:  "0s start, 298ms register, 2.05s program ends, 2.05s publish unhealthy, 2.051s sweep, 2.051s leave",
+			code:     3,
 		},
 		"a program that ends before it was healthy was never registered": {
-			story:   story{lives: []script{{sick: []span{{0, ever}}, lasts: 2050 * ms, code: 3}}},
-			journal: "0s start, 2.05s program ends, 2.051s sweep", code: 3,
+			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}, lasts: 2050 * ms, code: 3}}},
+			journal:  "0s start, 2.05s program ends, 2.051s sweep", code: 3,
 		},
 		"a program that goes to the background": {
-			story:   story{lives: []script{{sick: []span{{0, ever}}, lasts: 50 * ms, child: 7}}, restart: true},
-			journal: "0s start, 50ms program ends, 51ms sweep", code: 1, err: background,
+			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}, lasts: 50 * ms, child: 7}}, restart: true},
+			journal:  "0s start, 50ms program ends, 51ms sweep", code: 1, err: background,
 		},
 		"a program that answers just before it goes to the background": {
-			story:   story{lives: []script{{lasts: 50 * ms, child: 7}}},
-			journal: "0s start, 0s register, 50ms program ends, 50ms publish unhealthy, 51ms sweep, 51ms leave", code: 1, err: background,
+			scenario: scenario{lives: []programBehavior{{lasts: 50 * ms, child: 7}}},
+			journal:  "0s start, 0s register, 50ms program ends, 50ms publish unhealthy, 51ms sweep, 51ms leave", code: 1, err: background,
 		},
 		"a program that goes to the background after a while": {
-			story:   story{lives: []script{{lasts: 2050 * ms, child: 7, stays: true}}, taken: []span{{2 * time.Second, ever}}},
-			journal: "0s start, 0s register, 2.05s program ends, 2.05s publish unhealthy, 2.05s taken, 2.051s sweep, 2.051s leave", code: 1, err: background + "; process 7 still runs: stop it first",
+			scenario: scenario{lives: []programBehavior{{lasts: 2050 * ms, child: 7, stays: true}}, taken: []span{{2 * time.Second, ever}}},
+			journal:  "0s start, 0s register, 2.05s program ends, 2.05s publish unhealthy, 2.05s taken, 2.051s sweep, 2.051s leave", code: 1, err: background + "; process 7 still runs: stop it first",
 		},
 		"a program that ends after its work, and leaves a process": {
-			story:   story{lives: []script{{lasts: 2050 * ms, child: 7}}},
-			journal: "0s start, 0s register, 2.05s program ends, 2.05s publish unhealthy, 2.051s sweep, 2.051s leave",
+			scenario: scenario{lives: []programBehavior{{lasts: 2050 * ms, child: 7}}},
+			journal:  "0s start, 0s register, 2.05s program ends, 2.05s publish unhealthy, 2.051s sweep, 2.051s leave",
 		},
 		"a program that ends with 0 before its first health check": {
-			story: story{lives: []script{{sick: []span{{0, ever}}, lasts: 50 * ms}}}, journal: "0s start, 50ms program ends, 51ms sweep",
+			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}, lasts: 50 * ms}}}, journal: "0s start, 50ms program ends, 51ms sweep",
 		},
 		"one failure is none, two are, and one success mends it": {
-			story:   story{lives: []script{{sick: []span{{900 * ms, 1100 * ms}, {2900 * ms, 5500 * ms}}, lasts: 6500 * ms}}},
-			journal: "0s start, 0s register, 4s publish unhealthy, 6s publish healthy, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
+			scenario: scenario{lives: []programBehavior{{sick: []span{{900 * ms, 1100 * ms}, {2900 * ms, 5500 * ms}}, lasts: 6500 * ms}}},
+			journal:  "0s start, 0s register, 4s publish unhealthy, 6s publish healthy, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
 		},
 		"SIGTERM drains first": {
-			story:   story{lives: []script{{takes: 100 * ms}}, signals: at(1500*ms, term)},
-			journal: "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.6s program ends, 6.6s publish unhealthy, 6.601s sweep, 6.601s leave",
+			scenario: scenario{lives: []programBehavior{{takes: 100 * ms}}, signals: at(1500*ms, term)},
+			journal:  "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.6s program ends, 6.6s publish unhealthy, 6.601s sweep, 6.601s leave",
 		},
 		"SIGINT does as SIGTERM": {
-			story:   story{lives: []script{{}}, signals: at(1500*ms, interrupt)},
-			journal: "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
+			scenario: scenario{lives: []programBehavior{{}}, signals: at(1500*ms, interrupt)},
+			journal:  "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
 		},
 		"the end of the context does as SIGTERM": {
-			story:   story{lives: []script{{}}, cancel: 1500 * ms},
-			journal: "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
+			scenario: scenario{lives: []programBehavior{{}}, cancel: 1500 * ms},
+			journal:  "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
 		},
 		"a context that ends by the signal cuts nothing short": {
-			story:   story{lives: []script{{}}, cancel: 1500 * ms, signals: at(1600*ms, term)},
-			journal: "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
+			scenario: scenario{lives: []programBehavior{{}}, cancel: 1500 * ms, signals: at(1600*ms, term)},
+			journal:  "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 6.5s program ends, 6.5s publish unhealthy, 6.501s sweep, 6.501s leave",
 		},
 		"a second SIGTERM cuts the drain short": {
-			story:   story{lives: []script{{}}, signals: map[time.Duration]syscall.Signal{1500 * ms: term, 2500 * ms: term}},
-			journal: "0s start, 0s register, 1.5s drain, 2.5s terminated, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
+			scenario: scenario{lives: []programBehavior{{}}, signals: map[time.Duration]syscall.Signal{1500 * ms: term, 2500 * ms: term}},
+			journal:  "0s start, 0s register, 1.5s drain, 2.5s terminated, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
 		},
 		"a third one kills": {
-			story:   story{lives: []script{{takes: ever}}, signals: map[time.Duration]syscall.Signal{1500 * ms: term, 2500 * ms: interrupt, 3500 * ms: term}},
-			journal: "0s start, 0s register, 1.5s drain, 2.5s terminated, 3.5s kill, 3.5s program ends, 3.5s publish unhealthy, 3.501s sweep, 3.501s leave",
-			code:    137,
+			scenario: scenario{lives: []programBehavior{{takes: ever}}, signals: map[time.Duration]syscall.Signal{1500 * ms: term, 2500 * ms: interrupt, 3500 * ms: term}},
+			journal:  "0s start, 0s register, 1.5s drain, 2.5s terminated, 3.5s kill, 3.5s program ends, 3.5s publish unhealthy, 3.501s sweep, 3.501s leave",
+			code:     137,
 		},
 		"what does not stop is killed": {
-			story:   story{lives: []script{{takes: ever}}, signals: at(1500*ms, term)},
-			journal: "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 16.5s kill, 16.5s program ends, 16.5s publish unhealthy, 16.501s sweep, 16.501s leave",
-			code:    137,
+			scenario: scenario{lives: []programBehavior{{takes: ever}}, signals: at(1500*ms, term)},
+			journal:  "0s start, 0s register, 1.5s drain, 6.5s drained, 6.5s terminated, 16.5s kill, 16.5s program ends, 16.5s publish unhealthy, 16.501s sweep, 16.501s leave",
+			code:     137,
 		},
 		"a program that is not registered does not drain": {
-			story:   story{lives: []script{{sick: []span{{0, ever}}}}, signals: at(1550*ms, term)},
-			journal: "0s start, 1.55s terminated, 1.55s program ends, 1.551s sweep",
+			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}}}, signals: at(1550*ms, term)},
+			journal:  "0s start, 1.55s terminated, 1.55s program ends, 1.551s sweep",
 		},
 		"a program that ends while it drains is gone at once": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}}, restart: true, signals: at(1500*ms, term)},
-			journal: "0s start, 0s register, 1.5s drain, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
-			code:    4,
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}}, restart: true, signals: at(1500*ms, term)},
+			journal:  "0s start, 0s register, 1.5s drain, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
+			code:     4,
 		},
 		"other signals go to the program": {
-			story:   story{lives: []script{{lasts: 2500 * ms}}, signals: map[time.Duration]syscall.Signal{1500 * ms: syscall.SIGHUP, 1600 * ms: syscall.SIGUSR2}},
-			journal: "0s start, 0s register, 1.5s hangup, 1.6s user defined signal 2, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms}}, signals: map[time.Duration]syscall.Signal{1500 * ms: syscall.SIGHUP, 1600 * ms: syscall.SIGUSR2}},
+			journal:  "0s start, 0s register, 1.5s hangup, 1.6s user defined signal 2, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.501s leave",
 		},
 		"the health check must pass in time": {
-			story:   story{lives: []script{{sick: []span{{0, ever}}}}, restart: true},
-			journal: "0s start, 30s terminated, 30s program ends, 30.001s sweep",
-			code:    1, err: "the health check has not passed within 30s of the program's start: it is sick",
+			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}}}, restart: true},
+			journal:  "0s start, 30s terminated, 30s program ends, 30.001s sweep",
+			code:     1, err: "the health check has not passed within 30s of the program's start: it is sick",
 		},
 		"what cannot be registered is stopped": {
-			story:   story{lives: []script{{sick: slowStart}}, restart: true, register: errors.New("no room")},
-			journal: "0s start, 298ms register, 298ms terminated, 298ms program ends, 299ms sweep",
-			code:    1, err: "no room",
+			scenario: scenario{lives: []programBehavior{{sick: slowStart}}, restart: true, register: errors.New("no room")},
+			journal:  "0s start, 298ms register, 298ms terminated, 298ms program ends, 299ms sweep",
+			code:     1, err: "no room",
 		},
 		"a registration that fails ends the program": {
-			story:   story{lives: []script{{}}, restart: true, failed: 1500 * ms},
-			journal: "0s start, 0s register, 1.5s terminated, 1.5s program ends, 1.5s publish unhealthy, 1.501s sweep, 1.501s leave",
-			code:    1, err: "gossip is wedged",
+			scenario: scenario{lives: []programBehavior{{}}, restart: true, failed: 1500 * ms},
+			journal:  "0s start, 0s register, 1.5s terminated, 1.5s program ends, 1.5s publish unhealthy, 1.501s sweep, 1.501s leave",
+			code:     1, err: "gossip is wedged",
 		},
 		"a program that fails is started again and published when it is healthy": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}, {sick: slowStart, lasts: 1500 * ms}}, restart: true},
-			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s start, 3.799s publish healthy, 5.001s program ends, 5.001s publish unhealthy, 5.002s sweep, 5.002s leave",
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}, {sick: slowStart, lasts: 1500 * ms}}, restart: true},
+			journal:  "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s start, 3.799s publish healthy, 5.001s program ends, 5.001s publish unhealthy, 5.002s sweep, 5.002s leave",
 		},
 		"a program that never gets healthy again is started again": {
-			story: story{lives: []script{{lasts: 2500 * ms, code: 4}, {sick: []span{{0, ever}}}, {lasts: 1500 * ms}}, restart: true},
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}, {sick: []span{{0, ever}}}, {lasts: 1500 * ms}}, restart: true},
 			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s start, 33.501s terminated, 33.501s program ends, 33.501s publish unhealthy, 33.502s sweep, " +
 				"35.502s start, 35.502s publish healthy, 37.002s program ends, 37.002s publish unhealthy, 37.003s sweep, 37.003s leave",
 		},
 		"a program is not started while another process answers": {
-			story: story{lives: []script{{}}, taken: []span{{0, 1}}}, journal: "0s taken", code: 1, err: "another process answers",
+			scenario: scenario{lives: []programBehavior{{}}, taken: []span{{0, 1}}}, journal: "0s taken", code: 1, err: "another process answers",
 		},
 		"a program is not started again while another process answers": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}, {lasts: 1500 * ms}}, restart: true, taken: []span{{ms, 5 * time.Second}}},
-			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s taken, 4.501s taken, 5.501s start, 5.501s publish healthy, 7.001s program ends, 7.001s publish unhealthy, 7.002s sweep, 7.002s leave",
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}, {lasts: 1500 * ms}}, restart: true, taken: []span{{ms, 5 * time.Second}}},
+			journal:  "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s taken, 4.501s taken, 5.501s start, 5.501s publish healthy, 7.001s program ends, 7.001s publish unhealthy, 7.002s sweep, 7.002s leave",
 		},
 		"SIGTERM ends the wait for the address": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}}, restart: true, taken: []span{{ms, ever}}, signals: at(4600*ms, term)},
-			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s taken, 4.501s taken, 4.6s leave",
-			code:    4,
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}}, restart: true, taken: []span{{ms, ever}}, signals: at(4600*ms, term)},
+			journal:  "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 3.501s taken, 4.501s taken, 4.6s leave",
+			code:     4,
 		},
 		"SIGTERM ends the back-off": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}}, restart: true, signals: map[time.Duration]syscall.Signal{2700 * ms: syscall.SIGHUP, 2900 * ms: term}},
-			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.9s leave",
-			code:    4,
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}}, restart: true, signals: map[time.Duration]syscall.Signal{2700 * ms: syscall.SIGHUP, 2900 * ms: term}},
+			journal:  "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.9s leave",
+			code:     4,
 		},
 		"a registration that fails ends the back-off": {
-			story:   story{lives: []script{{lasts: 2500 * ms, code: 4}}, restart: true, failed: 2700 * ms},
-			journal: "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.7s leave",
-			code:    1, err: "gossip is wedged",
+			scenario: scenario{lives: []programBehavior{{lasts: 2500 * ms, code: 4}}, restart: true, failed: 2700 * ms},
+			journal:  "0s start, 0s register, 2.5s program ends, 2.5s publish unhealthy, 2.501s sweep, 2.7s leave",
+			code:     1, err: "gossip is wedged",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			journal, code, err := tell(t, tc.story)
+			journal, code, err := runScenario(t, tc.scenario)
 			if got := strings.Join(journal, ", "); got != tc.journal {
 				t.Errorf("it did\n%s\nwant\n%s", got, tc.journal)
 			}
