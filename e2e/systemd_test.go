@@ -161,7 +161,7 @@ func TestUnitsMeanWhatSystemdShows(t *testing.T) {
 		h.sh("systemctl stop rollcall@app2; sed -i 's/^service: .*/service: unused/' /etc/rollcall/app1.yaml; echo 'ready-timeout: 100ms' >>/etc/rollcall/app1.yaml")
 		h.sh("systemctl start rollcall@app1")
 		said = h.sh("rollcall rolling-restart rollcall@app1 'rollcall@app[3]' 2>&1 || true")
-		if !strings.Contains(said, "it runs, but does not serve yet: waits for the first Envoy") {
+		if !strings.Contains(said, "it runs, but does not serve yet: waiting for the first Envoy") {
 			t.Errorf("no Envoy has the first one, and it says %s", said)
 		}
 		if said := h.sh("rollcall rolling-restart 'nothing@*' 2>&1 || echo code $?"); !strings.HasSuffix(said, "code 3") {

@@ -26,7 +26,7 @@ type scenario struct {
 	taken    []span        // when another process answers at the address
 }
 
-// programBehavior is what a program does in one life; further lives repeat the last one.
+// programBehavior is what a program does in one attempt. Further attempts repeat the last behavior.
 type programBehavior struct {
 	sick  []span        // when its health check fails; it passes otherwise
 	lasts time.Duration // zero: until SIGTERM
@@ -38,7 +38,7 @@ type programBehavior struct {
 
 type span struct{ from, to time.Duration } // since the start of the life
 
-// simulation plays a story in virtual time, and records what the supervisor does.
+// simulation plays a scenario in virtual time, and records what the supervisor does.
 type simulation struct {
 	scenario
 	began time.Time

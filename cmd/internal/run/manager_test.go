@@ -38,10 +38,10 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 		timeout time.Duration
 		want    []string
 	}{
-		"in the pool":              {stubRegistration{joined: done, ready: never, status: waits}, false, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=0"}},
+		"in the pool":              {stubRegistration{joined: done, ready: never, status: waits}, false, time.Hour, []string{"STATUS=waiting for the first Envoy to have the endpoint", "READY=1", "ERRNO=0"}},
 		"in service":               {stubRegistration{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
-		"in service, but too slow": {stubRegistration{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waits for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
-		"not in service yet":       {stubRegistration{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waits for the first Envoy to have the endpoint"}},
+		"in service, but too slow": {stubRegistration{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waiting for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
+		"not in service yet":       {stubRegistration{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waiting for the first Envoy to have the endpoint"}},
 		"drains":                   {stubRegistration{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
 	} {
 		t.Run(name, func(t *testing.T) {

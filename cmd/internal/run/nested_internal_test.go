@@ -92,7 +92,7 @@ func (s *flakyListener) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-// newConnectedNested returns an inner and a connection to it, which is that of a registration or was never used.
+// newConnectedNested returns a nestedRegistrations and a connection to it, which is that of a registration or was never used.
 func newConnectedNested(t *testing.T, registered bool) (*nestedRegistrations, net.Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -275,7 +275,7 @@ func TestExitCodeOfAProgramThatDoesNotStart(t *testing.T) {
 		"sleep 1":          {127, "want the program and its arguments as a list, such as [sleep, 1]"},
 		dir + "/missing":   {127, "no such file"},
 		dir + "/plain":     {126, "permission denied"},
-		dir + "/empty":     {126, "exec format error: it is no program for this machine, nor a script whose first line names an interpreter"},
+		dir + "/empty":     {126, "exec format error: it is neither a binary for this machine nor a script that starts with a line such as #!/bin/sh"},
 		dir:                {126, "is a directory"},
 		dir + "/plain/sub": {126, "not a directory"},
 

@@ -61,7 +61,7 @@ func runScenario(t *testing.T, s scenario) (journal []string, code int, err erro
 	return journal, code, err
 }
 
-// logsOf returns what run and register log in a minute of a program's life.
+// logsOf returns what run and register log in a minute of a program's run.
 func logsOf(t *testing.T, life programBehavior) map[string]string {
 	t.Helper()
 	logs, socket := make(map[string]string), os.Getenv("NOTIFY_SOCKET")
@@ -125,7 +125,7 @@ func TestSupervising(t *testing.T) {
 	}
 	const ms = time.Millisecond
 	slowStart := []span{{0, 250 * ms}}
-	const background = `the program went to the background, where rollcall run cannot follow it: run it in the foreground, as with nginx -g "daemon off;"`
+	const background = `the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`
 	for name, tc := range map[string]struct {
 		scenario
 		journal string
