@@ -12,22 +12,22 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commands are root and all below it.
-func commands(root *cobra.Command) []*cobra.Command {
+// allCommands are root and all below it.
+func allCommands(root *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{root}
 	for _, c := range root.Commands() {
-		all = append(all, commands(c)...)
+		all = append(all, allCommands(c)...)
 	}
 	return all
 }
 
 func TestEmptyVariableCountsAsNotGiven(t *testing.T) {
-	for _, c := range commands(newRoot()) {
+	for _, c := range allCommands(newRoot()) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			t.Setenv(cli.EnvName(f.Name), "")
 		})
 	}
-	for _, c := range commands(newRoot()) {
+	for _, c := range allCommands(newRoot()) {
 		if err := cli.FromEnvironment(c); err != nil {
 			t.Errorf("%s: %v", c.CommandPath(), err)
 		}
@@ -49,7 +49,7 @@ func TestVariablesOfAKubernetesServiceAreIgnored(t *testing.T) {
 			t.Setenv(service+"_"+name, value)
 		}
 	}
-	for _, c := range commands(newRoot()) {
+	for _, c := range allCommands(newRoot()) {
 		if err := cli.FromEnvironment(c); err != nil {
 			t.Errorf("%s: %v", c.CommandPath(), err)
 		}

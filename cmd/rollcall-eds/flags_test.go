@@ -19,13 +19,13 @@ func TestCommandsAndFlagsStayAsTheyAre(t *testing.T) {
 	t.Setenv("HOME", "/home/ann")
 	t.Setenv("XDG_STATE_HOME", "")
 	var b strings.Builder
-	describe(&b, newRoot())
+	describeFlags(&b, newRoot())
 	fmt.Fprintf(&b, "exit codes: failed %d, usage %d, not found %d, conflict %d, problem %d\n", cli.ExitFailed, cli.ExitUsage, cli.ExitNotFound, cli.ExitConflict, cli.ExitProblem)
 	golden.Holds(t, "testdata/flags.golden", b.String())
 }
 
-// describe writes c, and all commands below it, with their flags.
-func describe(b *strings.Builder, c *cobra.Command) {
+// describeFlags writes c, and all commands below it, with their flags.
+func describeFlags(b *strings.Builder, c *cobra.Command) {
 	hidden := ""
 	if c.Hidden {
 		hidden = "(hidden)"
@@ -36,7 +36,7 @@ func describe(b *strings.Builder, c *cobra.Command) {
 	})
 	for _, sub := range c.Commands() {
 		if sub.Name() != "help" && sub.Name() != "completion" {
-			describe(b, sub)
+			describeFlags(b, sub)
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// typing is what a person has typed, and what becomes of it.
-type typing struct {
+// inputCase is what a person has typed, and what becomes of it.
+type inputCase struct {
 	line   string // the command, with words separated by |
 	env    string // NAME=VALUE
 	config string // the file of --config
@@ -23,7 +23,7 @@ type typing struct {
 }
 
 func TestWhatPeopleTypeCountsAsTheyMeanIt(t *testing.T) {
-	for _, tt := range []typing{
+	for _, tt := range []inputCase{
 		// Lists.
 		{line: "certs|init|--host|A, B", flag: "host", want: "[A,B]"},
 		{line: "grpc|bootstrap|--eds|a:1, b:2", flag: "eds", want: "[a:1,b:2]"},
@@ -79,7 +79,7 @@ func TestWhatPeopleTypeCountsAsTheyMeanIt(t *testing.T) {
 	}
 }
 
-func (tt typing) holds(t *testing.T, args []string) {
+func (tt inputCase) holds(t *testing.T, args []string) {
 	t.Helper()
 	c, err := cli.Parse(newRoot(), args)
 	if err != nil {
@@ -103,7 +103,7 @@ func TestTildeIsTheHomeFolder(t *testing.T) {
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_STATE_HOME", "")
 	t.Chdir(t.TempDir())
-	for _, tt := range []typing{
+	for _, tt := range []inputCase{
 		{line: "eds|--data-dir=~/rollcall", flag: "data-dir", want: home + "/rollcall"},
 		{line: "eds", env: `DATA_DIR=""`, flag: "data-dir", want: home + "/.local/state/rollcall"},
 		{line: "eds", env: "DATA_DIR=~/rollcall", flag: "data-dir", want: home + "/rollcall"},
@@ -157,7 +157,7 @@ func TestADatabaseOfAnEarlierStartIsFoundAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Setenv("ROLLCALL_DATA_DIR", typed)
-		none := typing{flag: "data-dir", want: meant}
+		none := inputCase{flag: "data-dir", want: meant}
 		if typed[0] == '"' {
 			none.warns = "--data-dir: quotes"
 		}
@@ -165,14 +165,14 @@ func TestADatabaseOfAnEarlierStartIsFoundAgain(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(typed, "rollcall.db"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		kept := typing{flag: "data-dir", want: typed, warns: "stop this process, then mv '" + work + "/" + typed + "' '" + meant + "'"}
+		kept := inputCase{flag: "data-dir", want: typed, warns: "stop this process, then mv '" + work + "/" + typed + "' '" + meant + "'"}
 		kept.holds(t, []string{"eds"})
 	}
 }
 
 // Each flag of each command is given what it cannot take.
 func TestNoFlagAnswersInGosOwnWords(t *testing.T) {
-	for _, c := range commands(newRoot()) {
+	for _, c := range allCommands(newRoot()) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			for _, value := range []string{"much", "10 apples", `a"b`, "99999999999999999999", "-"} {
 				err := c.ParseFlags([]string{"--" + f.Name + "=" + value})

@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// invited starts a server that lets machines in, and returns where this one keeps what it gets.
-func invited(t *testing.T) (*jointest.Server, joinclient.Folder) {
+// startInvitingServer starts a server that lets machines in, and returns where this one keeps what it gets.
+func startInvitingServer(t *testing.T) (*jointest.Server, joinclient.Folder) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "machine")
 	t.Setenv("ROLLCALL_JOINED", dir)
@@ -36,7 +36,7 @@ func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 		joinclient.EDS:      {"lets other machines in", "Next: rollcall eds"},
 		joinclient.Operator: {"changes what is served", "Next: rollcall status"},
 	} {
-		s, folder := invited(t)
+		s, folder := startInvitingServer(t)
 		s.Set(func(a *joinclient.Answer) {
 			if a.Role = role; role == joinclient.Upstream {
 				a.Unreached, a.Now = "no route", time.Now().Add(2*time.Hour)
@@ -64,7 +64,7 @@ func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 }
 
 func TestInvitationInTheEnvironmentIsForTheFirstStart(t *testing.T) {
-	s, folder := invited(t)
+	s, folder := startInvitingServer(t)
 	t.Setenv("ROLLCALL_LOG_LEVEL", "error")
 	for _, tt := range []struct {
 		line  string
@@ -108,7 +108,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 }
 
 func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
-	s, folder := invited(t)
+	s, folder := startInvitingServer(t)
 	s.Set(func(a *joinclient.Answer) { a.Role = joinclient.EDS })
 	opts := eds.Options{Machines: eds.Machines{Join: true}, Logger: slog.New(slog.DiscardHandler)}
 	if err := prepareInvitations(&opts, folder); err != nil {
@@ -177,7 +177,7 @@ func (d *discovery) another(ctx context.Context, t *testing.T, than string) (ser
 }
 
 func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
-	s, _ := invited(t)
+	s, _ := startInvitingServer(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -17,8 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
-// makes runs rollcall in this process and returns both of its outputs.
-func makes(t *testing.T, args ...string) (out, errs string) {
+// invokeWithStderr runs rollcall in this process and returns both of its outputs.
+func invokeWithStderr(t *testing.T, args ...string) (out, errs string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	root := newRoot()
@@ -31,8 +31,8 @@ func makes(t *testing.T, args ...string) (out, errs string) {
 	return stdout.String(), stderr.String()
 }
 
-// kept is a file with this text.
-func kept(t *testing.T, text string) string {
+// writeTestFile is a file with this text.
+func writeTestFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -53,22 +53,22 @@ func wantForm(t *testing.T, what, got, form string) {
 func TestKeygenPrintsWhatTheFlagsTake(t *testing.T) {
 	const b64 = `[A-Za-z0-9+/]{43}=` // of 32 bytes
 	t.Run("gossip", func(t *testing.T) {
-		out, errs := makes(t, "keygen", "gossip")
+		out, errs := invokeWithStderr(t, "keygen", "gossip")
 		wantForm(t, "the key", out, b64)
-		keys, err := gossip.ReadKeyFile(kept(t, out))
+		keys, err := gossip.ReadKeyFile(writeTestFile(t, out))
 		if err != nil || len(keys) != 1 || errs != "" {
 			t.Errorf("%d keys, %v, standard error %q", len(keys), err, errs)
 		}
 	})
 	t.Run("service", func(t *testing.T) {
-		out, errs := makes(t, "keygen", "service", "payments")
+		out, errs := invokeWithStderr(t, "keygen", "service", "payments")
 		wantForm(t, "the private key", out, "service-private-key payments "+b64)
 		wantForm(t, "the public line", errs, "payments "+b64)
-		name, key, err := keyfile.ReadService(kept(t, out))
+		name, key, err := keyfile.ReadService(writeTestFile(t, out))
 		if err != nil || name != "payments" {
 			t.Fatalf("--service-key reads %q, %v", name, err)
 		}
-		services, err := keyfile.ReadServices(kept(t, errs))
+		services, err := keyfile.ReadServices(writeTestFile(t, errs))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,21 +77,21 @@ func TestKeygenPrintsWhatTheFlagsTake(t *testing.T) {
 		}
 	})
 	t.Run("eds", func(t *testing.T) {
-		out, errs := makes(t, "keygen", "eds")
+		out, errs := invokeWithStderr(t, "keygen", "eds")
 		wantForm(t, "the private key", out, "eds-private-key "+b64)
 		wantForm(t, "the public key", errs, "eds-public-key "+b64)
-		key, err := keyfile.ReadEDS(kept(t, out))
+		key, err := keyfile.ReadEDS(writeTestFile(t, out))
 		if err != nil {
 			t.Fatal(err)
 		}
-		public, err := keyfile.ReadEDSPublic(kept(t, errs))
+		public, err := keyfile.ReadEDSPublic(writeTestFile(t, errs))
 		if err != nil || !slices.EqualFunc(public, []ed25519.PublicKey{key.Public().(ed25519.PublicKey)}, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
 			t.Errorf("the two do not belong together: %v", err)
 		}
 	})
 	for _, role := range []auth.Role{auth.Viewer, auth.Operator} {
 		t.Run("token of "+string(role), func(t *testing.T) {
-			out, errs := makes(t, "keygen", "token", "--role", string(role), "--name", "alice")
+			out, errs := invokeWithStderr(t, "keygen", "token", "--role", string(role), "--name", "alice")
 			wantForm(t, "the token", out, `rollcall_[A-Za-z0-9_-]{43}`)
 			wantForm(t, "the line", errs, string(role)+" alice [0-9a-f]{64}")
 			tokens, err := auth.ParseTokens([]byte(errs))
@@ -106,7 +106,7 @@ func TestKeygenPrintsWhatTheFlagsTake(t *testing.T) {
 }
 
 func TestKeygenNamesTheServicesOfARegistrar(t *testing.T) {
-	_, line := makes(t, "keygen", "token", "--role", "registrar", "--name", "ci", "--services", "web, shop")
+	_, line := invokeWithStderr(t, "keygen", "token", "--role", "registrar", "--name", "ci", "--services", "web, shop")
 	wantForm(t, "the line", line, "registrar ci [0-9a-f]{64} web,shop")
 	if _, err := auth.ParseTokens([]byte(line)); err != nil {
 		t.Error(err)
@@ -137,7 +137,7 @@ func TestKeygenPrintsNothingWhenItIsAskedWrongly(t *testing.T) {
 
 func TestCertsInitSaysHowToUseWhatItMade(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
-	out, errs := makes(t, "certs", "init", "--dir", dir, "--host", "eds-1.internal")
+	out, errs := invokeWithStderr(t, "certs", "init", "--dir", dir, "--host", "eds-1.internal")
 	want := strings.ReplaceAll(`These certificates are for trying it out: keep the CA's key of a real fleet elsewhere.
 
 rollcall eds --xds-cert DIR/eds.pem --xds-key DIR/eds-key.pem --xds-client-ca DIR/ca.pem

@@ -147,7 +147,7 @@ func TestNothingIsFoundOnMachinesThatHaveJoined(t *testing.T) {
 		if err := os.Chmod(dir, 0o770); err != nil { // as the packages make it
 			t.Fatal(err)
 		}
-		if out, err := securedArgs(t, strings.Fields(line)...); err != nil {
+		if out, err := runSecurityCheck(t, strings.Fields(line)...); err != nil {
 			t.Errorf("%s: %v\n%s", line, err, out)
 		}
 	}
@@ -155,10 +155,10 @@ func TestNothingIsFoundOnMachinesThatHaveJoined(t *testing.T) {
 
 func TestSecurityCheckKnowsWhatIPOpensAndLocks(t *testing.T) {
 	dir := machineOf(t, "envoy")
-	if out, err := securedArgs(t, "eds", "--ip", "10.0.0.5", "--http", "0.0.0.0:8080"); err != nil {
+	if out, err := runSecurityCheck(t, "eds", "--ip", "10.0.0.5", "--http", "0.0.0.0:8080"); err != nil {
 		t.Errorf("with the fleet's own CA: %v\n%s", err, out)
 	}
-	out, _ := securedArgs(t, "eds", "--ip", "10.0.0.5", "--http-cert", filepath.Join(dir, "machine.pem"), "--http-key", filepath.Join(dir, "machine-key.pem"))
+	out, _ := runSecurityCheck(t, "eds", "--ip", "10.0.0.5", "--http-cert", filepath.Join(dir, "machine.pem"), "--http-key", filepath.Join(dir, "machine-key.pem"))
 	for _, want := range []string{"open: --xds 10.0.0.5 ", "open: --gossip 10.0.0.5 "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("with a certificate of one's own, %q is not in\n%s", want, out)

@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// securedArgs runs rollcall security check.
-func securedArgs(t *testing.T, args ...string) (string, error) {
+// runSecurityCheck runs rollcall security check.
+func runSecurityCheck(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
 	root := newRoot()
@@ -74,7 +74,7 @@ func TestWhatIsOpenOrNotLockedIsFound(t *testing.T) {
 		{"eds --config " + config + " " + data, []string{"open: --http 0.0.0.0", "without --eds-key", "without --service-keys", "without --xds-policy", "without --eds-pub", "without --allow-cidr", "config.yaml (mode 0602) can be written by every user"}},
 		{"envoy run --admin 0.0.0.0:9901", []string{"open: --admin 0.0.0.0"}},
 	} {
-		out, err := securedArgs(t, strings.Fields(tt.line)...)
+		out, err := runSecurityCheck(t, strings.Fields(tt.line)...)
 		if (err == nil) != (len(tt.want) == 0) || err != nil && cli.ExitCode(err) != cli.ExitFailed {
 			t.Errorf("%s: error %v\n%s", tt.line, err, out)
 		}
@@ -92,15 +92,15 @@ func TestWhatIsOpenOrNotLockedIsFound(t *testing.T) {
 func TestSecurityChecksWhatIsAskedFor(t *testing.T) {
 	var usage cli.UsageError
 	for _, line := range []string{"", "members", "nothing", "eds --nothing", "--pid 1 eds"} {
-		if _, err := securedArgs(t, strings.Fields(line)...); !errors.As(err, &usage) {
+		if _, err := runSecurityCheck(t, strings.Fields(line)...); !errors.As(err, &usage) {
 			t.Errorf("%q: error %v", line, err)
 		}
 	}
 	t.Setenv("ROLLCALL_HTTP", "10.0.0.5:8080")
-	if out, err := securedArgs(t, "eds", "--data-dir", t.TempDir()); err == nil || !strings.Contains(out, "open: --http 10.0.0.5") {
+	if out, err := runSecurityCheck(t, "eds", "--data-dir", t.TempDir()); err == nil || !strings.Contains(out, "open: --http 10.0.0.5") {
 		t.Errorf("of the environment it says %s, %v", out, err)
 	}
-	if _, err := securedArgs(t, "--pid", fmt.Sprint(os.Getpid())); err == nil {
+	if _, err := runSecurityCheck(t, "--pid", fmt.Sprint(os.Getpid())); err == nil {
 		t.Error("a process that is none of rollcall's is looked at")
 	}
 }
