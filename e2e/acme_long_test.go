@@ -57,7 +57,7 @@ func (h *host) getsCertificates(first, wildcard, renew string) {
 	h.sh(commandsStarting(h.t, httpsPage, "systemctl")[0] + "; until curl -s shop.example.org; do sleep 0.1; done")
 	h.longer(first)
 	h.longer(strings.ReplaceAll(first, "shop.", "cart."))
-	h.sh("until rollcall status | grep 'wiki.apps.example.org: the host has a route and no certificate'; do sleep 0.2; done")
+	h.sh("until rollcall status | grep 'wiki.apps.example.org: the host has a route but no certificate'; do sleep 0.2; done")
 	h.longer(wildcard)
 	for _, name := range []string{"shop", "cart", "wiki.apps"} {
 		id := h.sh(fmt.Sprintf("until curl -sfL http://%s.example.org/; do sleep 0.1; done", name))

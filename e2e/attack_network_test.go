@@ -67,7 +67,7 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 		}
 		refused := start()
 		_ = refused.Wait(within(t, patience))
-		want := fmt.Sprintf("%s %s can be reached from other machines without a lock: pass %s\nor pass a loopback address, or --insecure to allow access without a lock\n", flag, here, c.lock)
+		want := fmt.Sprintf("%s %s can be reached from other machines without authentication: pass %s\nor pass a loopback address, or --insecure to allow access without authentication\n", flag, here, c.lock)
 		if log := refused.Log(); refused.ExitCode() != 2 || !strings.Contains(log, want) {
 			t.Errorf("%s: exit code %d, want 2 and %q:\n%s", flag, refused.ExitCode(), want, log)
 		}
@@ -80,7 +80,7 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 			}
 			return err
 		}))
-		if log := opened.Log(); !strings.Contains(log, `level=WARN msg="address is open to every machine that can reach it, by --insecure" open="`+flag+" "+here+`" lock="`+c.lock) {
+		if log := opened.Log(); !strings.Contains(log, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock) {
 			t.Errorf("%s is opened without a warning:\n%s", flag, log)
 		}
 		must(t, 0, opened.Stop(within(t, patience)))

@@ -72,7 +72,7 @@ func TestEnvoyRunSaysWhatItWaitsFor(t *testing.T) {
 	h.eds()
 	listen, admin := must2(localfleet.FreePort())(t), must2(localfleet.FreePort())(t)
 	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", localfleet.Local(listen), "--admin", localfleet.Local(admin))
-	logs(t, p, "Envoy waits for its endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (--eds wants the port of gRPC")
+	logs(t, p, "Envoy is waiting for endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (set --eds to the gRPC port")
 }
 
 func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {

@@ -123,7 +123,7 @@ func TestEnvoyReadsTheClientCertificateThatRollcallReads(t *testing.T) {
 	}
 	for _, tt := range []struct{ cert, key, want string }{
 		{"cert", "key", ""}, {"marked-cert", "key", ""},
-		{"cert", "marked-key", "--tls-key: " + dir + "/marked-key has a part that is indented, or follows a byte order mark"},
+		{"cert", "marked-key", "--tls-key: " + dir + "/marked-key contains indentation, a byte order mark"},
 	} {
 		files := []string{"--eds", "localhost:1", "--tls-ca", dir + "/ca", "--tls-cert", dir + "/" + tt.cert, "--tls-key", dir + "/" + tt.key}
 		if _, err := invoke(t, append([]string{"envoy", "run", "--check"}, files...)...); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
@@ -148,7 +148,7 @@ func TestEnvoyRunsWithItsCAsWhereNoCopyCanBeMade(t *testing.T) {
 		said := ""
 		remove, err := flags.normalizePEMFiles(strict, func(text string, _ ...any) { said += text })
 		remove()
-		if (err != nil) != strict || strings.Contains(said, "no copy can be made") == strict || flags.opts.TLS.CA != path {
+		if (err != nil) != strict || strings.Contains(said, "cannot create a corrected copy") == strict || flags.opts.TLS.CA != path {
 			t.Errorf("strict %t: %v, it warns %q, and Envoy reads %s", strict, err, said, flags.opts.TLS.CA)
 		}
 	}

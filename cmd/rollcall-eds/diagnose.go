@@ -55,7 +55,7 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 		answer, err := sendHTTP2Preface(ctx, server, nil)
 		switch {
 		case errors.As(err, new(*net.OpError)) && len(answer) == 0 && !speaksTLS(ctx, server):
-			return err.Error() + " (check the address in --eds)"
+			return err.Error() + " (--eds may have the wrong address)"
 		case len(answer) == 0 && speaksTLS(ctx, server):
 			return "it requires TLS (set --tls-ca, --tls-cert and --tls-key)"
 		case o.API != envoy.REST && bytes.HasPrefix(answer, []byte("HTTP/1")):
@@ -77,7 +77,7 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 	case errors.As(err, new(tls.AlertError)), errors.As(err, new(*net.OpError)) && len(answer) == 0 && speaksTLS(ctx, server):
 		return fmt.Sprintf("it rejects this Envoy's certificate: %v (check --tls-cert and --tls-key)", err)
 	case err != nil && len(answer) == 0:
-		return err.Error() + " (check the address in --eds)"
+		return err.Error() + " (--eds may have the wrong address)"
 	}
 	return noEndpointsYetMessage
 }

@@ -61,13 +61,13 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 	}{
 		{localfleet.Local(closed), envoy.TLS{}, "connection refused (--eds"},
 		{localfleet.Local(closed), trusted, "connection refused (--eds"},
-		{plain.Listener.Addr().String(), envoy.TLS{}, "an HTTP port (--eds"},
+		{plain.Listener.Addr().String(), envoy.TLS{}, "an HTTP port (set --eds"},
 		{plain.Listener.Addr().String(), trusted, "does not use TLS (leave out --tls-ca)"},
-		{secured.Listener.Addr().String(), envoy.TLS{}, "wants TLS (--tls-ca"},
-		{secured.Listener.Addr().String(), envoy.TLS{CA: ca, Name: "other"}, "(--tls-ca has its authority, --tls-name its name)"},
-		{secured.Listener.Addr().String(), trusted, "it answers, but"},
-		{expired.Listener.Addr().String(), another, "wants a new one in its --xds-cert"},
-		{strict.Listener.Addr().String(), trusted, "(--tls-cert and --tls-key)"},
+		{secured.Listener.Addr().String(), envoy.TLS{}, "requires TLS (set --tls-ca"},
+		{secured.Listener.Addr().String(), envoy.TLS{CA: ca, Name: "other"}, "(--tls-ca must contain its CA, and --tls-name must match its name)"},
+		{secured.Listener.Addr().String(), trusted, "it responds but"},
+		{expired.Listener.Addr().String(), another, "renew that server's --xds-cert"},
+		{strict.Listener.Addr().String(), trusted, "(check --tls-cert and --tls-key)"},
 	} {
 		if got := diagnoseServer(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}); !strings.Contains(got, tt.want) {
 			t.Errorf("%s with %+v: %s\nwant %s", tt.server, tt.tls, got, tt.want)

@@ -31,10 +31,10 @@ func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 	t.Setenv("ENVOY", "")
 	t.Setenv("PATH", "")
 	for role, want := range map[joinclient.Role][]string{
-		joinclient.Upstream: {"registers endpoints", "does not reach this machine (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
-		joinclient.Envoy:    {"reads where services are", "There is no Envoy on the PATH", "Next: rollcall envoy run --dynamic"},
-		joinclient.EDS:      {"lets other machines in", "Next: rollcall eds"},
-		joinclient.Operator: {"changes what is served", "Next: rollcall status"},
+		joinclient.Upstream: {"can register endpoints", "cannot reach this machine (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
+		joinclient.Envoy:    {"can discover services", "There is no Envoy on the PATH", "Next: rollcall envoy run --dynamic"},
+		joinclient.EDS:      {"invite other machines", "Next: rollcall eds"},
+		joinclient.Operator: {"can set overrides", "Next: rollcall status"},
 	} {
 		s, folder := startInvitingServer(t)
 		s.Set(func(a *joinclient.Answer) {

@@ -138,7 +138,7 @@ func TestKeygenPrintsNothingWhenItIsAskedWrongly(t *testing.T) {
 func TestCertsInitSaysHowToUseWhatItMade(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	out, errs := invokeWithStderr(t, "certs", "init", "--dir", dir, "--host", "eds-1.internal")
-	want := strings.ReplaceAll(`These certificates are for trying it out: keep the CA's key of a real fleet elsewhere.
+	want := strings.ReplaceAll(`These certificates are for testing only. For a real fleet, keep the CA's key elsewhere.
 
 rollcall eds --xds-cert DIR/eds.pem --xds-key DIR/eds-key.pem --xds-client-ca DIR/ca.pem
 rollcall envoy run --tls-ca DIR/ca.pem --tls-cert DIR/envoy.pem --tls-key DIR/envoy-key.pem

@@ -91,7 +91,7 @@ func TestMistakesOnTheCommandLineAreNamed(t *testing.T) {
 		"eds --join 127.0.0.1:x":                                         `--join has "127.0.0.1:x": want a port`,
 		"upstream --join 127.0.0.1/8":                                    `--join has "127.0.0.1/8": want an IP address or a name, and commas between several`,
 		"eds --debug 10.0.0.1:6060":                                      "--debug 10.0.0.1:6060 can be reached from other machines",
-		"eds --dns 10.0.0.1:53":                                          "--dns 10.0.0.1 can be reached from other machines without a lock: pass --dns-allow-cidr NETWORK",
+		"eds --dns 10.0.0.1:53":                                          "--dns 10.0.0.1 can be reached from other machines without authentication: pass --dns-allow-cidr NETWORK",
 		"eds --dns-domain my_.-":                                         `--dns-domain: "my_.-" has "-" between its dots: want letters, digits and hyphens`,
 		"eds --dns-rate -1":                                              "--dns-rate is -1: want 0 (no limit) or more",
 		"eds --debug [::]:6060":                                          "give a loopback address",
@@ -187,7 +187,7 @@ func TestAFileThatHoldsSomethingElseIsAMistakeOnTheCommandLine(t *testing.T) {
 func TestAdviceOnTagsDependsOnTheEDSServers(t *testing.T) {
 	for keys, want := range map[string]string{
 		"version":    "",
-		"version,az": "rollcall: requests choose by az only if the EDS servers run with --subset-keys az, too\n",
+		"version,az": "rollcall: requests can select by az only if the EDS servers also run with --subset-keys az\n",
 	} {
 		var said bytes.Buffer
 		root := newRoot()
