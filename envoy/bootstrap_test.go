@@ -19,8 +19,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// written returns what Bootstrap writes for o, read back the way Envoy does.
-func written(t *testing.T, o Options) *bootstrapv3.Bootstrap {
+// parsedBootstrap returns what Bootstrap writes for o, read back the way Envoy does.
+func parsedBootstrap(t *testing.T, o Options) *bootstrapv3.Bootstrap {
 	t.Helper()
 	out, err := Bootstrap(o)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestEachAPIReachesTheServersInItsWay(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.api), func(t *testing.T) {
-			boot := written(t, Options{API: tt.api})
+			boot := parsedBootstrap(t, Options{API: tt.api})
 			config := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetEdsConfig()
 			if config.GetResourceApiVersion() != corev3.ApiVersion_V3 {
 				t.Errorf("resource API version %v", config.GetResourceApiVersion())
@@ -98,7 +98,7 @@ func TestEachAPIReachesTheServersInItsWay(t *testing.T) {
 }
 
 func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
-	boot := written(t, Options{API: REST, RefreshDelay: 100 * time.Millisecond})
+	boot := parsedBootstrap(t, Options{API: REST, RefreshDelay: 100 * time.Millisecond})
 	source := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetEdsConfig().GetApiConfigSource()
 	if got := source.GetRefreshDelay().AsDuration(); got != 100*time.Millisecond {
 		t.Errorf("refresh delay %s", got)
@@ -110,7 +110,7 @@ func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
 
 func TestRESTPollsServersThatAreReadyWhereThereIsAChoice(t *testing.T) {
 	for servers, checked := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 10.0.0.2:80": true, "eds.internal:80": true} {
-		xds := clusterOf(t, written(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
+		xds := clusterOf(t, parsedBootstrap(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
 		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz" {
 			t.Errorf("%s: health checks %v", servers, checks)
 		}
@@ -118,7 +118,7 @@ func TestRESTPollsServersThatAreReadyWhereThereIsAChoice(t *testing.T) {
 }
 
 func TestStreamsRunOverHTTP2WithPings(t *testing.T) {
-	xds := clusterOf(t, written(t, Options{API: GRPC}), "xds_cluster")
+	xds := clusterOf(t, parsedBootstrap(t, Options{API: GRPC}), "xds_cluster")
 	options := new(httpv3.HttpProtocolOptions)
 	packed := xds.GetTypedExtensionProtocolOptions()["envoy.extensions.upstreams.http.v3.HttpProtocolOptions"]
 	if err := packed.UnmarshalTo(options); err != nil {
@@ -133,7 +133,7 @@ func TestStreamsRunOverHTTP2WithPings(t *testing.T) {
 // An Envoy may have more clusters than the 1,024 requests that it allows by default.
 func TestEachOfManyClustersIsServed(t *testing.T) {
 	for _, api := range APIs() {
-		limits := clusterOf(t, written(t, Options{API: api}), "xds_cluster").GetCircuitBreakers().GetThresholds()[0]
+		limits := clusterOf(t, parsedBootstrap(t, Options{API: api}), "xds_cluster").GetCircuitBreakers().GetThresholds()[0]
 		for _, most := range []uint32{limits.GetMaxRequests().GetValue(), limits.GetMaxPendingRequests().GetValue(), limits.GetMaxConnections().GetValue()} {
 			if most < 100_000 {
 				t.Errorf("%s: limits %v", api, limits)
@@ -144,7 +144,7 @@ func TestEachOfManyClustersIsServed(t *testing.T) {
 
 func TestRemovalByEDSIsFirm(t *testing.T) {
 	for _, api := range APIs() {
-		boot := written(t, Options{API: api, Services: []string{"a", "b"}})
+		boot := parsedBootstrap(t, Options{API: api, Services: []string{"a", "b"}})
 		for _, name := range []string{"service_backend", "b"} {
 			c := clusterOf(t, boot, name)
 			lb := c.GetCommonLbConfig()
@@ -163,7 +163,7 @@ func TestRemovalByEDSIsFirm(t *testing.T) {
 
 func TestEnvoySaysWhereItRunsAndFollowsTheWeightsOfLocalities(t *testing.T) {
 	for _, o := range []Options{{API: GRPC}, {API: GRPC, Region: "eu", Zone: "a"}, {API: REST, Zone: "a"}} {
-		boot := written(t, o)
+		boot := parsedBootstrap(t, o)
 		if at := boot.GetNode().GetLocality(); at.GetRegion() != o.Region || at.GetZone() != o.Zone {
 			t.Errorf("the node is at %v, want %s/%s", at, o.Region, o.Zone)
 		}
@@ -185,7 +185,7 @@ func TestServersMayBeNamesOrAddresses(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			xds := clusterOf(t, written(t, Options{API: GRPC, EDS: tt.eds}), "xds_cluster")
+			xds := clusterOf(t, parsedBootstrap(t, Options{API: GRPC, EDS: tt.eds}), "xds_cluster")
 			if xds.GetType() != tt.want {
 				t.Errorf("type %v, want %v", xds.GetType(), tt.want)
 			}
@@ -197,7 +197,7 @@ func TestServersMayBeNamesOrAddresses(t *testing.T) {
 }
 
 func TestFirstServiceIsTheDefaultAndOthersGoByHost(t *testing.T) {
-	boot := written(t, Options{API: GRPC, Services: []string{"web", "api"}})
+	boot := parsedBootstrap(t, Options{API: GRPC, Services: []string{"web", "api"}})
 	if got := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetServiceName(); got != "web" {
 		t.Errorf("service_backend asks for %q", got)
 	}
@@ -218,7 +218,7 @@ func TestFirstServiceIsTheDefaultAndOthersGoByHost(t *testing.T) {
 
 func TestRetriesGoToAnotherEndpointUnlessTurnedOff(t *testing.T) {
 	routes := func(o Options) []*routev3.Route {
-		return connectionManagerOf(t, written(t, o)).GetRouteConfig().GetVirtualHosts()[0].GetRoutes()
+		return connectionManagerOf(t, parsedBootstrap(t, o)).GetRouteConfig().GetVirtualHosts()[0].GetRoutes()
 	}
 	const always = "connect-failure,refused-stream,reset-before-request"
 	retried := routes(Options{API: GRPC})
@@ -240,10 +240,10 @@ func TestRetriesGoToAnotherEndpointUnlessTurnedOff(t *testing.T) {
 }
 
 func TestAccessLogIsWrittenOnlyWhenAskedFor(t *testing.T) {
-	if got := connectionManagerOf(t, written(t, Options{API: GRPC})).GetAccessLog(); got != nil {
+	if got := connectionManagerOf(t, parsedBootstrap(t, Options{API: GRPC})).GetAccessLog(); got != nil {
 		t.Errorf("access log %v by default", got)
 	}
-	if got := connectionManagerOf(t, written(t, Options{API: GRPC, AccessLog: true})).GetAccessLog(); len(got) != 1 {
+	if got := connectionManagerOf(t, parsedBootstrap(t, Options{API: GRPC, AccessLog: true})).GetAccessLog(); len(got) != 1 {
 		t.Errorf("access log %v when asked for", got)
 	}
 }
@@ -323,7 +323,7 @@ func TestParseAPIKnowsItsNames(t *testing.T) {
 }
 
 func TestAddressesAreWrittenInTheirShortestForm(t *testing.T) {
-	boot := written(t, Options{
+	boot := parsedBootstrap(t, Options{
 		API: GRPC, EDS: []string{"[2001:db8:0:0::0001]:18000", "[::ffff:10.0.0.1]:18000"},
 		Listener: netip.MustParseAddrPort("[::ffff:127.0.0.1]:10000"), Admin: netip.MustParseAddrPort("[0:0::1]:9901"),
 	})
@@ -349,7 +349,7 @@ func TestNodeSaysWhatALeanBootstrapUsesOfMetadata(t *testing.T) {
 		{true, nil, []any{}},
 		{true, [][]string{{"version"}, {"stage", "az"}}, []any{"version", "stage", "az"}},
 	} {
-		boot := written(t, Options{API: DeltaADS, LeanEndpoints: tt.lean, Subsets: tt.subsets})
+		boot := parsedBootstrap(t, Options{API: DeltaADS, LeanEndpoints: tt.lean, Subsets: tt.subsets})
 		said, given := boot.GetNode().GetMetadata().AsMap()["rollcall"].(map[string]any)["endpoint_metadata"]
 		if got, _ := said.([]any); given != tt.lean || !slices.Equal(got, tt.want) {
 			t.Errorf("lean: %t, subsets %v: it says %v, want %v", tt.lean, tt.subsets, said, tt.want)

@@ -31,7 +31,7 @@ func fetch(t *testing.T, cache string, programs map[string]string) (string, erro
 }
 
 func TestFetchDoesNothingWhenTheCacheIsFilled(t *testing.T) {
-	_, _, _, cached := places(t)
+	_, _, _, cached := installInAllPlaces(t)
 	cache := os.Getenv("ROLLCALL_CACHE")
 	t.Setenv("PATH", "/usr/bin:/bin")
 	if out, err := fetch(t, cache, map[string]string{"dirname": "dirname"}); err != nil || out != "" {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// places puts an executable file in each place of the search order and returns
+// installInAllPlaces puts an executable file in each place of the search order and returns
 // their paths; the environment points at all of them.
-func places(t *testing.T) (explicit, env, path, cache string) {
+func installInAllPlaces(t *testing.T) (explicit, env, path, cache string) {
 	t.Helper()
 	dir := t.TempDir()
 	place := func(name string) string {
@@ -31,7 +31,7 @@ func places(t *testing.T) (explicit, env, path, cache string) {
 }
 
 func TestFindGoesFromFlagToEnvironmentToPathToCache(t *testing.T) {
-	explicit, env, path, cache := places(t)
+	explicit, env, path, cache := installInAllPlaces(t)
 	expect := func(flag, want string) {
 		t.Helper()
 		if got, err := Find(flag); got != want || err != nil {
@@ -69,7 +69,7 @@ func TestFindNamesAllPlacesWhenThereIsNone(t *testing.T) {
 }
 
 func TestFindDoesNotPassOverANamedPlace(t *testing.T) {
-	places(t)
+	installInAllPlaces(t)
 	missing := filepath.Join(t.TempDir(), "none")
 	if got, err := Find(missing); err == nil || !strings.Contains(err.Error(), "option Path="+missing) {
 		t.Errorf("found %q (%v)", got, err)

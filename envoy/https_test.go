@@ -29,7 +29,7 @@ func tlsOf(t *testing.T, chain *listenerv3.FilterChain) *tlsv3.CommonTlsContext 
 }
 
 func TestEachCertificateIsForItsNames(t *testing.T) {
-	boot := written(t, Options{API: DeltaADS, Dynamic: true, HTTPS: &HTTPS{Certificates: []Certificate{
+	boot := parsedBootstrap(t, Options{API: DeltaADS, Dynamic: true, HTTPS: &HTTPS{Certificates: []Certificate{
 		{Names: []string{"shop.test", "www.shop.test"}, Chain: "shop.crt", Key: "shop.key"}, {Names: []string{"*.test"}, Followed: "wild.json"},
 	}}})
 	listener := boot.GetStaticResources().GetListeners()[0]

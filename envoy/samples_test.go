@@ -81,7 +81,7 @@ func TestEnvoyTakesABootstrapWithEveryOption(t *testing.T) {
 
 func TestEnvoyTakesADynamicBootstrap(t *testing.T) {
 	for _, api := range []API{ADS, DeltaADS} {
-		boot := written(t, Options{API: api, Dynamic: true, Listener: netip.MustParseAddrPort("127.0.0.1:10000")})
+		boot := parsedBootstrap(t, Options{API: api, Dynamic: true, Listener: netip.MustParseAddrPort("127.0.0.1:10000")})
 		if n := len(boot.GetStaticResources().GetClusters()); n != 1 || len(boot.GetStaticResources().GetListeners()) > 0 {
 			t.Errorf("%s: it has %d clusters and the listeners %v: want the EDS servers alone", api, n, boot.GetStaticResources().GetListeners())
 		}

@@ -27,7 +27,7 @@ func TestTLSChecksTheServersNameAndShowsTheCertificate(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			boot := written(t, tt.o)
+			boot := parsedBootstrap(t, tt.o)
 			context := new(tlsv3.UpstreamTlsContext)
 			if err := clusterOf(t, boot, "xds_cluster").GetTransportSocket().GetTypedConfig().UnmarshalTo(context); err != nil {
 				t.Fatal(err)
@@ -55,7 +55,7 @@ func TestTLSChecksTheServersNameAndShowsTheCertificate(t *testing.T) {
 			}
 		})
 	}
-	if socket := clusterOf(t, written(t, Options{API: GRPC}), "xds_cluster").GetTransportSocket(); socket != nil {
+	if socket := clusterOf(t, parsedBootstrap(t, Options{API: GRPC}), "xds_cluster").GetTransportSocket(); socket != nil {
 		t.Errorf("without TLS: %v", socket)
 	}
 }
