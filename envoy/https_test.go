@@ -60,7 +60,7 @@ func TestEachCertificateIsForItsNames(t *testing.T) {
 
 func TestMistakesInHTTPSAreNamed(t *testing.T) {
 	for want, h := range map[string]HTTPS{
-		"lacks its file or that of its key":     {Certificates: []Certificate{{Names: []string{"a.test"}, Chain: "c"}}},
+		"lacks its chain file or its key file":  {Certificates: []Certificate{{Names: []string{"a.test"}, Chain: "c"}}},
 		`"A.test" is not a host name`:           {Certificates: []Certificate{{Names: []string{"A.test"}, Followed: "c"}}},
 		`two certificates are for "a.test"`:     {Certificates: []Certificate{{Names: []string{"a.test"}, Followed: "c"}, {Names: []string{"a.test"}, Followed: "d"}}},
 		`"www*.test" is not a host name in low`: {Certificates: []Certificate{{Names: []string{"www*.test"}, Followed: "c"}}},
