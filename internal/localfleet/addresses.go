@@ -10,16 +10,16 @@ import (
 	"sync"
 )
 
-// Addresses are the ones a fleet listens on, each host:port on this machine.
+// Addresses holds the local host:port addresses that a fleet listens on.
 type Addresses struct {
-	HTTP     string // of the EDS server: API, console, REST discovery
-	XDS      string // of the EDS server: gRPC
-	Gossip   string // of the EDS server, TCP and UDP
-	Listener string // of Envoy
-	Admin    string // of Envoy
+	HTTP     string // The EDS server's HTTP port: API, console and REST discovery.
+	XDS      string // The EDS server's gRPC port.
+	Gossip   string // The EDS server's gossip port, both TCP and UDP.
+	Listener string // Envoy's listener.
+	Admin    string // Envoy's admin interface.
 }
 
-// WellKnown returns the addresses that rollcall's commands use by default.
+// DefaultAddresses returns the addresses that rollcall's commands use by default.
 func WellKnown() Addresses {
 	return Addresses{
 		HTTP:     "127.0.0.1:8080",
@@ -30,7 +30,7 @@ func WellKnown() Addresses {
 	}
 }
 
-// Fresh returns addresses that are free and that this process has not handed out before.
+// FreeAddresses returns addresses that are free and that this process has not returned before.
 func Fresh() (Addresses, error) {
 	var a Addresses
 	for _, p := range []*string{&a.HTTP, &a.XDS, &a.Gossip, &a.Listener, &a.Admin} {
@@ -43,7 +43,7 @@ func Fresh() (Addresses, error) {
 	return a, nil
 }
 
-// CheckFree returns an error that names every address of a that is taken.
+// CheckFree returns an error that lists every address of a that is in use.
 func (a Addresses) CheckFree() error {
 	var errs []error
 	for _, l := range []struct{ what, addr string }{
@@ -60,7 +60,7 @@ func (a Addresses) CheckFree() error {
 	return errors.Join(errs...)
 }
 
-// CheckFree returns an error that names addr unless it is free, TCP and UDP.
+// CheckFree returns an error unless addr is free for both TCP and UDP.
 func CheckFree(addr string) error {
 	tcp, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -74,24 +74,24 @@ func CheckFree(addr string) error {
 	return udp.Close()
 }
 
-// Local is the address of a port on this machine.
+// LoopbackAddr returns the address of a port on 127.0.0.1.
 func Local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// The ports handed out lie below those that Linux gives to outgoing connections
-// and to listeners on port 0, so that no other process gets one by chance in the meantime.
+// FreePort picks ports below Linux's ephemeral range, so that no outgoing connection or listener on port 0 takes a port
+// before its caller has bound it.
 const (
 	firstPort = 20000
 	lastPort  = 31999
 )
 
-// handedOut keeps two users from getting the same port, on Linux in different processes, too.
+// reservedPorts prevents two callers from getting the same port. On Linux this also works across processes.
 var handedOut = struct {
 	sync.Mutex
 	ports map[int]io.Closer
 }{ports: make(map[int]io.Closer)}
 
-// FreePort returns a port of this machine that is free, TCP and UDP, and that was
-// not handed out before to a process that still runs. It may be called from any goroutine.
+// FreePort returns a local port that is free for both TCP and UDP and that it has not returned before. On Linux it also
+// skips the ports that other running processes have reserved. It is safe for concurrent use.
 func FreePort() (int, error) {
 	handedOut.Lock()
 	defer handedOut.Unlock()

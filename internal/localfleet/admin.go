@@ -9,25 +9,25 @@ import (
 	"slices"
 )
 
-// Backend is the cluster that the bootstrap of `rollcall envoy` routes `/` to.
+// Backend is the name of the cluster to which the bootstrap from `rollcall envoy` routes `/`.
 const Backend = "service_backend"
 
-// Admin reads Envoy's admin port.
+// Admin is a client for Envoy's admin interface.
 type Admin struct{ api *API }
 
-// NewAdmin returns a reader of the Envoy whose admin address is addr.
+// NewAdmin returns a client for the Envoy admin interface at addr.
 func NewAdmin(addr string) *Admin { return NewAdminVia(addr, nil) }
 
-// NewAdminVia is NewAdmin over connections that dial makes.
+// NewAdminVia is like NewAdmin, but opens its connections with dial.
 func NewAdminVia(addr string, dial Dial) *Admin { return &Admin{api: NewAPIVia(addr, dial)} }
 
-// Ready returns nil once Envoy serves: its clusters have been warmed.
+// Ready returns nil if Envoy has warmed its clusters and is serving.
 func (a *Admin) Ready(ctx context.Context) error {
 	_, err := a.api.Expect(ctx, http.StatusOK, http.MethodGet, "/ready", "")
 	return err
 }
 
-// clusters is the part of Envoy's answer to /clusters that is used here.
+// clustersResponse is the part of Envoy's /clusters response that this package uses.
 type clusters struct {
 	Clusters []struct {
 		Name  string       `json:"name"`
@@ -51,7 +51,7 @@ type hostStatus struct {
 	} `json:"stats"`
 }
 
-// Hosts returns the ports of the hosts that Envoy has in a cluster, sorted.
+// Hosts returns the sorted ports of all hosts in a cluster.
 func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
@@ -62,8 +62,7 @@ func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
 	return ports, err
 }
 
-// Healthy returns the addresses of the hosts in a cluster that Envoy may use,
-// sorted.
+// Healthy returns the sorted addresses of the hosts in a cluster whose EDS health status is HEALTHY.
 func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	addrs := []string{}
@@ -76,7 +75,7 @@ func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 	return addrs, err
 }
 
-// Busy returns the ports of the hosts in a cluster that Envoy waits to have an answer of, sorted.
+// BusyHosts returns the sorted ports of the hosts in a cluster that have requests in flight.
 func (a *Admin) Busy(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
@@ -91,35 +90,34 @@ func (a *Admin) Busy(ctx context.Context, cluster string) ([]int, error) {
 	return ports, err
 }
 
-// Usable returns how many hosts of a cluster Envoy may use, for less than Healthy.
+// HealthyCount returns the number of healthy hosts in a cluster. It is cheaper than Healthy.
 func (a *Admin) Usable(ctx context.Context, cluster string) (int, error) {
 	return a.counter(ctx, "cluster."+cluster+".membership_healthy")
 }
 
-// Changes returns how many times hosts came to a cluster or went since Envoy
-// started, those that came and went at once counted once. Unlike a look at the
-// hosts it misses nothing.
+// MembershipChanges returns how many times a cluster's set of hosts has changed since Envoy started. Hosts that are
+// added or removed together count as one change. Unlike polling the hosts, it cannot miss a brief change.
 func (a *Admin) Changes(ctx context.Context, cluster string) (int, error) {
 	return a.counter(ctx, "cluster."+cluster+".membership_change")
 }
 
-// Updates returns how many updates of a cluster's hosts Envoy has taken.
+// Updates returns how many endpoint updates Envoy has accepted for a cluster.
 func (a *Admin) Updates(ctx context.Context, cluster string) (int, error) {
 	return a.counter(ctx, "cluster."+cluster+".update_success")
 }
 
-// Waiting returns how many requests to a cluster Envoy waits to have answered.
+// ActiveRequests returns the number of requests in flight to a cluster.
 func (a *Admin) Waiting(ctx context.Context, cluster string) (int, error) {
 	return a.counter(ctx, "cluster."+cluster+".upstream_rq_active")
 }
 
-// UnansweredPings returns how many connections to a cluster Envoy has closed since a ping
-// was not answered in time.
+// UnansweredPings returns how many connections to a cluster Envoy has closed because an HTTP/2 keepalive ping timed
+// out.
 func (a *Admin) UnansweredPings(ctx context.Context, cluster string) (int, error) {
 	return a.counter(ctx, "cluster."+cluster+".http2.keepalive_timeout")
 }
 
-// counter returns one of Envoy's statistics.
+// readStat returns the value of one of Envoy's counters or gauges.
 func (a *Admin) counter(ctx context.Context, name string) (int, error) {
 	path := "/stats?format=json&filter=" + url.QueryEscape("^"+regexp.QuoteMeta(name)+"$")
 	var dump struct {

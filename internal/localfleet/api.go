@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// API talks to an EDS server's HTTP port. Its methods may be called from any goroutine.
+// API is a client for an EDS server's HTTP API. It is safe for concurrent use.
 type API struct {
 	base string
 	http *http.Client
 }
 
-// NewAPI returns a client of the EDS server whose HTTP address is addr.
+// NewAPI returns a client for the EDS server whose HTTP address is addr.
 func NewAPI(addr string) *API { return NewAPIVia(addr, nil) }
 
-// Dial connects, like net.Dialer.DialContext.
+// Dial opens a connection, like net.Dialer.DialContext.
 type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// NewAPIVia is NewAPI over connections that dial makes; nil is the ordinary way.
+// NewAPIVia is like NewAPI, but opens its connections with dial. A nil dial selects the default dialer.
 func NewAPIVia(addr string, dial Dial) *API {
 	return &API{base: "http://" + addr, http: &http.Client{
 		Transport: &http.Transport{DisableKeepAlives: dial == nil, DialContext: dial},
@@ -32,7 +32,7 @@ func NewAPIVia(addr string, dial Dial) *API {
 	}}
 }
 
-// Do sends a request, with body as JSON unless it is "", and returns status and body.
+// Do sends a request and returns the status and body of the response. A non-empty body is sent as JSON.
 func (a *API) Do(ctx context.Context, method, path, body string) (int, string, error) {
 	req, err := http.NewRequestWithContext(ctx, method, a.base+path, bytes.NewBufferString(body))
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *API) Do(ctx context.Context, method, path, body string) (int, string, e
 	return resp.StatusCode, string(b), nil
 }
 
-// Expect is Do that fails unless the answer has the status want.
+// Expect is like Do, but returns an error unless the response has the status want.
 func (a *API) Expect(ctx context.Context, want int, method, path, body string) (string, error) {
 	status, got, err := a.Do(ctx, method, path, body)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *API) Expect(ctx context.Context, want int, method, path, body string) (
 	return got, nil
 }
 
-// Get decodes the JSON that path answers with 200 into v.
+// Get requests path, expects status 200, and decodes the JSON response into v.
 func (a *API) Get(ctx context.Context, path string, v any) error {
 	body, err := a.Expect(ctx, http.StatusOK, http.MethodGet, path, "")
 	if err != nil {
@@ -77,13 +77,13 @@ func (a *API) Get(ctx context.Context, path string, v any) error {
 	return nil
 }
 
-// Service is a service as GET /edsservice/{service} answers.
+// Service is the response to GET /edsservice/{service}.
 type Service struct {
 	Mode  string `json:"mode"`
 	Hosts []Host `json:"hosts"`
 }
 
-// Host is one host of a Service.
+// Host is one endpoint of a Service.
 type Host struct {
 	IP     string    `json:"ip_address"`
 	Port   int       `json:"port"`
@@ -94,7 +94,7 @@ type Host struct {
 	Since  time.Time `json:"since"`
 }
 
-// Service asks for one service. One that is not there has neither mode nor hosts.
+// Service fetches one service. It returns the zero Service if the service does not exist.
 func (a *API) Service(ctx context.Context, name string) (Service, error) {
 	var s Service
 	path := "/edsservice/" + name
@@ -113,13 +113,13 @@ func (a *API) Service(ctx context.Context, name string) (Service, error) {
 	return s, nil
 }
 
-// Ready returns nil once the EDS server answers Envoys.
+// Ready returns nil if the EDS server is ready to serve xDS clients.
 func (a *API) Ready(ctx context.Context) error {
 	_, err := a.Expect(ctx, http.StatusOK, http.MethodGet, "/readyz", "")
 	return err
 }
 
-// HostList is the payload of POST and PUT for upstreams on these ports of this machine.
+// HostList returns the body of a POST or PUT request that lists endpoints on the given loopback ports.
 func HostList(ports ...int) string {
 	type host struct {
 		IP   string `json:"ip_address"`
@@ -131,6 +131,6 @@ func HostList(ports ...int) string {
 	for _, p := range ports {
 		list.Hosts = append(list.Hosts, host{"127.0.0.1", p})
 	}
-	b, _ := json.Marshal(list) // plain values always encode
+	b, _ := json.Marshal(list) // Encoding strings and integers cannot fail.
 	return string(b)
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/google/uuid"
 )
 
-// requestTimeout bounds one request of a Client. It ends only what no process answers: on a busy
-// machine an answer may take seconds.
+// requestTimeout limits one request. It is only meant to catch requests that will never be answered, so it is generous:
+// on a busy machine a response can take seconds.
 const requestTimeout = 15 * time.Second
 
-// Answer is what came back for one request through Envoy.
+// Answer is the outcome of one request through Envoy.
 type Answer struct {
 	Sent   time.Time
 	Got    time.Time
-	Status int // 0 when Err is set
+	Status int // Zero if no response arrived.
 	Header http.Header
 	Body   string
 	Err    error
 }
 
-// ID returns the uuid of the upstream that answered, or "" when none did.
+// ID returns the UUID of the upstream that answered, or "" if no upstream did.
 func (a Answer) ID() string {
 	if a.Status != http.StatusOK || len(a.Body) != 36 || uuid.Validate(a.Body) != nil {
 		return ""
@@ -37,7 +37,7 @@ func (a Answer) ID() string {
 	return a.Body
 }
 
-// Failure says what is wrong with an answer that is not an upstream's 200, or nil.
+// Failure returns nil if an upstream answered with status 200, and otherwise an error that describes the outcome.
 func (a Answer) Failure() error {
 	switch {
 	case a.Err != nil:
@@ -48,26 +48,27 @@ func (a Answer) Failure() error {
 	return nil
 }
 
-// Client asks one Envoy for `/`. Its methods may be called from any goroutine.
+// Client sends requests through one Envoy, by default GET /. It is safe for concurrent use.
 type Client struct {
 	url    string
-	host   string // "" is that of url
+	host   string // The Host header. If empty, the host in url is used.
 	http   *http.Client
-	method string // "" is GET
+	method string // Empty means GET.
 	body   string
 }
 
-// NewClient returns a client of the Envoy that listens on addr. Without keepAlive
-// each request has a connection of its own, as curl's does.
+// NewClient returns a client for the Envoy that listens on addr. Without keepAlive, each request opens a new
+// connection, as curl does.
 func NewClient(addr string, keepAlive bool) *Client { return NewClientVia(addr, keepAlive, nil) }
 
-// NewClientVia is NewClient over connections that dial makes; nil is the ordinary way.
+// NewClientVia is like NewClient, but opens its connections with dial. A nil dial selects the default dialer.
 func NewClientVia(addr string, keepAlive bool, dial Dial) *Client {
 	transport := &http.Transport{DisableKeepAlives: !keepAlive, MaxIdleConnsPerHost: 64, DialContext: dial}
 	return &Client{url: "http://" + addr + "/", http: &http.Client{Transport: transport, Timeout: requestTimeout}}
 }
 
-// NewSecureClient returns a client that asks for https://host/, by HTTP/2 if it can. dial connects it to an Envoy.
+// NewSecureClient returns a client that requests https://host/, over HTTP/2 if possible. The function dial must connect
+// to an Envoy.
 func NewSecureClient(host string, keepAlive bool, authorities *x509.CertPool, dial Dial) *Client {
 	transport := &http.Transport{
 		DisableKeepAlives: !keepAlive, MaxIdleConnsPerHost: 64, DialContext: dial,
@@ -76,28 +77,28 @@ func NewSecureClient(host string, keepAlive bool, authorities *x509.CertPool, di
 	return &Client{url: "https://" + host + "/", http: &http.Client{Transport: transport, Timeout: requestTimeout}}
 }
 
-// Posting returns a client that sends a POST with a small body where c sends a GET.
+// WithPost returns a copy of c that sends POST requests with a small body.
 func (c *Client) Posting() *Client {
 	p := *c
 	p.method, p.body = http.MethodPost, strings.Repeat("x", 1000)
 	return &p
 }
 
-// To returns a client that asks for host.
+// WithHost returns a copy of c that sets the Host header to host.
 func (c *Client) To(host string) *Client {
 	p := *c
 	p.host = host
 	return &p
 }
 
-// At returns a client that asks for path where c asks for /.
+// WithPath returns a copy of c that requests path instead of /.
 func (c *Client) At(path string) *Client {
 	p := *c
 	p.url = strings.TrimSuffix(c.url, "/") + path
 	return &p
 }
 
-// Close drops idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Get sends one request. It takes at most requestTimeout.
@@ -121,9 +122,9 @@ func (c *Client) Get(ctx context.Context) (a Answer) {
 	return a
 }
 
-// ExpectIDs returns nil when exactly these upstreams answer: it asks ten times for
-// each, and no request may fail. It gives up at the first answer of another one, and
-// when one of them has not answered after three times as many requests as there are.
+// ExpectIDs returns nil if exactly the given upstreams answer. It sends ten requests per upstream, and all must
+// succeed. It fails early if any other upstream answers, or if a wanted upstream has not answered after three requests
+// per upstream.
 func (c *Client) ExpectIDs(ctx context.Context, want ...string) error {
 	seen := make(map[string]bool)
 	for i := range 10 * len(want) {

@@ -15,34 +15,34 @@ import (
 	"time"
 )
 
-// stopTimeout bounds how long one process may take to stop.
+// stopTimeout limits how long one process may take to stop.
 const stopTimeout = 10 * time.Second
 
-// Options says where a fleet lives.
+// Options configures a Fleet.
 type Options struct {
-	Binary    string    // rollcall
-	Envoy     string    // the Envoy binary; "" lets rollcall look for it
-	Runner    string    // the rollcall that starts Envoys; "" is Binary
-	Dir       string    // for logs and the EDS servers' data; the caller removes it
-	Addresses Addresses // of the first EDS server and the first Envoy
-	Service   string    // "" is myservice
-	Pool      string    // the name of the gossip pool; "" is rollcall's default
+	Binary    string    // Path of the rollcall binary.
+	Envoy     string    // Path of the Envoy binary. If empty, rollcall searches for it.
+	Runner    string    // Path of the rollcall binary that starts Envoys. Defaults to Binary.
+	Dir       string    // Directory for logs and the EDS servers' data. The caller removes it.
+	Addresses Addresses // Addresses of the first EDS server and the first Envoy.
+	Service   string    // Name of the upstreams' service. Defaults to "myservice".
+	Pool      string    // Name of the gossip pool. If empty, rollcall's default is used.
 }
 
-var pools atomic.Int32 // names that OwnPool gave
+var pools atomic.Int32 // Number of names that UniquePoolName has returned.
 
-// OwnPool returns a name for a gossip pool that no other has. Fleets that come and
-// go side by side on one machine need it: a member's port may be another fleet's a
-// moment after it died, while its own fleet still looks for it there.
+// UniquePoolName returns a gossip pool name that no other fleet on this machine uses. Fleets that run concurrently need
+// distinct names, because one fleet can reuse the port of another fleet's dead member while that fleet is still trying
+// to contact the member.
 func OwnPool() string { return fmt.Sprintf("stage-%d-%d", os.Getpid(), pools.Add(1)) }
 
-// Fleet starts processes and knows which run. Its methods may be called from any
-// goroutine. A caller that starts a process through it ends with Stop or Kill.
+// Fleet starts rollcall and Envoy processes and keeps track of them. It is safe for concurrent use. A caller that
+// starts any process must call Stop or Kill when it is done.
 type Fleet struct {
 	Options
-	API    *API    // of the EDS server at Addresses
-	Admin  *Admin  // of the Envoy at Addresses
-	Client *Client // of the same Envoy, a connection for each request
+	API    *API    // Client for the EDS server at Addresses.
+	Admin  *Admin  // Client for the admin interface of the Envoy at Addresses.
+	Client *Client // Sends requests through that Envoy, each on a new connection.
 
 	mu        sync.Mutex
 	count     int
@@ -51,7 +51,7 @@ type Fleet struct {
 	servers   []*Process
 }
 
-// NewFleet starts nothing.
+// NewFleet returns an empty Fleet. It does not start any process.
 func NewFleet(o Options) *Fleet {
 	if o.Service == "" {
 		o.Service = "myservice"
@@ -64,20 +64,20 @@ func NewFleet(o Options) *Fleet {
 	}
 }
 
-// Upstream is a running `rollcall upstream`.
+// Upstream is a running process that serves an endpoint, usually `rollcall upstream`.
 type Upstream struct {
 	*Process
 	Port int
-	ID   string // its uuid
+	ID   string // The UUID that it sends in every response.
 }
 
-// StartEDS starts an EDS server at the fleet's addresses and returns without
-// waiting for it. Started again, it finds the data of the one before.
+// StartEDS starts an EDS server at the fleet's addresses and does not wait for it. A restarted server reuses the data
+// directory of the previous one.
 func (f *Fleet) StartEDS(args ...string) (*Process, error) {
 	return f.StartEDSAt(f.Addresses, args...)
 }
 
-// StartEDSAt is StartEDS at other addresses; its data is kept apart.
+// StartEDSAt is like StartEDS, but uses the given addresses. Each HTTP port has its own data directory.
 func (f *Fleet) StartEDSAt(a Addresses, args ...string) (*Process, error) {
 	_, port, _ := net.SplitHostPort(a.HTTP)
 	flags := []string{"eds", "--http", a.HTTP, "--xds", a.XDS, "--gossip", a.Gossip,
@@ -94,12 +94,11 @@ func (f *Fleet) EDS(ctx context.Context, args ...string) (*Process, error) {
 	return p, p.Await(ctx, f.API.Ready)
 }
 
-// StartUpstream starts an upstream on port and returns without waiting for it. It
-// joins the fleet's EDS server, and serves the fleet's service, unless args say
-// otherwise.
+// StartUpstream starts an upstream on port and does not wait for it. Unless args specify otherwise, the upstream joins
+// the fleet's EDS server and registers for the fleet's service.
 func (f *Fleet) StartUpstream(port int, args ...string) (*Process, error) {
 	flags := []string{"upstream", "-p", strconv.Itoa(port), "--service", f.Service}
-	if !slices.Contains(args, "--join") { // given again, it would add to the seeds
+	if !slices.Contains(args, "--join") { // A second --join would add a seed, not replace the first.
 		flags = append(flags, "--join", f.Addresses.Gossip)
 	}
 	return f.start(&f.upstreams, "upstream-"+strconv.Itoa(port), slices.Concat(flags, f.pool(), args))
@@ -121,7 +120,7 @@ func (f *Fleet) Upstream(ctx context.Context, port int, args ...string) (*Upstre
 	return onceAnswered(ctx, p, port)
 }
 
-// Run starts a program that serves on port with `rollcall run`, and waits until it answers.
+// Run starts an application under `rollcall run` and waits until it answers on port.
 func (f *Fleet) Run(ctx context.Context, port int, program ...string) (*Upstream, error) {
 	flags := []string{"run", "--service", f.Service, "--port", strconv.Itoa(port), "--health", "/", "--join", f.Addresses.Gossip}
 	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port), slices.Concat(flags, f.pool(), []string{"--"}, program))
@@ -131,7 +130,7 @@ func (f *Fleet) Run(ctx context.Context, port int, program ...string) (*Upstream
 	return onceAnswered(ctx, p, port)
 }
 
-// onceAnswered returns p once it answers on port.
+// awaitUpstream waits until p answers on port, and returns it as an Upstream.
 func onceAnswered(ctx context.Context, p *Process, port int) (*Upstream, error) {
 	u := &Upstream{Process: p, Port: port}
 	direct := NewClient(Local(port), false)
@@ -142,8 +141,7 @@ func onceAnswered(ctx context.Context, p *Process, port int) (*Upstream, error) 
 	})
 }
 
-// StartEnvoy starts an Envoy over one of rollcall's transports and returns
-// without waiting for it.
+// StartEnvoy starts an Envoy that uses the xDS transport api, and does not wait for it.
 func (f *Fleet) StartEnvoy(api string, args ...string) (*Process, error) {
 	eds := f.Addresses.XDS
 	if api == "rest" {
@@ -153,16 +151,16 @@ func (f *Fleet) StartEnvoy(api string, args ...string) (*Process, error) {
 	return f.runEnvoy("envoy-"+api, append(flags, args...))
 }
 
-// StartDynamicEnvoy starts an Envoy that gets its clusters, routes and listener from the EDS
-// server, and returns without waiting for it.
+// StartDynamicEnvoy starts an Envoy that gets its clusters, routes and listener from the EDS server, and does not wait
+// for it.
 func (f *Fleet) StartDynamicEnvoy(api string, args ...string) (*Process, error) {
 	return f.runEnvoy("envoy-dynamic", append([]string{
 		"--dynamic", "--api", api, "--eds", f.Addresses.XDS, "--listen", f.Addresses.Listener, "--admin", f.Addresses.Admin,
 	}, args...))
 }
 
-// StartOwnEnvoy starts an Envoy with a bootstrap file that has its listener and
-// admin interface where the Fleet's are, and returns without waiting for it.
+// StartEnvoyWithBootstrap starts an Envoy with the given bootstrap file, and does not wait for it. The file must put
+// the listener and the admin interface at the fleet's addresses.
 func (f *Fleet) StartOwnEnvoy(bootstrap string) (*Process, error) {
 	return f.runEnvoy("envoy-own", []string{"--bootstrap", bootstrap})
 }
@@ -175,7 +173,7 @@ func (f *Fleet) runEnvoy(name string, args []string) (*Process, error) {
 	return f.startWith(cmp.Or(f.Runner, f.Binary), &f.envoys, name, append(flags, args...))
 }
 
-// Envoy starts an Envoy and waits until it serves.
+// Envoy starts an Envoy and waits until it is ready.
 func (f *Fleet) Envoy(ctx context.Context, api string, args ...string) (*Process, error) {
 	p, err := f.StartEnvoy(api, args...)
 	if err != nil {
@@ -194,7 +192,9 @@ func (f *Fleet) startWith(binary string, list *[]*Process, name string, args []s
 	f.count++
 	p, err := Start(Command{
 		Name: name, Path: binary, Args: args,
-		Env:     []string{"TMPDIR=" + f.Dir, "ROLLCALL_JOINED=none"}, // what a killed process leaves behind goes with the rest; the fleet is not that of this machine
+		// TMPDIR ensures that a killed process's temporary files are removed along with f.Dir. ROLLCALL_JOINED makes
+		// the process ignore any real fleet that this machine has joined.
+		Env:     []string{"TMPDIR=" + f.Dir, "ROLLCALL_JOINED=none"},
 		LogFile: filepath.Join(f.Dir, fmt.Sprintf("%02d-%s.log", f.count, name)),
 	})
 	if err != nil {
@@ -204,7 +204,7 @@ func (f *Fleet) startWith(binary string, list *[]*Process, name string, args []s
 	return p, nil
 }
 
-// Processes returns every process started so far, ended ones too.
+// Processes returns every process started so far, including those that have exited.
 func (f *Fleet) Processes() []*Process {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -215,15 +215,15 @@ func (f *Fleet) Processes() []*Process {
 	return all
 }
 
-// Stop stops the upstreams, then the Envoys, then the EDS servers, each with
-// SIGTERM and at most ten seconds. A process that has ended before is no error.
+// Stop stops the upstreams, then the Envoys, then the EDS servers. Each process gets SIGTERM and has stopTimeout to
+// exit. Processes that have already exited are skipped.
 func (f *Fleet) Stop() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return errors.Join(stopAll(f.upstreams), stopAll(f.envoys), stopAll(f.servers))
 }
 
-// Kill ends everything at once with SIGKILL.
+// Kill kills every process with SIGKILL.
 func (f *Fleet) Kill() {
 	for _, p := range f.Processes() {
 		p.Kill()

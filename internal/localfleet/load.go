@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// maxInFlight bounds the requests a Load has open at one time, as does what is due in 0.1 s: a
-// machine that cannot keep up has time for others, too.
+// maxInFlight limits the concurrent requests of a Load. A Load also never has more than about 100 ms worth of requests
+// in flight, so that an overloaded machine has CPU time left for other processes.
 const maxInFlight = 64
 
-// Load asks one Envoy at a steady rate, whether or not it answers in time, and
-// keeps every answer. Stop ends it.
+// Load is an open-loop load generator: it sends requests through one Envoy at a steady rate, without waiting for
+// responses, and records every outcome. Call Stop to end it.
 type Load struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -20,11 +20,11 @@ type Load struct {
 	mu      sync.Mutex
 	answers []Answer
 	skipped int
-	changed chan struct{} // closed and replaced at each answer
+	changed chan struct{} // Closed and replaced whenever an answer is recorded.
 }
 
-// StartLoad sends rate requests a second through c until Stop is called or ctx
-// ends. The caller bounds ctx.
+// StartLoad sends rate requests per second through c until Stop is called or ctx is done. The caller should set a
+// deadline on ctx.
 func StartLoad(ctx context.Context, c *Client, rate int) *Load {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Load{cancel: cancel, done: make(chan struct{}), changed: make(chan struct{})}
@@ -53,7 +53,7 @@ func (l *Load) run(ctx context.Context, c *Client, rate int) {
 		}
 		wg.Go(func() {
 			defer func() { <-free }()
-			// A request that is in flight when the load ends is waited for, not cut off.
+			// Requests that are in flight when the load stops must complete, so they are not canceled.
 			l.keep(c.Get(context.WithoutCancel(ctx)))
 		})
 	}
@@ -90,16 +90,16 @@ func (l *Load) Answers() Answers {
 	return answers
 }
 
-// Skipped counts the requests that were due but not sent because too many others
-// were unanswered: a measurement with many of them says little.
+// Skipped returns how many requests were not sent because too many were already in flight. A measurement with many
+// skipped requests is unreliable.
 func (l *Load) Skipped() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.skipped
 }
 
-// First waits for an answer that match accepts, the ones that are there already
-// included, and returns it.
+// First returns the first answer for which match is true, waiting for one if necessary. It also considers the answers
+// that were recorded before the call.
 func (l *Load) First(ctx context.Context, match func(Answer) bool) (Answer, error) {
 	for next := 0; ; {
 		l.mu.Lock()
@@ -117,10 +117,10 @@ func (l *Load) First(ctx context.Context, match func(Answer) bool) (Answer, erro
 	}
 }
 
-// Answers are those of one Load.
+// Answers is a list of the outcomes of a Load's requests.
 type Answers []Answer
 
-// Failed returns the answers that are not an upstream's 200.
+// Failed returns the answers other than a 200 response from an upstream.
 func (as Answers) Failed() Answers {
 	return slices.DeleteFunc(slices.Clone(as), func(a Answer) bool { return a.Failure() == nil })
 }

@@ -1,7 +1,6 @@
-// Package localfleet sets up a fleet of real processes on this machine and watches it
-// from outside, as a user would: it starts and stops rollcall's commands, asks
-// through Envoy, and reads the HTTP API and Envoy's admin port. The demo, the
-// end-to-end tests and the benchmark share it.
+// Package localfleet runs a fleet of real processes on this machine and observes it from the outside, as a user would.
+// It starts and stops rollcall commands, sends requests through Envoy, and reads the HTTP API and Envoy's admin
+// interface. The demo, the end-to-end tests and the benchmarks use it.
 package localfleet
 
 import (
@@ -18,30 +17,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
-// Command says what to start.
+// Command describes a process to start.
 type Command struct {
-	Name    string // for messages
-	Path    string // of the program
+	Name    string // Name used in error messages.
+	Path    string // Path of the executable.
 	Args    []string
-	Dir     string   // to start in; "" is this process's own
-	Env     []string // added to this process's environment
-	LogFile string   // takes stdout and stderr; appended to
+	Dir     string   // Working directory. If empty, it is inherited from this process.
+	Env     []string // Variables to add to this process's environment.
+	LogFile string   // File to which stdout and stderr are appended.
 }
 
-// Process is a child process that does not outlive this one. Its methods may be
-// called from any goroutine.
+// Process is a child process. On Linux it does not outlive this process. It is safe for concurrent use.
 type Process struct {
 	Name    string
 	LogFile string
-	Started time.Time // just before the program was started
+	Started time.Time // Time just before the process was started.
 
 	cmd  *exec.Cmd
-	done chan struct{} // closed once the process has been reaped
-	err  error         // how it ended; read only after done
+	done chan struct{} // Closed once the process has been reaped.
+	err  error         // Result of waiting for the process. Read it only after done is closed.
 }
 
-// Start starts c. The child leads a process group of its own, so that a Ctrl-C
-// on the terminal reaches this process alone and the children end in order.
+// Start starts c in a new process group, so that Ctrl-C in the terminal reaches only this process, which can then stop
+// its children in order.
 func Start(c Command) (*Process, error) {
 	log, err := os.OpenFile(c.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -60,8 +58,8 @@ func Start(c Command) (*Process, error) {
 	return p, nil
 }
 
-// run starts the child and reaps it on one locked thread: the kernel sends the
-// parent-death signal when the thread that started the child ends, not the process.
+// run starts and reaps the child on one locked OS thread, because the kernel sends the parent-death signal when the
+// thread that started the child exits, even if the parent process is still running.
 func (p *Process) run(log *os.File, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -72,14 +70,14 @@ func (p *Process) run(log *os.File, started chan<- error) {
 	}
 	started <- nil
 	p.err = subprocess.Wait(p.cmd)
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // whatever it left behind in its group
+	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // Kill anything left in its process group.
 	close(p.done)
 }
 
 // PID returns the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Signal sends sig to the process alone, not to its children.
+// Signal sends sig to the process but not to its children.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
@@ -87,14 +85,14 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// Kill ends the process with SIGKILL and waits until it is reaped.
+// Kill sends SIGKILL and waits until the process has been reaped.
 func (p *Process) Kill() {
-	_ = p.cmd.Process.Kill() // it may have ended already
+	_ = p.cmd.Process.Kill() // It may have exited already.
 	<-p.done
 }
 
-// Stop sends SIGTERM and waits for a clean exit. When ctx ends first the process
-// is killed, which is an error, as is an exit code other than 0.
+// Stop sends SIGTERM and waits for the process to exit. If ctx is done first, it kills the process. It returns an error
+// unless the process exited by itself with code 0.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -102,8 +100,8 @@ func (p *Process) Stop(ctx context.Context) error {
 	return p.Wait(ctx)
 }
 
-// Wait waits for the process to end and returns an error unless it ended with 0.
-// When ctx ends first the process is killed.
+// Wait waits for the process to exit, and returns an error unless the exit code is 0. If ctx is done first, it kills
+// the process.
 func (p *Process) Wait(ctx context.Context) error {
 	select {
 	case <-p.done:
@@ -117,10 +115,10 @@ func (p *Process) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Done is closed once the process has ended.
+// Done returns a channel that is closed once the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// ExitCode returns the exit code, or -1 while the process runs or when a signal ended it.
+// ExitCode returns the exit code, or -1 if the process is still running or was terminated by a signal.
 func (p *Process) ExitCode() int {
 	select {
 	case <-p.done:
@@ -145,8 +143,8 @@ func (p *Process) Tail(n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// Await calls check every few milliseconds until it returns nil. It gives up with
-// check's last error when ctx ends, and at once when the process ends.
+// Await polls check until it returns nil. If ctx is done or the process exits first, Await returns an error that
+// includes check's last error.
 func (p *Process) Await(ctx context.Context, check func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -161,10 +159,11 @@ func (p *Process) Await(ctx context.Context, check func(context.Context) error) 
 	})
 }
 
-// Eventually calls check until it returns nil: every 5 ms at first, and after a twentieth of the time
-// that it has waited later, so that those who wait side by side leave the machine to what they wait
-// for. When ctx ends it returns the cause and check's last error, or the one before if ctx cut that
-// short.
+// Eventually polls check until it returns nil. The interval is 5% of the time waited so far, between 5 and 100 ms, so
+// that concurrent pollers leave CPU time for the processes they are waiting for.
+//
+// If ctx is done first, the error includes the cause and check's last error. If ctx interrupted the last call, the
+// error of the previous call is reported instead.
 func Eventually(ctx context.Context, check func(context.Context) error) error {
 	began := time.Now()
 	var last error

@@ -2,8 +2,7 @@ package localfleet
 
 import "syscall"
 
-// childAttr puts a child into a group of its own and has the kernel kill it when
-// the thread that started it ends.
+// childAttr puts a child in a new process group, and makes the kernel kill it when the thread that started it exits.
 func childAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,6 +4,5 @@ package localfleet
 
 import "syscall"
 
-// childAttr puts a child into a group of its own. Only Linux can tie a child's
-// life to its parent's.
+// childAttr puts a child in a new process group. Unlike on Linux, the child is not killed when its parent exits.
 func childAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

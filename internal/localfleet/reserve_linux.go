@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// reserve marks a port until this process ends: an abstract socket has a name that only one
-// process has, and leaves no file.
+// reservePort marks a port as reserved until this process exits. It uses an abstract Unix socket, because only one
+// process can bind a given name and no file is left behind.
 func reserve(port int) (io.Closer, error) {
 	return net.Listen("unix", fmt.Sprintf("@rollcall-port-%d", port))
 }
 
-// withoutForks calls f while this process starts no child. Until a child executes its program it has all
-// sockets of its parent, also those that f closes: their ports would still be taken.
+// withoutForks calls f while preventing this process from forking. Between fork and exec, a child holds copies of all
+// its parent's sockets, so a port that f has closed could otherwise stay in use.
 func withoutForks(f func() error) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

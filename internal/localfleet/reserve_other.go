@@ -6,5 +6,6 @@ import "io"
 
 func reserve(int) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// withoutForks just calls f: where Linux does not run, opening a socket takes the lock that it would hold.
+// withoutForks just calls f. On systems other than Linux, opening a socket takes syscall.ForkLock, so it cannot be held
+// here.
 func withoutForks(f func() error) error { return f() }

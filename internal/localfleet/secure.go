@@ -6,17 +6,18 @@ import (
 	"strings"
 )
 
-// Secure makes a speak TLS and show a bearer token; "" shows none. It must be
-// called before the first request.
+// UseTLS makes the client use HTTPS and, unless token is empty, send it as a bearer token. It must be called before the
+// first request.
 func (a *API) Secure(config *tls.Config, token string) {
 	a.base = strings.Replace(a.base, "http://", "https://", 1)
-	transport := a.http.Transport.(*http.Transport) // NewAPIVia made it
+	transport := a.http.Transport.(*http.Transport) // NewAPIVia always sets this type.
 	transport.TLSClientConfig = config
 	if token != "" {
 		a.http.Transport = bearer{transport, token}
 	}
 }
 
+// bearerTransport adds a bearer token to every request.
 type bearer struct {
 	next  http.RoundTripper
 	token string
