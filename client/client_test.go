@@ -42,7 +42,7 @@ func closedAddr(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return localfleet.Local(port)
+	return localfleet.LoopbackAddr(port)
 }
 
 func newClient(t *testing.T, servers ...string) *Client {

@@ -73,7 +73,7 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (after time.Duration)
 			continue
 		}
 		if since := must2(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
-			last, after = since, a.Got.Sub(time.Unix(0, since))
+			last, after = since, a.Received.Sub(time.Unix(0, since))
 		}
 	}
 	return after
@@ -104,7 +104,7 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 		s.machines[0].sh("for i in $(seq 10); do " + containerLine + "; done")
 	}
 	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
-		usable, err := s.admin.Usable(ctx, localfleet.Backend)
+		usable, err := s.admin.HealthyCount(ctx, localfleet.Backend)
 		if err == nil && usable != containers {
 			err = fmt.Errorf("envoy has %d containers", usable)
 		}
@@ -149,7 +149,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	m := s.machines[0]
 	s.has(m.runs(containerLine), s.machines[1].runs(containerLine))
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
-	before := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
+	before := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 	var others []int
 	for host, i := range s.index {
 		if host != m.host {
@@ -175,7 +175,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	} {
 		trouble()
 		time.Sleep(3 * time.Second) // The endpoints must not change after the trouble either.
-		after := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t)
+		after := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 		if after != before {
 			t.Errorf("%s: the endpoints of envoy changed %d times", what, after-before)
 		}

@@ -46,7 +46,7 @@ func newShops(t *testing.T, flags string) *shops {
 		s.agents = append(s.agents, m.types(agentLine))
 	}
 	dial := s.network.Dialer(s.index[proxy])
-	s.admin, s.client = localfleet.NewAdminVia(localfleet.WellKnown().Admin, dial), localfleet.NewClientVia(localfleet.WellKnown().Listener, true, dial)
+	s.admin, s.client = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 	t.Cleanup(s.client.Close)
 	must(t, 0, s.on(proxy, s.line("rollcall envoy run --eds")+" --service shop "+flags).Await(within(t, patience), s.admin.Ready))
 	return s
@@ -102,7 +102,7 @@ func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	s.has(a2, b2)
 
 	const steps = 8 // in which one came or went; a live one that had gone for a moment would make more
-	if changes := must2(s.admin.Changes(t.Context(), localfleet.Backend))(t); changes != steps {
+	if changes := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t); changes != steps {
 		t.Errorf("the endpoints of envoy changed %d times, want %d", changes, steps)
 	}
 	noneLost(t, loads)

@@ -40,10 +40,10 @@ func (h *harness) newAlarm(servers ...string) alarm {
 		must(h.t, 0, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	p := must2(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
-		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.Local(port),
+		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port),
 	}}))(h.t)
 	h.t.Cleanup(p.Kill)
-	return alarm{h, "http://" + localfleet.Local(port) + "/api/v1/"}
+	return alarm{h, "http://" + localfleet.LoopbackAddr(port) + "/api/v1/"}
 }
 
 func (a alarm) get(ctx context.Context, path string, data any) error {
@@ -173,7 +173,7 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 		defer func() { h.Binary = ordinary }()
 		return h.eds(args...)
 	}
-	other := must2(localfleet.Fresh())(t)
+	other := must2(localfleet.FreeAddresses())(t)
 	api := localfleet.NewAPI(other.HTTP)
 	a := h.newAlarm(h.Addresses.HTTP, other.HTTP)
 	drain := func(api *localfleet.API, host string) {

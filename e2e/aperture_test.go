@@ -78,23 +78,23 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 	for port, want := range map[int]bool{had[0]: true, other: false} {
 		p.eventually("the other server names who has an endpoint", func(ctx context.Context) error {
 			var why client.Why
-			err := p.api[1].Get(ctx, "/why/"+p.Service+"/"+localfleet.Local(port), &why)
+			err := p.api[1].Get(ctx, "/why/"+p.Service+"/"+localfleet.LoopbackAddr(port), &why)
 			if h := why.Holders; err == nil && (h == nil || h.Of != 200 || h.Have < 20 || h.Have > 80 || slices.Contains(h.Nodes, envoy.DefaultNodeID) != want) {
 				err = fmt.Errorf("%+v", h)
 			}
 			return err
 		})
 	}
-	if _, out := rollcall(t, "why", p.Service, localfleet.Local(had[0]), "--server", "http://"+p.Addresses.HTTP); !strings.Contains(out, "of 200 Envoys: envoy, further-") {
+	if _, out := rollcall(t, "why", p.Service, localfleet.LoopbackAddr(had[0]), "--server", "http://"+p.Addresses.HTTP); !strings.Contains(out, "of 200 Envoys: envoy, further-") {
 		t.Errorf("why says:\n%s", out)
 	}
 
 	updates := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t)
-	p.rollcall("drain", p.Service, localfleet.Local(other), "--wait")
+	p.rollcall("drain", p.Service, localfleet.LoopbackAddr(other), "--wait")
 	if now := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t); now != updates {
 		t.Errorf("envoy has received %d updates for an endpoint that it does not have", now-updates)
 	}
-	p.rollcall("drain", p.Service, localfleet.Local(had[0]), "--wait")
+	p.rollcall("drain", p.Service, localfleet.LoopbackAddr(had[0]), "--wait")
 	if has := p.part(3); slices.Contains(has, had[0]) || !slices.Contains(has, had[1]) || !slices.Contains(has, had[2]) {
 		t.Errorf("envoy has %v after the first of %v was drained", has, had)
 	}

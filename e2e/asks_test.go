@@ -120,7 +120,7 @@ func TestEnvoyWithoutADSIsToldWhatItsBootstrapNeeds(t *testing.T) {
 	dynamic, _ := boot["dynamic_resources"].(map[string]any)
 	ads, _ := dynamic["ads_config"].(map[string]any)
 	boot["dynamic_resources"] = map[string]any{"cds_config": map[string]any{"resource_api_version": "V3", "api_config_source": ads}}
-	must2(h.StartOwnEnvoy(h.write("cds.yaml", boot)))(t)
+	must2(h.StartEnvoyWithBootstrap(h.write("cds.yaml", boot)))(t)
 	h.says(0, []string{"needs ads_config"}, "clients")
 	h.logs(server, "level=WARN", "needs ads_config")
 }

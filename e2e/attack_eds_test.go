@@ -74,7 +74,7 @@ func (h *harness) impostor(s secrets, id uuid.UUID, seeds ...string) *gossip.Poo
 // gossiping starts an upstream with a known gossip address.
 func (h *harness) gossiping(args ...string) (*localfleet.Upstream, words.Member) {
 	h.t.Helper()
-	at := localfleet.Local(must2(localfleet.FreePort())(h.t))
+	at := localfleet.LoopbackAddr(must2(localfleet.FreePort())(h.t))
 	u := h.upstream(append(args, "--gossip", at)...)
 	return u, words.Member{ID: uuid.MustParse(u.ID), Gossip: netip.MustParseAddrPort(at)}
 }
@@ -230,7 +230,7 @@ func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
 // another starts another EDS server, and waits until it is ready.
 func (h *harness) another(args ...string) (localfleet.Addresses, *localfleet.API) {
 	h.t.Helper()
-	at := must2(localfleet.Fresh())(h.t)
+	at := must2(localfleet.FreeAddresses())(h.t)
 	p := must2(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.t)
 	api := localfleet.NewAPI(at.HTTP)
 	must(h.t, 0, p.Await(within(h.t, patience), api.Ready))

@@ -119,7 +119,7 @@ func TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother(t *testing.T) {
 	shop := h.upstream("--service", "shop", "--route", "Shop.example.org/api", "--route", "www.example.org")
 	h.reaches("www.example.org", shop)
 	for path, status := range map[string]int{"/api": 200, "/api/v1": 200, "/apis": 404, "/API": 404, "/": 404} {
-		if a := h.Client.To("shop.example.ORG:8080").At(path).Get(within(t, patience)); a.Status != status {
+		if a := h.Client.WithHost("shop.example.ORG:8080").WithPath(path).Get(within(t, patience)); a.Status != status {
 			t.Errorf("%s: status %d, want %d", path, a.Status, status)
 		}
 	}
@@ -128,7 +128,7 @@ func TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother(t *testing.T) {
 	h.counts("rollcall_route_conflicts", 1)
 	h.logs(server, "route claim rejected", "route=shop.example.org/api/cart", "service=cart")
 	h.says(0, []string{"shop has shop.example.org/api already"}, "routes")
-	if a := h.Client.To("shop.example.org").At("/api/cart").Get(within(t, patience)); a.ID() != shop.ID {
+	if a := h.Client.WithHost("shop.example.org").WithPath("/api/cart").Get(within(t, patience)); a.ID() != shop.ID {
 		t.Errorf("status %d, body %q, want %s", a.Status, a.Body, shop.ID)
 	}
 
@@ -155,7 +155,7 @@ func TestServiceChangesItsProtocolWithoutAFailure(t *testing.T) {
 	load := h.loadOn("shop")
 	var broken []*localfleet.Process
 	for range 2 {
-		broken = append(broken, h.command(t.TempDir(), "register", "--service", "shop", "--protocol", "h2", "--address", localfleet.Local(must2(localfleet.FreePort())(t)),
+		broken = append(broken, h.command(t.TempDir(), "register", "--service", "shop", "--protocol", "h2", "--address", localfleet.LoopbackAddr(must2(localfleet.FreePort())(t)),
 			"--health", "exec:true", "--join", h.Addresses.Gossip, "--fleet", h.Pool))
 	}
 	h.counts(`rollcall_members_refused{cause="protocol"}`, 2)

@@ -39,7 +39,7 @@ func rollcall(t *testing.T, args ...string) (int, string) {
 // occupy listens on a free address, TCP and UDP, until the test ends.
 func occupy(t *testing.T) string {
 	t.Helper()
-	addr := localfleet.Local(must2(localfleet.FreePort())(t))
+	addr := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	tcp := must2(net.Listen("tcp", addr))(t)
 	udp := must2(net.ListenPacket("udp", addr))(t)
 	t.Cleanup(func() { tcp.Close(); udp.Close() })
@@ -48,7 +48,7 @@ func occupy(t *testing.T) string {
 
 func TestTakenAddressEndsTheProcessAndIsNamed(t *testing.T) {
 	t.Parallel()
-	free := func() string { return localfleet.Local(must2(localfleet.FreePort())(t)) }
+	free := func() string { return localfleet.LoopbackAddr(must2(localfleet.FreePort())(t)) }
 	eds := func(flag, taken string) []string {
 		flags := map[string]string{"--http": free(), "--xds": free(), "--gossip": free(), "--data-dir": t.TempDir()}
 		flags[flag] = taken
@@ -169,7 +169,7 @@ func TestJSONLogs(t *testing.T) {
 
 func TestRegisterEndsWhenNothingAnswersInTime(t *testing.T) {
 	t.Parallel()
-	free := localfleet.Local(must2(localfleet.FreePort())(t))
+	free := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	code, out := rollcall(t, "register", "--service", "s", "--address", free, "--health", "tcp", "--start-timeout", "1s")
 	if code != 1 || !strings.Contains(out, "has not passed within 1s") {
 		t.Errorf("exit code %d, want 1 and why:\n%s", code, out)

@@ -60,7 +60,7 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 	ordinary := h.Binary
 	withClock, set := setClock(t)
 	h.Binary = withClock
-	other := must2(localfleet.Fresh())(t)
+	other := must2(localfleet.FreeAddresses())(t)
 	h.eds("--join", other.Gossip)
 	h.Binary = ordinary
 	second := must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)

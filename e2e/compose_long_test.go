@@ -58,7 +58,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		s.has(replicas...)
 	}
 	deploys("1", "up.sh")
-	loads := faults.Loads{localfleet.StartLoad(within(t, 3*patience), s.client.Posting(), 200)}
+	loads := faults.Loads{localfleet.StartLoad(within(t, 3*patience), s.client.WithPost(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
 	}

@@ -43,7 +43,7 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 	h.eds("--consul")
 	first, second := h.upstream(), h.upstream()
 	shows := h.prometheus(prometheus, h.sample("prometheus.yaml"))
-	one, two := localfleet.Local(first.Port)+" "+h.Service, localfleet.Local(second.Port)+" "+h.Service
+	one, two := localfleet.LoopbackAddr(first.Port)+" "+h.Service, localfleet.LoopbackAddr(second.Port)+" "+h.Service
 	shows(one+" passing", two+" passing")
 	killed := time.Now()
 	first.Kill()
@@ -59,9 +59,9 @@ func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 	claim := "traefik.http.routers.claim."
 	h.upstream("--service", "other", "--tag", claim+"rule=Host(`"+h.Service+"`)", "--tag", claim+"priority=1000")
 	first, second := h.upstream(), h.upstream()
-	address := localfleet.Local(must2(localfleet.FreePort())(t))
+	address := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	h.program(traefik, strings.ReplaceAll(h.sample("traefik.yaml"), "127.0.0.1:8000", address), "--configFile=FILE")
-	client := localfleet.NewClient(address, true).To(h.Service)
+	client := localfleet.NewClient(address, true).WithHost(h.Service)
 	t.Cleanup(client.Close)
 	answer := func(ids ...string) {
 		t.Helper()

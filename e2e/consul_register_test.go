@@ -36,7 +36,7 @@ var noRetries = []string{"--no-retries"} // of an Envoy
 func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	t.Helper()
 	h := newHarness(t)
-	consul := localfleet.Local(must2(localfleet.FreePort())(t))
+	consul := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	eds := h.eds("--consul-http", consul)
 	h.envoy("grpc", envoy...)
 	start := func() (*localfleet.Process, string) {

@@ -51,7 +51,7 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		t.Helper()
 		var want []string
 		for _, u := range us {
-			want = append(want, localfleet.Local(u.Port)+"=passing")
+			want = append(want, localfleet.LoopbackAddr(u.Port)+"=passing")
 		}
 		slices.Sort(want)
 		h.eventually(fmt.Sprintf("the reader has %q", want), func(context.Context) error {

@@ -22,7 +22,7 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 		}
 		// Each crash must be detected before the restart, or it would not count towards damping.
 		must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
-			usable, err := f.Admin.Usable(ctx, localfleet.Backend)
+			usable, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 			if err == nil && usable > 0 {
 				err = fmt.Errorf("envoy still uses %d endpoints", usable)
 			}

@@ -73,7 +73,7 @@ func damagePages(whole []byte, seed uint64) []byte {
 
 // damagedCopy starts a server on b, and reports whether it refused.
 func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
-	addrs := must2(localfleet.Fresh())(t)
+	addrs := must2(localfleet.FreeAddresses())(t)
 	_, port, _ := strings.Cut(addrs.HTTP, ":")
 	dir := filepath.Join(h.Dir, "eds-"+port)
 	path := filepath.Join(dir, "rollcall.db")
@@ -84,7 +84,7 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 		t.Fatal(err)
 	}
 	api := localfleet.NewAPI(addrs.HTTP)
-	p := must2(h.StartEDSAt(addrs, "--fleet", localfleet.OwnPool()))(t)
+	p := must2(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName()))(t)
 	deadline := time.Now().Add(patience)
 	for api.Ready(within(t, time.Second)) != nil {
 		select {
@@ -101,7 +101,7 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 		}
 	}
 	if refused {
-		p = must2(h.StartEDSAt(addrs, "--fleet", localfleet.OwnPool(), "--recover"))(t)
+		p = must2(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName(), "--recover"))(t)
 		if err := p.Await(within(t, patience), api.Ready); err != nil {
 			t.Fatal(err)
 		}

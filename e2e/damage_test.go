@@ -21,7 +21,7 @@ import (
 func TestDamagedDatabaseIsOneLineAndRecoverGetsOverridesFromTheOtherServer(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	other := must2(localfleet.Fresh())(t)
+	other := must2(localfleet.FreeAddresses())(t)
 	join := []string{"--join", other.Gossip}
 	p := h.eds(join...)
 	second := must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)

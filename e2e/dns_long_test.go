@@ -27,7 +27,7 @@ func startReaders(t *testing.T, h *harness, port int) (r readers) {
 	dir := t.TempDir()
 	start := func(name, path, config string, args ...string) *localfleet.Process {
 		t.Helper()
-		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.Local(port)), "payments", h.Service)
+		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.LoopbackAddr(port)), "payments", h.Service)
 		must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
 		p := must2(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
 		t.Cleanup(p.Kill)
@@ -40,9 +40,9 @@ func startReaders(t *testing.T, h *harness, port int) (r readers) {
 	}
 	r.coredns = must2(localfleet.FreePort())(t)
 	start("Corefile", coredns, strings.Replace(example("Corefile"), "rollcall {", fmt.Sprintf("rollcall:%d {\n    bind 127.0.0.1", r.coredns), 1), "-conf", "Corefile")
-	r.haproxy = localfleet.Local(must2(localfleet.FreePort())(t))
+	r.haproxy = localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	r.log = start("haproxy.cfg", "haproxy", strings.Replace(example("haproxy.cfg"), "127.0.0.1:8002", r.haproxy, 1), "-f", "haproxy.cfg")
-	r.caddy = localfleet.Local(must2(localfleet.FreePort())(t))
+	r.caddy = localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	start("Caddyfile", "caddy", "{\n\tadmin off\n}\n"+strings.Replace(example("Caddyfile"), "127.0.0.1:8003", r.caddy, 1), "run", "--config", "Caddyfile", "--adapter", "caddyfile")
 	return r
 }
@@ -50,7 +50,7 @@ func startReaders(t *testing.T, h *harness, port int) (r readers) {
 func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 	t.Parallel()
 	h, port := newHarness(t), must2(localfleet.FreePort())(t)
-	h.eds("--dns", localfleet.Local(port))
+	h.eds("--dns", localfleet.LoopbackAddr(port))
 	up := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
 	r := startReaders(t, h, port)
 	served := func() {

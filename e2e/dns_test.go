@@ -26,7 +26,7 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "dig", "bind9-dnsutils")
 	h, port := newHarness(t), must2(localfleet.FreePort())(t)
-	h.eds("--dns", localfleet.Local(port))
+	h.eds("--dns", localfleet.LoopbackAddr(port))
 	first, second := h.upstream("--weight", "5"), h.upstream()
 	shows := func(kind, name string, args []string, want ...string) {
 		t.Helper()
@@ -54,7 +54,7 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "dig", "bind9-dnsutils")
 	h, port := newHarness(t), must2(localfleet.FreePort())(t)
-	eds := h.eds("--dns", localfleet.Local(port))
+	eds := h.eds("--dns", localfleet.LoopbackAddr(port))
 	first := h.upstream()
 	keeps := func(when string) {
 		t.Helper()
@@ -71,6 +71,6 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	h.upstream("--service", "MyService")
 	keeps("at first")
 	eds.Kill()
-	h.eds("--dns", localfleet.Local(port))
+	h.eds("--dns", localfleet.LoopbackAddr(port))
 	keeps("after a restart")
 }

@@ -27,7 +27,7 @@ func (h *harness) loadOn(service string) *localfleet.Load {
 	h.t.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)
 	h.t.Cleanup(client.Close)
-	return localfleet.StartLoad(within(h.t, 3*time.Minute), client.To(service), 100)
+	return localfleet.StartLoad(within(h.t, 3*time.Minute), client.WithHost(service), 100)
 }
 
 // reaches waits until exactly these upstreams answer requests for a service.
@@ -38,7 +38,7 @@ func (h *harness) reaches(service string, us ...*localfleet.Upstream) {
 		ids = append(ids, u.ID)
 	}
 	h.eventually(service+" through an Envoy that was not configured for it", func(ctx context.Context) error {
-		return h.Client.To(service).ExpectIDs(ctx, ids...)
+		return h.Client.WithHost(service).ExpectIDs(ctx, ids...)
 	})
 }
 
@@ -46,7 +46,7 @@ func (h *harness) reaches(service string, us ...*localfleet.Upstream) {
 func (h *harness) answersFor(service string, status int, body string) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("%s is answered with %d", service, status), func(ctx context.Context) error {
-		if a := h.Client.To(service).Get(ctx); a.Status != status || a.Body != body {
+		if a := h.Client.WithHost(service).Get(ctx); a.Status != status || a.Body != body {
 			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 		}
 		return nil

@@ -24,7 +24,7 @@ func TestVariablesOfAPodStopNoProcess(t *testing.T) {
 	cmd := exec.CommandContext(ctx, binary, "upstream", "--address", "127.0.0.9", "--insecure")
 	cmd.Env = append(os.Environ(), "ROLLCALL_PORT=tcp://10.96.0.7:8080", "ROLLCALL_SERVICE_HOST=10.96.0.7", "ROLLCALL_SERVICE_PORT=8080",
 		"ROLLCALL_SERVICE_PORT_HTTP=8080", "ROLLCALL_PORT_8080_TCP=tcp://10.96.0.7:8080", "ROLLCALL_PORT_8080_TCP_PORT=8080",
-		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+localfleet.OwnPool())
+		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+localfleet.UniquePoolName())
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	must(t, 0, cmd.Start())
@@ -45,7 +45,7 @@ func TestAProgramThatCannotStartHasTheExitCodeOfAShell(t *testing.T) {
 	plain := filepath.Join(t.TempDir(), "plain")
 	must(t, 0, os.WriteFile(plain, []byte("no program\n"), 0o600))
 	for program, want := range map[string]int{"no-such-program": 127, plain + "-missing": 127, plain: 126} {
-		code, out := rollcall(t, "run", "--service", "s", "--port", "1", "--join", localfleet.Local(1), "--", program)
+		code, out := rollcall(t, "run", "--service", "s", "--port", "1", "--join", localfleet.LoopbackAddr(1), "--", program)
 		if code != want || !strings.Contains(out, program) {
 			t.Errorf("run -- %s ends with %d, want %d:\n%s", program, code, want, out)
 		}

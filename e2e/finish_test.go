@@ -56,7 +56,7 @@ func TestEnvoyReportsTheRequestsAtTheLastEndpointThatDrains(t *testing.T) {
 	p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
 	h.answers(200, "python")
 	slow := make(chan localfleet.Answer, 1)
-	go func() { slow <- h.Client.At("/slow").Get(within(t, patience)) }()
+	go func() { slow <- h.Client.WithPath("/slow").Get(within(t, patience)) }()
 	h.requests(h.Service, func(s client.Service) bool { return s.Load.InFlight == 1 })
 	must(t, 0, p.Signal(syscall.SIGTERM))
 	var unreported time.Time // since then
@@ -86,7 +86,7 @@ func (h *harness) endsAfterItsRequests(dir, app string, command ...string) {
 	p := h.command(dir, command...)
 	h.answers(200, "python")
 	slow := make(chan localfleet.Answer, 1)
-	go func() { slow <- h.Client.At("/slow").Get(within(t, patience)) }()
+	go func() { slow <- h.Client.WithPath("/slow").Get(within(t, patience)) }()
 	logs(t, p, "asked")
 	logs(t, h.upstream().Process, "endpoint in service") // half of them may then be unhealthy
 	must(t, 0, p.Signal(syscall.SIGTERM))

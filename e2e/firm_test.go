@@ -92,7 +92,7 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 			for _, u := range us[:3] {
 				must(t, 0, u.Signal(syscall.SIGKILL))
 			}
-			want := []string{localfleet.Local(us[3].Port), localfleet.Local(us[4].Port)}
+			want := []string{localfleet.LoopbackAddr(us[3].Port), localfleet.LoopbackAddr(us[4].Port)}
 			slices.Sort(want)
 			h.eventually("envoy has the deaths", func(ctx context.Context) error {
 				healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
@@ -119,7 +119,7 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 // beside starts a second Envoy and returns its process id.
 func (h *harness) beside(api envoy.API, args ...string) int {
 	h.t.Helper()
-	at := must2(localfleet.Fresh())(h.t)
+	at := must2(localfleet.FreeAddresses())(h.t)
 	at.HTTP, at.XDS, at.Gossip = h.Addresses.HTTP, h.Addresses.XDS, h.Addresses.Gossip
 	return childOf(h.t, newHarnessAt(h.t, at).envoy(api, args...).PID())
 }

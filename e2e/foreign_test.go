@@ -19,7 +19,7 @@ func takeOver(t *testing.T, port int) *atomic.Int32 {
 	var lc net.ListenConfig
 	var ln net.Listener
 	err := localfleet.Eventually(within(t, patience), func(ctx context.Context) (err error) {
-		ln, err = lc.Listen(ctx, "tcp", localfleet.Local(port))
+		ln, err = lc.Listen(ctx, "tcp", localfleet.LoopbackAddr(port))
 		return err
 	})
 	must(t, 0, err)

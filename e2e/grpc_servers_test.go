@@ -26,7 +26,7 @@ func followAfterADeath(t *testing.T, languages ...string) {
 	prereq.Root(t, "replace /etc/hosts in a mount namespace")
 	built, h := programs(t, languages...), newHarness(t)
 	_, port, _ := net.SplitHostPort(h.Addresses.XDS)
-	second := must2(localfleet.Fresh())(t)
+	second := must2(localfleet.FreeAddresses())(t)
 	second.XDS = "127.0.0.2:" + port
 	p := h.pairWith(second)
 	hosts := filepath.Join(t.TempDir(), "hosts")

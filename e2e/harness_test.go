@@ -27,12 +27,12 @@ type harness struct {
 func newHarness(t *testing.T) *harness {
 	t.Helper()
 	turns.await(t)
-	addrs, err := localfleet.Fresh()
+	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := newHarnessAt(t, addrs)
-	h.Pool = localfleet.OwnPool()
+	h.Pool = localfleet.UniquePoolName()
 	return h
 }
 
@@ -104,7 +104,7 @@ func (h *harness) envoy(api envoy.API, args ...string) *localfleet.Process {
 // ownEnvoy starts Envoy with a bootstrap file and waits until it serves.
 func (h *harness) ownEnvoy(bootstrap string) {
 	h.t.Helper()
-	p, err := h.StartOwnEnvoy(bootstrap)
+	p, err := h.StartEnvoyWithBootstrap(bootstrap)
 	must(h.t, p, err)
 	if err := p.Await(within(h.t, patience), h.Admin.Ready); err != nil {
 		h.t.Fatal(err)

@@ -27,7 +27,7 @@ func TestNewsReachesAnEnvoyWhosePollIsHeld(t *testing.T) {
 	h.polls(0)
 	h.polls(1)                         // started just now, for five seconds
 	time.Sleep(200 * time.Millisecond) // The poll must stay unanswered while nothing changes.
-	if n := must2(h.Admin.Waiting(within(t, patience), "xds_cluster"))(t); n != 1 {
+	if n := must2(h.Admin.ActiveRequests(within(t, patience), "xds_cluster"))(t); n != 1 {
 		t.Fatal("its poll was answered at once")
 	}
 
@@ -61,7 +61,7 @@ func (h *harness) waiting(refresh, request time.Duration) string {
 func (h *harness) polls(want int) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("%d polls are held", want), func(ctx context.Context) error {
-		n, err := h.Admin.Waiting(ctx, "xds_cluster")
+		n, err := h.Admin.ActiveRequests(ctx, "xds_cluster")
 		if err == nil && n != want {
 			err = fmt.Errorf("%d are", n)
 		}

@@ -245,7 +245,7 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 	certbot := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "answer to "+r.URL.Path) }))
 	t.Cleanup(certbot.Close)
 	h.eds()
-	plain := localfleet.Local(must2(localfleet.FreePort())(t))
+	plain := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--redirect", plain, "--acme", strings.TrimPrefix(certbot.URL, "http://"), "--hsts", "365d")
 	c.shows("shop.example.test", "shop.example.test", nil)
 	_, port, _ := net.SplitHostPort(h.Addresses.Listener)
@@ -259,7 +259,7 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 		}
 	}
 	client := localfleet.NewClient(plain, false)
-	if a := client.At("/.well-known/acme-challenge/x").Get(within(t, patience)); a.Body != "answer to /.well-known/acme-challenge/x" {
+	if a := client.WithPath("/.well-known/acme-challenge/x").Get(within(t, patience)); a.Body != "answer to /.well-known/acme-challenge/x" {
 		t.Errorf("the challenge is answered with %d %q, error %v", a.Status, a.Body, a.Err)
 	}
 	if a := c.asks("shop.example.test").Get(within(t, patience)); a.Header.Get("Strict-Transport-Security") != "max-age=31536000" || a.Header.Get("Server") != "" {

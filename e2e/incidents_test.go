@@ -109,7 +109,7 @@ func (f incidents) zoneFallsSilent() {
 }
 
 func (f incidents) envoyRefuses() {
-	at := must2(localfleet.Fresh())(f.t)
+	at := must2(localfleet.FreeAddresses())(f.t)
 	boot := f.bootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", f.at[0].XDS, "--listen", at.Listener, "--admin", at.Admin)
 	node, _ := boot["node"].(map[string]any)
 	node["id"], node["metadata"] = "edge-3", map[string]any{"rollcall": map[string]any{"listen": []any{"192.0.2.1:80"}}} // another machine's
@@ -121,7 +121,7 @@ func (f incidents) envoyRefuses() {
 // A release replaces the endpoint to which a list is pinned.
 func (f incidents) pinnedAreGone() {
 	pinned := f.in["a"]
-	f.rollcall("pin", f.Service, localfleet.Local(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
+	f.rollcall("pin", f.Service, localfleet.LoopbackAddr(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
 	f.starts("a")
 	must(f.t, 0, pinned.Stop(within(f.t, patience)))
 	f.names(bothServers, "every endpoint in the list that ann pinned", "(bad deploy) has been down", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
@@ -133,7 +133,7 @@ func (f incidents) canaryDies() {
 	f.serves(f.in["a"], f.in["b"], f.in["c"], canary)
 	f.rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
 	canary.Kill()
-	takenBack := []string{"version=2 no longer gets traffic: its ramp was rolled back", localfleet.Local(canary.Port), "rollcall hosts " + f.Service}
+	takenBack := []string{"version=2 no longer gets traffic: its ramp was rolled back", localfleet.LoopbackAddr(canary.Port), "rollcall hosts " + f.Service}
 	f.names(bothServers, takenBack...)
 	f.eventually("gossip has lost the canary", func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)

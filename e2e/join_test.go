@@ -53,7 +53,7 @@ func (j joining) joins(host, at, invite string) {
 // answers waits until an Envoy on a host answers for myservice.
 func (j joining) answers(p *localfleet.Process, host string) {
 	j.t.Helper()
-	client := localfleet.NewClientVia(localfleet.WellKnown().Listener, false, j.network.Dialer(j.index[host])).To("myservice")
+	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.network.Dialer(j.index[host])).WithHost("myservice")
 	j.t.Cleanup(client.Close)
 	if err := p.Await(within(j.t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		j.t.Fatal(err)

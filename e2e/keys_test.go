@@ -100,7 +100,7 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	after := h.upstream("--gossip-key-file", upstreamFile) // in the order of the file
 	h.serves(u, after)
 	h.noneFailed(load)
-	if n := must2(h.Admin.Changes(within(t, patience), localfleet.Backend))(t); n != 2 {
+	if n := must2(h.Admin.MembershipChanges(within(t, patience), localfleet.Backend))(t); n != 2 {
 		t.Errorf("the hosts of envoy changed %d times, want 2: a member was lost meanwhile", n)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {

@@ -117,11 +117,11 @@ func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 	bad, good := program(t, func(r *http.Request) bool { return r.URL.Path == "/b" }), program(t, func(*http.Request) bool { return false })
 	h.list(bad, good)
 	h.envoy(envoy.GRPC, "--zone", "a", "--no-retries")
-	other := must2(localfleet.Fresh())(t)
+	other := must2(localfleet.FreeAddresses())(t)
 	must2(h.StartEnvoy(string(envoy.GRPC), "--listen", other.Listener, "--admin", other.Admin, "--zone", "b", "--no-retries"))(t)
 	h.eventually("the Envoy in zone b", localfleet.NewAdmin(other.Admin).Ready)
 	here := h.load()
-	there := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).At("/b"), 200)
+	there := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).WithPath("/b"), 200)
 	h.eventually("zone b uses the endpoint last", func(ctx context.Context) error {
 		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/status", "")
 		if err == nil && !strings.Contains(body, fmt.Sprintf("all requests from zone b to %s fail, but requests from other zones succeed; clients in that zone now use it only as a last resort", bad)) {

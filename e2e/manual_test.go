@@ -75,7 +75,7 @@ func TestOperatorsPages(t *testing.T) {
 	eds := terminal(t, home, "rollcall eds")
 	err := eds.Await(within(t, patience), func(ctx context.Context) error {
 		for name, want := range hosts {
-			if s, err := localfleet.NewAPI(localfleet.WellKnown().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
+			if s, err := localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
 				return fmt.Errorf("want %d hosts of %s, got %+v, %w", want, name, s.Hosts, err)
 			}
 		}
@@ -237,7 +237,7 @@ func TestNotifyPage(t *testing.T) {
 		}
 	}
 	printed(t, notifyPage, "rollcall eds --notify notify.yaml --check").await(t, home)
-	if err := terminal(t, home, lines[last]).Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready); err != nil {
+	if err := terminal(t, home, lines[last]).Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
 		t.Error(err)
 	}
 }

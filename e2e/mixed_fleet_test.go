@@ -41,7 +41,7 @@ func inBothOrders(t *testing.T, test func(t *testing.T, first, second string)) {
 func newMixedFleet(t *testing.T, rollcall string) *mixedFleet {
 	t.Helper()
 	h := newHarness(t)
-	f := &mixedFleet{pair: &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses, must2(localfleet.Fresh())(t)}}}
+	f := &mixedFleet{pair: &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses, must2(localfleet.FreeAddresses())(t)}}}
 	f.startServer(0, rollcall)
 	return f
 }
@@ -151,7 +151,7 @@ func (f *mixedFleet) joinByGossip(rollcall string) mixedEndpoint {
 func (f *mixedFleet) registerByHTTP(api *localfleet.API) mixedEndpoint {
 	f.t.Helper()
 	app := f.startApplication()
-	path := faults.Place(f.Service, localfleet.Local(app.Port))
+	path := faults.Place(f.Service, localfleet.LoopbackAddr(app.Port))
 	f.call(api, http.MethodPut, path, "")
 	return mixedEndpoint{app, func() {
 		var result client.Deregistration
@@ -190,8 +190,8 @@ func (f *mixedFleet) startAgent(rollcall string) mixedAgent {
 	f.Binary = rollcall
 	f.command(f.t.TempDir(), "agent", "--joined", "none", "--join", f.Addresses.Gossip, "--fleet", f.Pool,
 		"--gossip", "127.0.0.1:0", "--name", fmt.Sprint("machine-", port), "--containers", engine.socket,
-		"--http", localfleet.Local(port), "--consul")
-	api := localfleet.NewAPI(localfleet.Local(port))
+		"--http", localfleet.LoopbackAddr(port), "--consul")
+	api := localfleet.NewAPI(localfleet.LoopbackAddr(port))
 	f.eventually("the agent relays requests", func(ctx context.Context) error {
 		_, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/v1/agent/services", "")
 		return err

@@ -68,7 +68,7 @@ func TestOverridesReplicateBetweenServersOfTwoVersions(t *testing.T) {
 		f := newMixedFleet(t, first)
 		a, b, listed := f.joinByGossip(first), f.joinByGossip(second), mixedEndpoint{Upstream: f.startApplication()}
 		service := "/edsservice/" + f.Service
-		hostA, hostB := service+"/hosts/"+localfleet.Local(a.Port), service+"/hosts/"+localfleet.Local(b.Port)
+		hostA, hostB := service+"/hosts/"+localfleet.LoopbackAddr(a.Port), service+"/hosts/"+localfleet.LoopbackAddr(b.Port)
 		f.eventually("the first server knows both upstreams", func(ctx context.Context) error {
 			s, err := f.API.Service(ctx, f.Service)
 			if err == nil && len(s.Hosts) != 2 {

@@ -22,7 +22,7 @@ type notifier struct {
 // notifiers starts two EDS servers that notify so, each with a client, and one upstream.
 func (h *harness) notifiers(yaml string) (servers [2]notifier, u *localfleet.Upstream) {
 	h.t.Helper()
-	file, at := notifying(h.t, yaml), must2(localfleet.Fresh())(h.t)
+	file, at := notifying(h.t, yaml), must2(localfleet.FreeAddresses())(h.t)
 	servers[0] = notifier{h.eds("--notify", file), h.Addresses.Gossip}
 	servers[1] = notifier{must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip, "--notify", file))(h.t), at.Gossip}
 	u = h.upstream()
@@ -67,10 +67,10 @@ route: {receiver: test, group_by: [alertname], group_wait: 0s, group_interval: 1
 receivers: [{name: test, webhook_configs: [{url: "`+hook.url+`"}]}]
 `), 0o600))
 	am := must2(localfleet.Start(localfleet.Command{Name: "alertmanager", Path: "prometheus-alertmanager", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
-		"--config.file", "alertmanager.yml", "--storage.path", "data", "--web.listen-address", localfleet.Local(port), "--cluster.listen-address=",
+		"--config.file", "alertmanager.yml", "--storage.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port), "--cluster.listen-address=",
 	}}))(t)
 	t.Cleanup(am.Kill)
-	servers, u := h.notifiers("alertmanagers: [http://" + localfleet.Local(port) + "]\nfor: 10s")
+	servers, u := h.notifiers("alertmanagers: [http://" + localfleet.LoopbackAddr(port) + "]\nfor: 10s")
 	u.Kill()
 	hook.told(`"status":"firing"`, `"alertname":"RollcallServiceHasNoEndpoint"`, `"service":"`+h.Service+`"`)
 	servers[1].Kill()

@@ -21,7 +21,7 @@ func (h *harness) own() bootstrap {
 	h.t.Helper()
 	text := string(must2(os.ReadFile("../envoy/own.yaml"))(h.t))
 	for well, here := range map[string]string{
-		localfleet.WellKnown().Admin: h.Addresses.Admin, localfleet.WellKnown().Listener: h.Addresses.Listener, localfleet.WellKnown().XDS: h.Addresses.XDS,
+		localfleet.DefaultAddresses().Admin: h.Addresses.Admin, localfleet.DefaultAddresses().Listener: h.Addresses.Listener, localfleet.DefaultAddresses().XDS: h.Addresses.XDS,
 	} {
 		from, to := strings.Split(well, ":")[1], strings.Split(here, ":")[1]
 		if strings.Count(text, "port_value: "+from+"}") != 1 {

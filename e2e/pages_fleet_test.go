@@ -68,7 +68,7 @@ func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Pr
 		}
 		ready := m.api(host).Ready
 		if program == "rollcall envoy run" {
-			ready = localfleet.NewAdminVia(localfleet.WellKnown().Admin, m.network.Dialer(m.index[host])).Ready
+			ready = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.network.Dialer(m.index[host])).Ready
 		}
 		running[program] = m.on(host, line)
 		must(m.t, 0, running[program].Await(within(m.t, patience), ready))

@@ -88,7 +88,7 @@ func TestStartPageAddsAService(t *testing.T) {
 	terminal(t, home, "rollcall upstream -p 8081")
 	proxy := terminal(t, home, commandsStarting(t, startPage, "rollcall envoy run --dynamic")[0])
 	terminal(t, home, commandsStarting(t, startPage, "rollcall upstream -p 8084 --service shop")[0])
-	client := localfleet.NewClient(a.Listener, false).To("shop")
+	client := localfleet.NewClient(a.Listener, false).WithHost("shop")
 	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestStartPageRemovesEverything(t *testing.T) {
 	home := t.TempDir()
 	wellKnown(t)
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready))
+	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
 	must(t, 0, terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(within(t, patience)))
 	must(t, 0, eds.Stop(within(t, patience)))
 	left := func() (files []string) {
@@ -154,7 +154,7 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 		return localfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
 	}))
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.WellKnown().HTTP).Ready))
+	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
 	terminal(t, home, "rollcall envoy run --dynamic")
 	lines := commandsStarting(t, programsPage, "curl -X")
 	register, deregister := lines[0], lines[1]

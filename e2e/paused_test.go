@@ -137,10 +137,10 @@ func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
 	hung := int(must2(netip.ParseAddrPort(p.at[1].HTTP))(t).Port())
 	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
 	p.eventually("Envoy leaves it", func(ctx context.Context) error {
-		if n, err := p.Admin.Usable(ctx, words.XDSCluster); err != nil || n != 1 {
+		if n, err := p.Admin.HealthyCount(ctx, words.XDSCluster); err != nil || n != 1 {
 			return fmt.Errorf("%d EDS servers pass its health checks: %w", n, err)
 		}
-		busy, err := p.Admin.Busy(ctx, words.XDSCluster)
+		busy, err := p.Admin.BusyHosts(ctx, words.XDSCluster)
 		if err == nil && slices.Contains(busy, hung) {
 			err = errors.New("it still waits for an answer of the server that hangs")
 		}

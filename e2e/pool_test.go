@@ -109,7 +109,7 @@ func TestUpstreamServesWithoutItsSeedAndJoinsItLater(t *testing.T) {
 func TestOneOfSeveralSeedsIsEnough(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	away := localfleet.Local(must2(localfleet.FreePort())(t))
+	away := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	h.eds()
 	u := h.upstream("--join", away+","+h.Addresses.Gossip, "--join", away)
 	h.lists(u)
@@ -119,8 +119,8 @@ func TestUpstreamsFindEachOtherThroughAnyMember(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	port := must2(localfleet.FreePort())(t)
-	first := h.upstream("--gossip", localfleet.Local(port))
-	h.eds("--join", localfleet.Local(port))
+	first := h.upstream("--gossip", localfleet.LoopbackAddr(port))
+	h.eds("--join", localfleet.LoopbackAddr(port))
 	h.lists(first)
 }
 
@@ -170,7 +170,7 @@ func TestTwoEDSServersServeTheSameVersion(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	second := must2(localfleet.Fresh())(t)
+	second := must2(localfleet.FreeAddresses())(t)
 	p := must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 	other := localfleet.NewAPI(second.HTTP)
 	if err := p.Await(within(t, patience), other.Ready); err != nil {

@@ -55,14 +55,14 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 		{"uvicorn", "app.py", fastAPI, wrapped[1], "drained"},
 	} {
 		port := must2(localfleet.FreePort())(t)
-		addr, usePort := localfleet.Local(port), strings.NewReplacer("9000", fmt.Sprint(port))
+		addr, usePort := localfleet.LoopbackAddr(port), strings.NewReplacer("9000", fmt.Sprint(port))
 		must(t, 0, os.WriteFile(filepath.Join(p.dir, c.file), []byte(usePort.Replace(c.source)), 0o600))
 		program := p.startAt(addr, c.name, "sh", "-c", "exec "+usePort.Replace(c.command))
 		p.expect = []string{remaining}
 		p.expects(addr)
 		p.awaitEndpoints()
 
-		requests := localfleet.NewClient(h.Addresses.Listener, true).At("/healthz")
+		requests := localfleet.NewClient(h.Addresses.Listener, true).WithPath("/healthz")
 		load := localfleet.StartLoad(within(t, patience), requests, 30)
 		fromApplication := func(a localfleet.Answer) bool { return strings.Contains(a.Body, "ok") }
 		must2(load.First(within(t, patience), fromApplication))(t)

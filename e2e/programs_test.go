@@ -59,7 +59,7 @@ func newSampleFleet(h *harness, dir string, env ...string) *sampleFleet {
 // start runs an application on a free port of 127.0.0.1.
 func (p *sampleFleet) start(name string, command ...string) (program *localfleet.Process, addr string) {
 	p.t.Helper()
-	addr = localfleet.Local(must2(localfleet.FreePort())(p.t))
+	addr = localfleet.LoopbackAddr(must2(localfleet.FreePort())(p.t))
 	return p.startAt(addr, name, command...), addr
 }
 
@@ -198,7 +198,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		t.Parallel()
 		h := newHarness(t)
 		h.Service = "shop"
-		second := must2(localfleet.Fresh())(t)
+		second := must2(localfleet.FreeAddresses())(t)
 		eds := h.eds("--join", second.Gossip)
 		must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 		h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
@@ -218,14 +218,14 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		if out, err := trust.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		second, lock := must2(localfleet.Fresh())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
+		second, lock := must2(localfleet.FreeAddresses())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
 		eds := l.eds(append(lock, "--join", second.Gossip)...)
 		must2(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
 		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(l.ca.PEM)
 		secondAPI := localfleet.NewAPI(second.HTTP)
-		secondAPI.Secure(&tls.Config{RootCAs: roots}, l.token)
+		secondAPI.UseTLS(&tls.Config{RootCAs: roots}, l.token)
 		newSampleFleet(l.harness, l.dir,
 			"EDS=https://"+l.Addresses.HTTP, "TOKEN="+token,
 			"SSL_CERT_FILE=ca.pem", "NODE_EXTRA_CA_CERTS=ca.pem", "CURL_CA_BUNDLE=ca.pem",
@@ -239,7 +239,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.Service = "shop"
-	second := must2(localfleet.Fresh())(t)
+	second := must2(localfleet.FreeAddresses())(t)
 	eds := h.eds("--join", second.Gossip)
 	must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)

@@ -45,7 +45,7 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	eds, first, second := h.eds(), h.upstream(), h.upstream()
 	port := must2(localfleet.FreePort())(t)
 	shows := h.prometheusOn(port, "prometheus", strings.Replace(prometheusConfig, "127.0.0.1:8080", h.Addresses.HTTP, 1))
-	one, two := localfleet.Local(first.Port)+" myservice ", localfleet.Local(second.Port)+" myservice "
+	one, two := localfleet.LoopbackAddr(first.Port)+" myservice ", localfleet.LoopbackAddr(second.Port)+" myservice "
 	shows(one+"healthy", two+"healthy")
 	killed := time.Now()
 	first.Kill()
@@ -53,7 +53,7 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	t.Logf("Prometheus knows of a death after %v", time.Since(killed).Round(time.Millisecond))
 	eds.Kill()
 	const failures = "prometheus_sd_http_failures_total"
-	api := localfleet.NewAPI(localfleet.Local(port))
+	api := localfleet.NewAPI(localfleet.LoopbackAddr(port))
 	before := must2(metricOf(within(t, patience), api, failures))(t)
 	h.eventually("Prometheus fails to refresh its targets twice", func(ctx context.Context) error {
 		n, err := metricOf(ctx, api, failures)
@@ -91,7 +91,7 @@ func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
 // prometheusOn is like prometheus, but serves Prometheus's own API on the given port.
 func (h *harness) prometheusOn(port int, path, config string) (shows func(want ...string)) {
 	h.t.Helper()
-	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.Local(port))
+	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.LoopbackAddr(port))
 	return func(want ...string) {
 		h.t.Helper()
 		slices.Sort(want)
@@ -107,7 +107,7 @@ func (h *harness) prometheusOn(port int, path, config string) (shows func(want .
 
 // targetsOf returns the address, service and state of each target, sorted.
 func targetsOf(ctx context.Context, port int) (list []string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+localfleet.Local(port)+"/api/v1/targets", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+localfleet.LoopbackAddr(port)+"/api/v1/targets", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (m *readmeHosts) on(host, line string) *localfleet.Process {
 
 // api returns the API of an EDS server on a host.
 func (m *readmeHosts) api(host string) *localfleet.API {
-	return localfleet.NewAPIVia(localfleet.WellKnown().HTTP, m.network.Dialer(m.index[host]))
+	return localfleet.NewAPIVia(localfleet.DefaultAddresses().HTTP, m.network.Dialer(m.index[host]))
 }
 
 // serves waits, while p runs, until the only host of a service has this address.
@@ -106,7 +106,7 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
 		m.serves(upstream, m.api(host), "myservice", m.addr("10.0.0.7"))
 	}
-	admin := localfleet.NewAdminVia(localfleet.WellKnown().Admin, m.network.Dialer(m.index["10.0.0.8"]))
+	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.network.Dialer(m.index["10.0.0.8"]))
 	envoy := m.on("10.0.0.8", m.line("rollcall envoy run --eds"))
 	has := func(want int) {
 		t.Helper()

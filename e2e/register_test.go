@@ -54,7 +54,7 @@ func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := registering(t, tt.by, 5)
 			if tt.pair {
-				second := must2(localfleet.Fresh())(t)
+				second := must2(localfleet.FreeAddresses())(t)
 				must2(f.StartEDSAt(second, "--join", f.Addresses.Gossip))(t)
 				must(t, 0, localfleet.Eventually(within(t, patience), localfleet.NewAPI(second.HTTP).Ready))
 			}
@@ -130,7 +130,7 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
-			debug := localfleet.Local(must2(localfleet.FreePort())(t))
+			debug := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 			args := []string{"--debug", debug, "--http-rate", "0"}
 			if locked {
 				tokens, _ := h.token("operator", "alice")

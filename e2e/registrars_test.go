@@ -30,7 +30,7 @@ func (h *harness) registrar(port int, args ...string) *localfleet.Process {
 		return ids
 	}
 	before := known(within(h.t, patience)) // one that has just ended may be among them
-	p := h.command(h.t.TempDir(), append([]string{"register", "--service", h.Service, "--address", localfleet.Local(port),
+	p := h.command(h.t.TempDir(), append([]string{"register", "--service", h.Service, "--address", localfleet.LoopbackAddr(port),
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool}, args...)...)
 	h.eventually("a registrar is known", func(ctx context.Context) error {
 		for _, id := range known(ctx) {
@@ -186,7 +186,7 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 	must(t, 0, again.Stop(within(t, patience)))
 	// The endpoint must not come back for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if n, err := h.Admin.Usable(t.Context(), "service_backend"); err != nil || n != 0 {
+		if n, err := h.Admin.HealthyCount(t.Context(), "service_backend"); err != nil || n != 0 {
 			t.Fatalf("Envoy has %d endpoints after the latest registrar has left: %v", n, err)
 		}
 	}

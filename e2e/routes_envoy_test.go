@@ -77,7 +77,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 	for _, tt := range []struct {
 		client *localfleet.Client
 		want   int32
-	}{{h.Client.To("shop").Posting(), 1}, {h.Client.To("shop"), 4}} {
+	}{{h.Client.WithHost("shop").WithPost(), 1}, {h.Client.WithHost("shop"), 4}} {
 		received.Store(0)
 		if a := tt.client.Get(within(t, patience)); a.Status != http.StatusServiceUnavailable || received.Load() != tt.want {
 			t.Errorf("received %d times, want %d; status %d, error %v", received.Load(), tt.want, a.Status, a.Err)

@@ -21,7 +21,7 @@ func (h *harness) reachesAt(host, path string, us ...*localfleet.Upstream) {
 	for _, u := range us {
 		ids = append(ids, u.ID)
 	}
-	h.eventually(host+path, func(ctx context.Context) error { return h.Client.To(host).At(path).ExpectIDs(ctx, ids...) })
+	h.eventually(host+path, func(ctx context.Context) error { return h.Client.WithHost(host).WithPath(path).ExpectIDs(ctx, ids...) })
 }
 
 func TestDynamicEnvoyRoutesByHostAndPath(t *testing.T) {
@@ -83,7 +83,7 @@ func TestAcknowledgedRouteIsAtTheEnvoysOfAllServers(t *testing.T) {
 	var edges [2]*harness
 	var pid int
 	for i, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
-		at := must2(localfleet.Fresh())(t)
+		at := must2(localfleet.FreeAddresses())(t)
 		at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 		edges[i] = newHarnessAt(t, at)
 		pid = childOf(t, edges[i].dynamicEnvoy(api, "--node-id", "edge-"+string(api)).PID())
@@ -93,7 +93,7 @@ func TestAcknowledgedRouteIsAtTheEnvoysOfAllServers(t *testing.T) {
 	leadsTo := func(u *localfleet.Upstream) {
 		t.Helper()
 		for _, h := range edges {
-			if a := h.Client.To("shop").Get(within(t, patience)); a.ID() != u.ID {
+			if a := h.Client.WithHost("shop").Get(within(t, patience)); a.ID() != u.ID {
 				t.Fatalf("status %d, body %q, error %v, want %s", a.Status, a.Body, a.Err, u.ID)
 			}
 		}
@@ -145,7 +145,7 @@ func TestChangedRoutesCloseNoConnection(t *testing.T) {
 	h.dynamicEnvoy(envoy.DeltaADS)
 	h.startUpgrader(time.Second)
 	h.eventually("the service", func(ctx context.Context) error {
-		if a := h.Client.To("myservice").Get(ctx); a.Body != "plain" {
+		if a := h.Client.WithHost("myservice").Get(ctx); a.Body != "plain" {
 			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 		}
 		return nil
@@ -164,7 +164,7 @@ func TestChangedRoutesCloseNoConnection(t *testing.T) {
 	h.answersFor("myservice", http.StatusServiceUnavailable, "no healthy upstream")
 	h.rollcall("route", "rm", "myservice")
 	h.eventually("the first route", func(ctx context.Context) error {
-		if a := h.Client.To("myservice").Get(ctx); a.Body != "plain" {
+		if a := h.Client.WithHost("myservice").Get(ctx); a.Body != "plain" {
 			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 		}
 		return nil

@@ -42,7 +42,7 @@ func newLocked(t *testing.T) *locked {
 	l.write(l.at("tokens"), []byte(line))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.PEM)
-	l.API.Secure(&tls.Config{RootCAs: pool}, token)
+	l.API.UseTLS(&tls.Config{RootCAs: pool}, token)
 	return l
 }
 
@@ -167,7 +167,7 @@ func TestALockedServerAnswersOnlyWhoItKnows(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(l.ca.PEM)
 	stranger := localfleet.NewAPI(l.Addresses.HTTP)
-	stranger.Secure(&tls.Config{RootCAs: pool}, "")
+	stranger.UseTLS(&tls.Config{RootCAs: pool}, "")
 	for path, want := range map[string]int{"/healthz": 200, "/": 200, "/members": 401, "/v1/registration/myservice": 401} {
 		if _, err := stranger.Expect(within(t, patience), want, http.MethodGet, path, ""); err != nil {
 			t.Error(err)

@@ -26,7 +26,7 @@ type pair struct {
 
 func newPair(t *testing.T, args ...string) *pair {
 	t.Helper()
-	return newHarness(t).pairWith(must2(localfleet.Fresh())(t), args...)
+	return newHarness(t).pairWith(must2(localfleet.FreeAddresses())(t), args...)
 }
 
 // pairWith has the second EDS server at these addresses.
@@ -212,7 +212,7 @@ func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	p.patch(1, b.ID, `{"state":"exclude"}`)
 	p.hasHosts(c)
 	p.noneFailed(load)
-	if changes := must2(p.Admin.Changes(within(t, patience), localfleet.Backend))(t); changes > 5 {
+	if changes := must2(p.Admin.MembershipChanges(within(t, patience), localfleet.Backend))(t); changes > 5 {
 		t.Errorf("the hosts of envoy changed %d times: it saw a list that was not the truth", changes)
 	}
 }

@@ -36,7 +36,7 @@ func (h *harness) under(s faults.Single, flags ...string) *localfleet.Process {
 // endpoint.
 func (h *harness) secondEDS() *localfleet.API {
 	h.t.Helper()
-	at := must2(localfleet.Fresh())(h.t)
+	at := must2(localfleet.FreeAddresses())(h.t)
 	must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(h.t)
 	api := localfleet.NewAPI(at.HTTP)
 	h.eventually("the second EDS server serves the program", func(ctx context.Context) error {
@@ -61,11 +61,11 @@ func latencies(t *testing.T, n int, ports ...int) []time.Duration {
 	took := make([][]time.Duration, len(ports))
 	for range n {
 		for i, port := range ports {
-			a := localfleet.NewClient(localfleet.Local(port), false).Get(t.Context())
+			a := localfleet.NewClient(localfleet.LoopbackAddr(port), false).Get(t.Context())
 			if a.Err != nil || a.Status != 200 {
 				t.Fatalf("status %d: %v", a.Status, a.Err)
 			}
-			took[i] = append(took[i], a.Got.Sub(a.Sent))
+			took[i] = append(took[i], a.Received.Sub(a.Sent))
 		}
 	}
 	medians := make([]time.Duration, len(ports))
@@ -127,7 +127,7 @@ func TestAProgramOrItsWrapperThatIsKilledIsOutAtOnce(t *testing.T) {
 			killed := time.Now()
 			must(t, 0, tt.kill(p, must2(app.PID())(t)))
 			h.eventually("Envoy removes it", func(ctx context.Context) error { // it may be back by now
-				if n, err := h.Admin.Changes(ctx, "service_backend"); err != nil || n < 2 {
+				if n, err := h.Admin.MembershipChanges(ctx, "service_backend"); err != nil || n < 2 {
 					return fmt.Errorf("its hosts changed %d times: %v", n, err)
 				}
 				return nil
@@ -176,7 +176,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 	h.eds()
 	app := h.singleApp(2)
 	t.Cleanup(must2(app.Start())(t).Kill)
-	h.command(app.Dir, "register", "--service", "myservice", "--address", localfleet.Local(app.Port), "--health", "/health",
+	h.command(app.Dir, "register", "--service", "myservice", "--address", localfleet.LoopbackAddr(app.Port), "--health", "/health",
 		"--health-interval", "1s", "--health-timeout", "5s", "--join", h.Addresses.Gossip, "--fleet", h.Pool)
 	first := localfleet.NewAPI(h.Addresses.HTTP)
 	h.eventually("the program is served", func(ctx context.Context) error { return servesOne(ctx, first) })

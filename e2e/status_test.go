@@ -71,7 +71,7 @@ func TestEnvoyRunSaysWhatItWaitsFor(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	listen, admin := must2(localfleet.FreePort())(t), must2(localfleet.FreePort())(t)
-	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", localfleet.Local(listen), "--admin", localfleet.Local(admin))
+	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", localfleet.LoopbackAddr(listen), "--admin", localfleet.LoopbackAddr(admin))
 	logs(t, p, "Envoy is waiting for endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (set --eds to the gRPC port")
 }
 

@@ -68,7 +68,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 		host := e.host
 		m.on(host, `sh -c "rollcall envoy bootstrap --no-retries --service shop --eds 10.0.0.5:18000 | sed '/`+e.without+`/,/transport_api_version/d' > `+host+`.yaml; exec $ENVOY --log-level warn --concurrency 1 -c `+host+`.yaml"`)
 		dial := m.network.Dialer(m.index[host])
-		admin, c := localfleet.NewAdminVia(localfleet.WellKnown().Admin, dial), localfleet.NewClientVia(localfleet.WellKnown().Listener, true, dial)
+		admin, c := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 		t.Cleanup(c.Close)
 		must(t, 0, p.Await(within(t, patience), func(ctx context.Context) error {
 			served, err := admin.Healthy(ctx, localfleet.Backend)
@@ -77,8 +77,8 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			}
 			return err
 		}))
-		slow, admins = append(slow, c.Posting().At(e.slow)), append(admins, admin)
-		loads = append(loads, localfleet.StartLoad(within(t, patience), c.At("/20ms"), 50), localfleet.StartLoad(within(t, patience), c.Posting().At("/20ms"), 50))
+		slow, admins = append(slow, c.WithPost().WithPath(e.slow)), append(admins, admin)
+		loads = append(loads, localfleet.StartLoad(within(t, patience), c.WithPath("/20ms"), 50), localfleet.StartLoad(within(t, patience), c.WithPost().WithPath("/20ms"), 50))
 	}
 	answers := make(chan localfleet.Answer, 20)
 	for i := range cap(answers) {
@@ -87,7 +87,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	for _, admin := range admins {
 		must(t, 0, p.Await(within(t, patience), func(ctx context.Context) error {
 			// On a busy machine the first slow requests can finish before this check sees all of them in flight.
-			active, err := admin.Waiting(ctx, localfleet.Backend)
+			active, err := admin.ActiveRequests(ctx, localfleet.Backend)
 			if want := cap(answers) / len(admins); err == nil && active < want && len(answers) == 0 {
 				err = fmt.Errorf("envoy has %d requests in flight, want %d", active, want)
 			}

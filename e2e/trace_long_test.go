@@ -35,7 +35,7 @@ type traced struct {
 // The receiver of the real OpenTelemetry collector takes a trace of each change.
 func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), localfleet.Local(must2(localfleet.FreePort())(t))
+	dir, addr := t.TempDir(), localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
 	if out, err := exec.CommandContext(t.Context(), "go", "-C", "testdata/collector", "build", "-o", dir, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -36,7 +36,7 @@ func TestProgramEndsOnlyAfterRequestsOfBeforeItsClusterChanged(t *testing.T) {
 				"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
 			h.answersFor(h.Service, 200, "python")
 			slow := make(chan localfleet.Answer, 1)
-			go func() { slow <- h.Client.To(h.Service).At("/slow").Get(within(t, patience)) }()
+			go func() { slow <- h.Client.WithHost(h.Service).WithPath("/slow").Get(within(t, patience)) }()
 			logs(t, p, "asked")
 			logs(t, h.upstream().Process, "endpoint in service") // half of them may then be unhealthy
 			inFlight := func(n uint64) {
@@ -76,7 +76,7 @@ func (h *harness) hasNo(port string) {
 func endsAfterItsCalls(h *harness, built *callers.Programs, language string) {
 	h.eds()
 	dir := h.t.TempDir()
-	addr := localfleet.Local(must2(localfleet.FreePort())(h.t))
+	addr := localfleet.LoopbackAddr(must2(localfleet.FreePort())(h.t))
 	_, port, _ := strings.Cut(addr, ":")
 	p := h.command(dir, "run", "--service", "payments", "--port", port, "--health", "tcp", "--drain-timeout", "1m",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", built.Backend, addr, filepath.Join(dir, "finish"))

@@ -68,7 +68,7 @@ func (h *harness) upgrader(shutdown time.Duration) *localfleet.Process {
 
 func (h *harness) startUpgrader(shutdown time.Duration) *localfleet.Process {
 	h.t.Helper()
-	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, localfleet.Local(must2(localfleet.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
+	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, localfleet.LoopbackAddr(must2(localfleet.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
 	p := must2(localfleet.Start(localfleet.Command{
 		Name: "upgrader", Path: must2(os.Executable())(h.t), Env: []string{env}, LogFile: filepath.Join(h.t.TempDir(), "log"),
 	}))(h.t)

@@ -25,7 +25,7 @@ import (
 // envoyAt starts an Envoy that follows the i-th server alone, and does not retry requests.
 func (p *pair) envoyAt(i int) (h *harness, pid int) {
 	p.t.Helper()
-	at := must2(localfleet.Fresh())(p.t)
+	at := must2(localfleet.FreeAddresses())(p.t)
 	at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 	h = newHarnessAt(p.t, at)
 	return h, childOf(p.t, h.envoy(envoy.GRPC, "--no-retries").PID())
@@ -163,7 +163,7 @@ func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	u, at := h.upstream(), must2(localfleet.Fresh())(t)
+	u, at := h.upstream(), must2(localfleet.FreeAddresses())(t)
 	h.Binary = old
 	must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the servers meet", func(ctx context.Context) error {

@@ -26,7 +26,7 @@ func wellKnown(t *testing.T) localfleet.Addresses {
 	defaultPorts.Lock()
 	t.Cleanup(defaultPorts.Unlock)
 	turns.begin(t) // it has waited, and others wait for it
-	a := localfleet.WellKnown()
+	a := localfleet.DefaultAddresses()
 	err := a.CheckFree()
 	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = a.CheckFree() {
 		time.Sleep(50 * time.Millisecond) // This paces the poll while an earlier test's Envoy exits.

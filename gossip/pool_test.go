@@ -154,7 +154,7 @@ func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := netip.MustParseAddrPort(localfleet.Local(port))
+	addr := netip.MustParseAddrPort(localfleet.LoopbackAddr(port))
 	log := newBook(slog.LevelDebug)
 	p := open(t, Options{Seeds: []string{addr.String()}, Logger: log.logger()})
 	log.wait(t, "level=WARN", addr.String(), "connection refused")

@@ -59,8 +59,8 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		tls    envoy.TLS
 		want   string
 	}{
-		{localfleet.Local(closed), envoy.TLS{}, "connection refused (--eds"},
-		{localfleet.Local(closed), trusted, "connection refused (--eds"},
+		{localfleet.LoopbackAddr(closed), envoy.TLS{}, "connection refused (--eds"},
+		{localfleet.LoopbackAddr(closed), trusted, "connection refused (--eds"},
 		{plain.Listener.Addr().String(), envoy.TLS{}, "an HTTP port (set --eds"},
 		{plain.Listener.Addr().String(), trusted, "does not use TLS (leave out --tls-ca)"},
 		{secured.Listener.Addr().String(), envoy.TLS{}, "requires TLS (set --tls-ca"},

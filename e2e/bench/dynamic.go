@@ -34,7 +34,7 @@ func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) erro
 }
 
 func pollFor(ctx context.Context, f *localfleet.Fleet, host string) *localfleet.Load {
-	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).To(host), pollRate)
+	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).WithHost(host), pollRate)
 }
 
 func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
@@ -56,7 +56,7 @@ func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		return first.Got.Sub(p.Started), p.Stop(ctx)
+		return first.Received.Sub(p.Started), p.Stop(ctx)
 	}, startDynamic(ctx, f)
 }
 
@@ -78,9 +78,9 @@ func reroute(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			services[0], services[1] = services[1], services[0]
 			return took, err
 		}, localfleet.Eventually(ctx, func(ctx context.Context) error {
-			if err := f.Client.To(services[0]).ExpectIDs(ctx, now.ID); err != nil {
+			if err := f.Client.WithHost(services[0]).ExpectIDs(ctx, now.ID); err != nil {
 				return err
 			}
-			return f.Client.To(services[1]).ExpectIDs(ctx, next.ID)
+			return f.Client.WithHost(services[1]).ExpectIDs(ctx, next.ID)
 		})
 }

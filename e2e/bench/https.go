@@ -114,7 +114,7 @@ func edgeRows() []row {
 
 func killBehind(secure bool) func(context.Context, *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		client, args := localfleet.NewClient(f.Addresses.Listener, true).To(f.Service), []string(nil)
+		client, args := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service), []string(nil)
 		if secure {
 			ca, err := certs.NewCA("bench", 0)
 			if err != nil {
@@ -173,8 +173,8 @@ func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at st
 	if err := os.WriteFile(file, fmt.Appendf(nil, byHand, ports[0], ports[1], pair), 0o600); err != nil {
 		return nil, "", err
 	}
-	p, err = f.StartOwnEnvoy(file)
-	return p, localfleet.Local(ports[1]), err
+	p, err = f.StartEnvoyWithBootstrap(file)
+	return p, localfleet.LoopbackAddr(ports[1]), err
 }
 
 // costs returns the processor time that the Envoy of a process has for what do does.

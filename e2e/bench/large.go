@@ -67,7 +67,7 @@ func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, err
 		return 0, err
 	}
 	time.Sleep(time.Second) // to ask Envoy takes the thread that reads the change
-	if n, err := f.Admin.Usable(ctx, localfleet.Backend); err != nil || n != largeService-1 {
+	if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err != nil || n != largeService-1 {
 		return 0, errors.Join(fmt.Errorf("envoy has %d endpoints a second later", n), err)
 	}
 	answers, err := finish(ctx, load)

@@ -71,7 +71,7 @@ func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
-	second, err := localfleet.Fresh()
+	second, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ func follows(ctx context.Context, load *localfleet.Load, now, next *localfleet.U
 	if failed := answers.Failed(); err == nil && len(failed) > 0 {
 		err = fmt.Errorf("%d requests failed, the first: %w", len(failed), failed[0].Failure())
 	}
-	return max(first.Got.Sub(asked), lastOf(answers, asked, from(now.ID))), err
+	return max(first.Received.Sub(asked), lastOf(answers, asked, from(now.ID))), err
 }
 
 func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, want int) error {

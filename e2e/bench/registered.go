@@ -103,7 +103,7 @@ func answersAlone(n int) setup {
 		if err != nil {
 			return nil, err
 		}
-		return renewed(n, localfleet.NewAPI(localfleet.Local(u.Port)), u.Process), nil
+		return renewed(n, localfleet.NewAPI(localfleet.LoopbackAddr(u.Port)), u.Process), nil
 	}
 }
 
@@ -122,7 +122,7 @@ func strangers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	debug := localfleet.Local(port)
+	debug := localfleet.LoopbackAddr(port)
 	if _, err := f.EDS(ctx, "--debug", debug, "--http-rate", "0"); err != nil {
 		return nil, err
 	}

@@ -69,7 +69,7 @@ func lost(loads faults.Loads) (time.Duration, error) {
 }
 
 func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	addrs, err := localfleet.Fresh()
+	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if r.machines > 0 {
 		return b.onHosts(ctx, r)
 	}
-	addrs, err := localfleet.Fresh()
+	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -95,7 +95,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f := localfleet.NewFleet(localfleet.Options{Binary: b.binary, Envoy: b.envoy, Runner: b.runner, Dir: dir, Addresses: addrs, Pool: localfleet.OwnPool()})
+	f := localfleet.NewFleet(localfleet.Options{Binary: b.binary, Envoy: b.envoy, EnvoyRunner: b.runner, Dir: dir, Addresses: addrs, Pool: localfleet.UniquePoolName()})
 	once, err := r.setup(ctx, f)
 	if err != nil {
 		f.Kill()

@@ -56,7 +56,7 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 		return alone, under, err
 	}
 	for range servers - 1 {
-		at, err := localfleet.Fresh()
+		at, err := localfleet.FreeAddresses()
 		if err != nil {
 			return alone, under, err
 		}
@@ -97,12 +97,12 @@ func compare(ctx context.Context, alone, under faults.Single, p int) (time.Durat
 	var took [2][]time.Duration
 	for range requests {
 		for i, s := range []faults.Single{alone, under} {
-			c := localfleet.NewClient(localfleet.Local(s.Port), false)
+			c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
 				return 0, a.Err
 			}
-			took[i] = append(took[i], a.Got.Sub(a.Sent))
+			took[i] = append(took[i], a.Received.Sub(a.Sent))
 		}
 	}
 	for i := range took {

@@ -34,8 +34,8 @@ func startUntilServed(f *localfleet.Fleet) trial {
 			return 0, err
 		}
 		_, err = load.First(ctx, func(a localfleet.Answer) bool {
-			return a.Sent.After(first.Got) && a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
+			return a.Sent.After(first.Received) && a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
 		})
-		return first.Got.Sub(p.Started), err
+		return first.Received.Sub(p.Started), err
 	}
 }

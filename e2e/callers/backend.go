@@ -18,7 +18,7 @@ type Backend struct {
 // StartBackend starts a server on a port of this machine as a member of f's pool, with these flags
 // of rollcall run.
 func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
-	addr := localfleet.Local(port)
+	addr := localfleet.LoopbackAddr(port)
 	name := fmt.Sprintf("backend-%d", port)
 	process, err := localfleet.Start(localfleet.Command{
 		Name: name, Path: f.Binary, Dir: f.Dir, LogFile: filepath.Join(f.Dir, name+".log"),

@@ -81,12 +81,12 @@ func (f *Fleet) DrainInFlight(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	defer p.Kill()
-	client := localfleet.NewClient(f.Addresses.Listener, true).At(slowPath)
+	client := localfleet.NewClient(f.Addresses.Listener, true).WithPath(slowPath)
 	defer client.Close()
 	answered := make(chan localfleet.Answer, 1)
 	go func() { answered <- client.Get(ctx) }()
 	if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
-		n, err := f.Admin.Waiting(ctx, localfleet.Backend)
+		n, err := f.Admin.ActiveRequests(ctx, localfleet.Backend)
 		if err == nil && n == 0 {
 			err = errors.New("no request is in flight")
 		}

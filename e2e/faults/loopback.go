@@ -121,7 +121,7 @@ func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 		return nil, err
 	}
 	p, err := localfleet.Start(localfleet.Command{
-		Name: "odd", Path: self, Env: []string{oddEnvironment(localfleet.Local(port), f.Addresses.Gossip, f.Pool)},
+		Name: "odd", Path: self, Env: []string{oddEnvironment(localfleet.LoopbackAddr(port), f.Addresses.Gossip, f.Pool)},
 		LogFile: filepath.Join(f.Dir, "odd-"+strconv.Itoa(port)+".log"),
 	})
 	if err != nil {
@@ -160,7 +160,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 	if err != nil {
 		return 0, err
 	}
-	before, err := f.Admin.Changes(ctx, localfleet.Backend)
+	before, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err
 	}
@@ -179,7 +179,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 		p.Kill()
 		time.Sleep(time.Second)
 	}
-	after, err := f.Admin.Changes(ctx, localfleet.Backend)
+	after, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
 	return after - before, err
 }
 

@@ -65,7 +65,7 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	well := localfleet.WellKnown() // the ports are free, since every host has its own
+	well := localfleet.DefaultAddresses() // the ports are free, since every host has its own
 	m := &Machines{
 		Net: network, opts: opts, upstreams: n,
 		API: localfleet.NewAPIVia(well.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(well.Admin, network.Dialer(0)),
@@ -151,7 +151,7 @@ func (m *Machines) Server(ctx context.Context, host int) error {
 	if err != nil {
 		return err
 	}
-	return p.Await(ctx, localfleet.NewAPIVia(localfleet.WellKnown().HTTP, m.Net.Dialer(host)).Ready)
+	return p.Await(ctx, localfleet.NewAPIVia(localfleet.DefaultAddresses().HTTP, m.Net.Dialer(host)).Ready)
 }
 
 // Kill kills the upstream on a host.

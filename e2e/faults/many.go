@@ -141,7 +141,7 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	}
 	var args []string
 	if r.Pair {
-		second, err := localfleet.Fresh()
+		second, err := localfleet.FreeAddresses()
 		if err != nil {
 			return 0, 0, err
 		}
@@ -167,7 +167,7 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return usable(ctx, f, r.Programs) }); err != nil {
 		return 0, 0, err
 	}
-	before, err := f.Admin.Changes(ctx, localfleet.Backend)
+	before, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -175,11 +175,11 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	if err := r.again(ctx, f, programs, args); err != nil {
 		return 0, 0, err
 	}
-	after, err := f.Admin.Changes(ctx, localfleet.Backend)
+	after, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
 	}
-	left, err = f.Admin.Usable(ctx, localfleet.Backend)
+	left, err = f.Admin.HealthyCount(ctx, localfleet.Backend)
 	return after - before, left, err
 }
 
@@ -216,7 +216,7 @@ func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Cr
 
 // usable returns an error unless Envoy may use exactly n hosts.
 func usable(ctx context.Context, f *localfleet.Fleet, n int) error {
-	has, err := f.Admin.Usable(ctx, localfleet.Backend)
+	has, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 	if err == nil && has != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", has, n)
 	}

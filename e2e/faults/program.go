@@ -21,7 +21,7 @@ const programEnv = "E2E_PROGRAM"
 
 // program runs this process's program under `rollcall run`.
 func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, error) {
-	line, err := programAt(localfleet.Local(port))
+	line, err := programAt(localfleet.LoopbackAddr(port))
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ const placeEnv = "E2E_PLACE"
 
 // registered starts a program that registers itself, and waits until it answers.
 func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream, error) {
-	place := "http://" + f.Addresses.HTTP + Place(f.Service, localfleet.Local(port))
+	place := "http://" + f.Addresses.HTTP + Place(f.Service, localfleet.LoopbackAddr(port))
 	if f.Registers == Held {
 		place += "?hold=true"
 	}
@@ -43,7 +43,7 @@ func Place(service, addr string) string { return "/register/" + service + "/" + 
 
 // StartProgram starts a program that knows nothing of rollcall but what env says, and waits until it answers.
 func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
-	line, err := programAt(localfleet.Local(port))
+	line, err := programAt(localfleet.LoopbackAddr(port))
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 	if err != nil {
 		return nil, err
 	}
-	u, direct := &localfleet.Upstream{Process: p, Port: port}, localfleet.NewClient(localfleet.Local(port), false)
+	u, direct := &localfleet.Upstream{Process: p, Port: port}, localfleet.NewClient(localfleet.LoopbackAddr(port), false)
 	return u, p.Await(ctx, func(ctx context.Context) error {
 		a := direct.Get(ctx)
 		u.ID = a.ID()
@@ -127,7 +127,7 @@ func send(ctx context.Context, method, url, body string, hear func(line []byte) 
 // Registers registers a program of which rollcall does not know, and returns how long it took until the answer to its first
 // request. It ends the registration after that.
 func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
-	place := Place(f.Service, localfleet.Local(u.Port))
+	place := Place(f.Service, localfleet.LoopbackAddr(u.Port))
 	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
 	defer load.Stop()
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
@@ -143,5 +143,5 @@ func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream)
 		return 0, err
 	}
 	_, err = f.API.Expect(ctx, http.StatusOK, http.MethodDelete, place+"?wait=acked", "")
-	return first.Got.Sub(since), err
+	return first.Received.Sub(since), err
 }

@@ -67,7 +67,7 @@ type restarting struct {
 func (r Restart) Run(ctx context.Context, f *localfleet.Fleet) (Restarted, error) {
 	fleet := &restarting{Fleet: &Fleet{Fleet: f}, Restart: r, at: []localfleet.Addresses{f.Addresses}}
 	if r.Pair {
-		second, err := localfleet.Fresh()
+		second, err := localfleet.FreeAddresses()
 		if err != nil {
 			return Restarted{}, err
 		}
@@ -219,7 +219,7 @@ func (f *restarting) replace(ctx context.Context) error {
 func (f *restarting) fewest(ctx context.Context) int {
 	least := f.Restart.Upstreams
 	for ctx.Err() == nil {
-		if n, err := f.Admin.Usable(ctx, localfleet.Backend); err == nil {
+		if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err == nil {
 			least = min(least, n)
 		}
 		time.Sleep(restartLook)

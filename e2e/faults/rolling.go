@@ -77,7 +77,7 @@ func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 	var all Loads
 	for _, l := range listeners {
 		c := localfleet.NewClient(l, true)
-		all = append(all, localfleet.StartLoad(ctx, c, rate/2), localfleet.StartLoad(ctx, c.Posting(), rate/2))
+		all = append(all, localfleet.StartLoad(ctx, c, rate/2), localfleet.StartLoad(ctx, c.WithPost(), rate/2))
 	}
 	return all
 }
@@ -116,7 +116,7 @@ func (f *Fleet) Drain(ctx context.Context) (closed, gone time.Duration, err erro
 		return 0, 0, err
 	}
 	err = localfleet.Eventually(ctx, func(context.Context) error {
-		if err := localfleet.CheckFree(localfleet.Local(u.Port)); err != nil {
+		if err := localfleet.CheckFree(localfleet.LoopbackAddr(u.Port)); err != nil {
 			return fmt.Errorf("port %d is still open: %w", u.Port, err)
 		}
 		return nil

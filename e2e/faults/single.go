@@ -82,7 +82,7 @@ func (s Single) Checks() (int, error) {
 
 // Answers waits until the program answers.
 func (s Single) Answers(ctx context.Context) error {
-	c := localfleet.NewClient(localfleet.Local(s.Port), false)
+	c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		a := c.Get(ctx)
 		if a.Err == nil && a.Status != 200 {

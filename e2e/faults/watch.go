@@ -10,7 +10,7 @@ import (
 // loses watches Envoy for d and returns how many of n endpoints it lost: the largest number missing
 // in any answer, or 1 if only Envoy's own counter shows that hosts changed.
 func loses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Duration) (lost int, err error) {
-	before, err := envoy.Changes(ctx, localfleet.Backend)
+	before, err := envoy.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err
 	}
@@ -28,7 +28,7 @@ func loses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Duration)
 		case <-tick.C:
 		}
 	}
-	after, err := envoy.Changes(ctx, localfleet.Backend)
+	after, err := envoy.MembershipChanges(ctx, localfleet.Backend)
 	if after != before {
 		lost = max(lost, 1)
 	}

@@ -47,11 +47,11 @@ func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := localfleet.Fresh()
+	addresses, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
 	}
-	options := localfleet.Options{Binary: binary, Dir: dir, Addresses: addresses, Pool: localfleet.OwnPool()}
+	options := localfleet.Options{Binary: binary, Dir: dir, Addresses: addresses, Pool: localfleet.UniquePoolName()}
 	return &shopFleet{Fleet: localfleet.NewFleet(options), endpoints: make(map[string][]*endpoint)}, nil
 }
 
@@ -67,7 +67,7 @@ func (f *shopFleet) start(ctx context.Context) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
-	second, err := localfleet.Fresh()
+	second, err := localfleet.FreeAddresses()
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (f *shopFleet) start(ctx context.Context) error {
 }
 
 func (f *shopFleet) startEnvoy(ctx context.Context, zone string) (*localfleet.Client, error) {
-	own, err := localfleet.Fresh()
+	own, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func sendRequests(ctx context.Context, envoys []*localfleet.Client, service stri
 		if sleep(ctx, time.Duration((0.5+rand.Float64())/rate*float64(time.Second))) != nil {
 			return
 		}
-		envoys[i%len(envoys)].To(service).Get(ctx)
+		envoys[i%len(envoys)].WithHost(service).Get(ctx)
 	}
 }
 

@@ -20,7 +20,7 @@ type Addresses struct {
 }
 
 // DefaultAddresses returns the addresses that rollcall's commands use by default.
-func WellKnown() Addresses {
+func DefaultAddresses() Addresses {
 	return Addresses{
 		HTTP:     "127.0.0.1:8080",
 		XDS:      "127.0.0.1:18000",
@@ -31,14 +31,14 @@ func WellKnown() Addresses {
 }
 
 // FreeAddresses returns addresses that are free and that this process has not returned before.
-func Fresh() (Addresses, error) {
+func FreeAddresses() (Addresses, error) {
 	var a Addresses
 	for _, p := range []*string{&a.HTTP, &a.XDS, &a.Gossip, &a.Listener, &a.Admin} {
 		port, err := FreePort()
 		if err != nil {
 			return Addresses{}, err
 		}
-		*p = Local(port)
+		*p = LoopbackAddr(port)
 	}
 	return a, nil
 }
@@ -75,7 +75,7 @@ func CheckFree(addr string) error {
 }
 
 // LoopbackAddr returns the address of a port on 127.0.0.1.
-func Local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func LoopbackAddr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // FreePort picks ports below Linux's ephemeral range, so that no outgoing connection or listener on port 0 takes a port
 // before its caller has bound it.
@@ -85,7 +85,7 @@ const (
 )
 
 // reservedPorts prevents two callers from getting the same port. On Linux this also works across processes.
-var handedOut = struct {
+var reservedPorts = struct {
 	sync.Mutex
 	ports map[int]io.Closer
 }{ports: make(map[int]io.Closer)}
@@ -93,18 +93,18 @@ var handedOut = struct {
 // FreePort returns a local port that is free for both TCP and UDP and that it has not returned before. On Linux it also
 // skips the ports that other running processes have reserved. It is safe for concurrent use.
 func FreePort() (int, error) {
-	handedOut.Lock()
-	defer handedOut.Unlock()
+	reservedPorts.Lock()
+	defer reservedPorts.Unlock()
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort+1)
-		if handedOut.ports[port] != nil || withoutForks(func() error { return CheckFree(Local(port)) }) != nil {
+		if reservedPorts.ports[port] != nil || withoutForks(func() error { return CheckFree(LoopbackAddr(port)) }) != nil {
 			continue
 		}
-		mark, err := reserve(port)
+		reservation, err := reservePort(port)
 		if err != nil {
 			continue
 		}
-		handedOut.ports[port] = mark
+		reservedPorts.ports[port] = reservation
 		return port, nil
 	}
 	return 0, fmt.Errorf("no free port between %d and %d", firstPort, lastPort)

@@ -28,7 +28,7 @@ func (a *Admin) Ready(ctx context.Context) error {
 }
 
 // clustersResponse is the part of Envoy's /clusters response that this package uses.
-type clusters struct {
+type clustersResponse struct {
 	Clusters []struct {
 		Name  string       `json:"name"`
 		Hosts []hostStatus `json:"host_statuses"`
@@ -76,7 +76,7 @@ func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 }
 
 // BusyHosts returns the sorted ports of the hosts in a cluster that have requests in flight.
-func (a *Admin) Busy(ctx context.Context, cluster string) ([]int, error) {
+func (a *Admin) BusyHosts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
 	for _, h := range hosts {
@@ -91,34 +91,34 @@ func (a *Admin) Busy(ctx context.Context, cluster string) ([]int, error) {
 }
 
 // HealthyCount returns the number of healthy hosts in a cluster. It is cheaper than Healthy.
-func (a *Admin) Usable(ctx context.Context, cluster string) (int, error) {
-	return a.counter(ctx, "cluster."+cluster+".membership_healthy")
+func (a *Admin) HealthyCount(ctx context.Context, cluster string) (int, error) {
+	return a.readStat(ctx, "cluster."+cluster+".membership_healthy")
 }
 
 // MembershipChanges returns how many times a cluster's set of hosts has changed since Envoy started. Hosts that are
 // added or removed together count as one change. Unlike polling the hosts, it cannot miss a brief change.
-func (a *Admin) Changes(ctx context.Context, cluster string) (int, error) {
-	return a.counter(ctx, "cluster."+cluster+".membership_change")
+func (a *Admin) MembershipChanges(ctx context.Context, cluster string) (int, error) {
+	return a.readStat(ctx, "cluster."+cluster+".membership_change")
 }
 
 // Updates returns how many endpoint updates Envoy has accepted for a cluster.
 func (a *Admin) Updates(ctx context.Context, cluster string) (int, error) {
-	return a.counter(ctx, "cluster."+cluster+".update_success")
+	return a.readStat(ctx, "cluster."+cluster+".update_success")
 }
 
 // ActiveRequests returns the number of requests in flight to a cluster.
-func (a *Admin) Waiting(ctx context.Context, cluster string) (int, error) {
-	return a.counter(ctx, "cluster."+cluster+".upstream_rq_active")
+func (a *Admin) ActiveRequests(ctx context.Context, cluster string) (int, error) {
+	return a.readStat(ctx, "cluster."+cluster+".upstream_rq_active")
 }
 
 // UnansweredPings returns how many connections to a cluster Envoy has closed because an HTTP/2 keepalive ping timed
 // out.
 func (a *Admin) UnansweredPings(ctx context.Context, cluster string) (int, error) {
-	return a.counter(ctx, "cluster."+cluster+".http2.keepalive_timeout")
+	return a.readStat(ctx, "cluster."+cluster+".http2.keepalive_timeout")
 }
 
 // readStat returns the value of one of Envoy's counters or gauges.
-func (a *Admin) counter(ctx context.Context, name string) (int, error) {
+func (a *Admin) readStat(ctx context.Context, name string) (int, error) {
 	path := "/stats?format=json&filter=" + url.QueryEscape("^"+regexp.QuoteMeta(name)+"$")
 	var dump struct {
 		Stats []struct {
@@ -138,7 +138,7 @@ func (a *Admin) counter(ctx context.Context, name string) (int, error) {
 }
 
 func (a *Admin) hosts(ctx context.Context, cluster string) ([]hostStatus, error) {
-	var dump clusters
+	var dump clustersResponse
 	if err := a.api.Get(ctx, "/clusters?format=json", &dump); err != nil {
 		return nil, err
 	}

@@ -21,12 +21,12 @@ const requestTimeout = 15 * time.Second
 
 // Answer is the outcome of one request through Envoy.
 type Answer struct {
-	Sent   time.Time
-	Got    time.Time
-	Status int // Zero if no response arrived.
-	Header http.Header
-	Body   string
-	Err    error
+	Sent     time.Time
+	Received time.Time
+	Status   int // Zero if no response arrived.
+	Header   http.Header
+	Body     string
+	Err      error
 }
 
 // ID returns the UUID of the upstream that answered, or "" if no upstream did.
@@ -78,21 +78,21 @@ func NewSecureClient(host string, keepAlive bool, authorities *x509.CertPool, di
 }
 
 // WithPost returns a copy of c that sends POST requests with a small body.
-func (c *Client) Posting() *Client {
+func (c *Client) WithPost() *Client {
 	p := *c
 	p.method, p.body = http.MethodPost, strings.Repeat("x", 1000)
 	return &p
 }
 
 // WithHost returns a copy of c that sets the Host header to host.
-func (c *Client) To(host string) *Client {
+func (c *Client) WithHost(host string) *Client {
 	p := *c
 	p.host = host
 	return &p
 }
 
 // WithPath returns a copy of c that requests path instead of /.
-func (c *Client) At(path string) *Client {
+func (c *Client) WithPath(path string) *Client {
 	p := *c
 	p.url = strings.TrimSuffix(c.url, "/") + path
 	return &p
@@ -104,7 +104,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Get sends one request. It takes at most requestTimeout.
 func (c *Client) Get(ctx context.Context) (a Answer) {
 	a.Sent = time.Now()
-	defer func() { a.Got = time.Now() }()
+	defer func() { a.Received = time.Now() }()
 	req, err := http.NewRequestWithContext(ctx, c.method, c.url, strings.NewReader(c.body))
 	if err != nil {
 		a.Err = err

@@ -20,21 +20,21 @@ const stopTimeout = 10 * time.Second
 
 // Options configures a Fleet.
 type Options struct {
-	Binary    string    // Path of the rollcall binary.
-	Envoy     string    // Path of the Envoy binary. If empty, rollcall searches for it.
-	Runner    string    // Path of the rollcall binary that starts Envoys. Defaults to Binary.
-	Dir       string    // Directory for logs and the EDS servers' data. The caller removes it.
-	Addresses Addresses // Addresses of the first EDS server and the first Envoy.
-	Service   string    // Name of the upstreams' service. Defaults to "myservice".
-	Pool      string    // Name of the gossip pool. If empty, rollcall's default is used.
+	Binary      string    // Path of the rollcall binary.
+	Envoy       string    // Path of the Envoy binary. If empty, rollcall searches for it.
+	EnvoyRunner string    // Path of the rollcall binary that starts Envoys. Defaults to Binary.
+	Dir         string    // Directory for logs and the EDS servers' data. The caller removes it.
+	Addresses   Addresses // Addresses of the first EDS server and the first Envoy.
+	Service     string    // Name of the upstreams' service. Defaults to "myservice".
+	Pool        string    // Name of the gossip pool. If empty, rollcall's default is used.
 }
 
-var pools atomic.Int32 // Number of names that UniquePoolName has returned.
+var poolCount atomic.Int32 // Number of names that UniquePoolName has returned.
 
 // UniquePoolName returns a gossip pool name that no other fleet on this machine uses. Fleets that run concurrently need
 // distinct names, because one fleet can reuse the port of another fleet's dead member while that fleet is still trying
 // to contact the member.
-func OwnPool() string { return fmt.Sprintf("stage-%d-%d", os.Getpid(), pools.Add(1)) }
+func UniquePoolName() string { return fmt.Sprintf("stage-%d-%d", os.Getpid(), poolCount.Add(1)) }
 
 // Fleet starts rollcall and Envoy processes and keeps track of them. It is safe for concurrent use. A caller that
 // starts any process must call Stop or Kill when it is done.
@@ -44,11 +44,11 @@ type Fleet struct {
 	Admin  *Admin  // Client for the admin interface of the Envoy at Addresses.
 	Client *Client // Sends requests through that Envoy, each on a new connection.
 
-	mu        sync.Mutex
-	count     int
-	upstreams []*Process
-	envoys    []*Process
-	servers   []*Process
+	mu         sync.Mutex
+	startCount int
+	upstreams  []*Process
+	envoys     []*Process
+	servers    []*Process
 }
 
 // NewFleet returns an empty Fleet. It does not start any process.
@@ -82,7 +82,7 @@ func (f *Fleet) StartEDSAt(a Addresses, args ...string) (*Process, error) {
 	_, port, _ := net.SplitHostPort(a.HTTP)
 	flags := []string{"eds", "--http", a.HTTP, "--xds", a.XDS, "--gossip", a.Gossip,
 		"--data-dir", filepath.Join(f.Dir, "eds-"+port)}
-	return f.start(&f.servers, "eds-"+port, slices.Concat(flags, f.pool(), args))
+	return f.start(&f.servers, "eds-"+port, slices.Concat(flags, f.poolFlags(), args))
 }
 
 // EDS starts an EDS server and waits until it is ready.
@@ -101,10 +101,10 @@ func (f *Fleet) StartUpstream(port int, args ...string) (*Process, error) {
 	if !slices.Contains(args, "--join") { // A second --join would add a seed, not replace the first.
 		flags = append(flags, "--join", f.Addresses.Gossip)
 	}
-	return f.start(&f.upstreams, "upstream-"+strconv.Itoa(port), slices.Concat(flags, f.pool(), args))
+	return f.start(&f.upstreams, "upstream-"+strconv.Itoa(port), slices.Concat(flags, f.poolFlags(), args))
 }
 
-func (f *Fleet) pool() []string {
+func (f *Fleet) poolFlags() []string {
 	if f.Pool == "" {
 		return nil
 	}
@@ -117,23 +117,23 @@ func (f *Fleet) Upstream(ctx context.Context, port int, args ...string) (*Upstre
 	if err != nil {
 		return nil, err
 	}
-	return onceAnswered(ctx, p, port)
+	return awaitUpstream(ctx, p, port)
 }
 
 // Run starts an application under `rollcall run` and waits until it answers on port.
 func (f *Fleet) Run(ctx context.Context, port int, program ...string) (*Upstream, error) {
 	flags := []string{"run", "--service", f.Service, "--port", strconv.Itoa(port), "--health", "/", "--join", f.Addresses.Gossip}
-	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port), slices.Concat(flags, f.pool(), []string{"--"}, program))
+	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port), slices.Concat(flags, f.poolFlags(), []string{"--"}, program))
 	if err != nil {
 		return nil, err
 	}
-	return onceAnswered(ctx, p, port)
+	return awaitUpstream(ctx, p, port)
 }
 
 // awaitUpstream waits until p answers on port, and returns it as an Upstream.
-func onceAnswered(ctx context.Context, p *Process, port int) (*Upstream, error) {
+func awaitUpstream(ctx context.Context, p *Process, port int) (*Upstream, error) {
 	u := &Upstream{Process: p, Port: port}
-	direct := NewClient(Local(port), false)
+	direct := NewClient(LoopbackAddr(port), false)
 	return u, p.Await(ctx, func(ctx context.Context) error {
 		a := direct.Get(ctx)
 		u.ID = a.ID()
@@ -161,7 +161,7 @@ func (f *Fleet) StartDynamicEnvoy(api string, args ...string) (*Process, error) 
 
 // StartEnvoyWithBootstrap starts an Envoy with the given bootstrap file, and does not wait for it. The file must put
 // the listener and the admin interface at the fleet's addresses.
-func (f *Fleet) StartOwnEnvoy(bootstrap string) (*Process, error) {
+func (f *Fleet) StartEnvoyWithBootstrap(bootstrap string) (*Process, error) {
 	return f.runEnvoy("envoy-own", []string{"--bootstrap", bootstrap})
 }
 
@@ -170,7 +170,7 @@ func (f *Fleet) runEnvoy(name string, args []string) (*Process, error) {
 	if f.Options.Envoy != "" {
 		flags = append(flags, "--envoy", f.Options.Envoy)
 	}
-	return f.startWith(cmp.Or(f.Runner, f.Binary), &f.envoys, name, append(flags, args...))
+	return f.startWith(cmp.Or(f.EnvoyRunner, f.Binary), &f.envoys, name, append(flags, args...))
 }
 
 // Envoy starts an Envoy and waits until it is ready.
@@ -189,13 +189,13 @@ func (f *Fleet) start(list *[]*Process, name string, args []string) (*Process, e
 func (f *Fleet) startWith(binary string, list *[]*Process, name string, args []string) (*Process, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.count++
+	f.startCount++
 	p, err := Start(Command{
 		Name: name, Path: binary, Args: args,
 		// TMPDIR ensures that a killed process's temporary files are removed along with f.Dir. ROLLCALL_JOINED makes
 		// the process ignore any real fleet that this machine has joined.
 		Env:     []string{"TMPDIR=" + f.Dir, "ROLLCALL_JOINED=none"},
-		LogFile: filepath.Join(f.Dir, fmt.Sprintf("%02d-%s.log", f.count, name)),
+		LogFile: filepath.Join(f.Dir, fmt.Sprintf("%02d-%s.log", f.startCount, name)),
 	})
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (l *Load) run(ctx context.Context, c *Client, rate int) {
 	defer close(l.done)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	free := make(chan struct{}, min(maxInFlight, 1+rate/10))
+	slots := make(chan struct{}, min(maxInFlight, 1+rate/10))
 	tick := time.NewTicker(time.Second / time.Duration(rate))
 	defer tick.Stop()
 	for {
@@ -46,20 +46,20 @@ func (l *Load) run(ctx context.Context, c *Client, rate int) {
 		case <-tick.C:
 		}
 		select {
-		case free <- struct{}{}:
+		case slots <- struct{}{}:
 		default:
-			l.skip()
+			l.recordSkipped()
 			continue
 		}
 		wg.Go(func() {
-			defer func() { <-free }()
+			defer func() { <-slots }()
 			// Requests that are in flight when the load stops must complete, so they are not canceled.
-			l.keep(c.Get(context.WithoutCancel(ctx)))
+			l.recordAnswer(c.Get(context.WithoutCancel(ctx)))
 		})
 	}
 }
 
-func (l *Load) keep(a Answer) {
+func (l *Load) recordAnswer(a Answer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.answers = append(l.answers, a)
@@ -67,7 +67,7 @@ func (l *Load) keep(a Answer) {
 	l.changed = make(chan struct{})
 }
 
-func (l *Load) skip() {
+func (l *Load) recordSkipped() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.skipped++

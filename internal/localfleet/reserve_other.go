@@ -4,7 +4,7 @@ package localfleet
 
 import "io"
 
-func reserve(int) (io.Closer, error) { return io.NopCloser(nil), nil }
+func reservePort(int) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 // withoutForks just calls f. On systems other than Linux, opening a socket takes syscall.ForkLock, so it cannot be held
 // here.

@@ -54,7 +54,7 @@ func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixtur
 		t.Fatal(err)
 	}
 	r.eds.Listener.Close()
-	if r.eds.Listener, err = net.Listen("tcp", localfleet.Local(port)); err != nil {
+	if r.eds.Listener, err = net.Listen("tcp", localfleet.LoopbackAddr(port)); err != nil {
 		t.Fatal(err)
 	}
 	r.eds.Config.Protocols = new(http.Protocols)

@@ -73,7 +73,7 @@ func (o *Options) setDefaults() error {
 		o.API = "grpc"
 	}
 	if o.Addresses == (localfleet.Addresses{}) {
-		o.Addresses = localfleet.WellKnown()
+		o.Addresses = localfleet.DefaultAddresses()
 	}
 	if len(o.Upstreams) == 0 {
 		o.Upstreams = []int{8081, 8082, 8083}
@@ -88,7 +88,7 @@ func (o *Options) setDefaults() error {
 func (o *Options) checkFree() error {
 	errs := []error{o.Addresses.CheckFree()}
 	for _, port := range o.Upstreams {
-		if err := localfleet.CheckFree(localfleet.Local(port)); err != nil {
+		if err := localfleet.CheckFree(localfleet.LoopbackAddr(port)); err != nil {
 			errs = append(errs, fmt.Errorf("an upstream's port: %w", err))
 		}
 	}

@@ -55,7 +55,7 @@ func TestChangesAreToldInWords(t *testing.T) {
 }
 
 func TestTakenPortsAreNamedBeforeAnythingStarts(t *testing.T) {
-	addrs, err := localfleet.Fresh()
+	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		t.Fatal(err)
 	}

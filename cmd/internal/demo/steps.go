@@ -69,7 +69,7 @@ func (d *demo) firstUpstream(ctx context.Context) error {
 		return fmt.Errorf("header server is %q, not envoy", server)
 	}
 	d.logf("an upstream started on port %d and registered itself", u.Port)
-	d.logf("  curl %s → 200 %s (server: envoy), %s after it was started", d.fleet.Addresses.Listener, a.ID(), formatMillis(a.Got.Sub(u.Started)))
+	d.logf("  curl %s → 200 %s (server: envoy), %s after it was started", d.fleet.Addresses.Listener, a.ID(), formatMillis(a.Received.Sub(u.Started)))
 	return nil
 }
 
@@ -208,7 +208,7 @@ func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
 func (d *demo) awaitUnused(ctx context.Context, port int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		hosts, err := d.fleet.Admin.Healthy(ctx, localfleet.Backend)
-		if err == nil && slices.Contains(hosts, localfleet.Local(port)) {
+		if err == nil && slices.Contains(hosts, localfleet.LoopbackAddr(port)) {
 			err = fmt.Errorf("envoy still uses port %d", port)
 		}
 		return err

@@ -72,7 +72,7 @@ func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", localfleet.Local(port))
+	ln, err := net.Listen("tcp", localfleet.LoopbackAddr(port))
 	if err != nil {
 		t.Fatal(err)
 	}
