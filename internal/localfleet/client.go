@@ -137,7 +137,7 @@ func (c *Client) ExpectIDs(ctx context.Context, want ...string) error {
 		}
 		seen[a.ID()] = true
 		if i+1 >= 3*len(want) && len(seen) < len(want) {
-			return fmt.Errorf("%d requests were answered by %q alone, not by all of %q", i+1, slices.Sorted(maps.Keys(seen)), want)
+			return fmt.Errorf("%d requests were answered only by %q, not by all of %q", i+1, slices.Sorted(maps.Keys(seen)), want)
 		}
 	}
 	return nil

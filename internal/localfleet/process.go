@@ -107,7 +107,7 @@ func (p *Process) Wait(ctx context.Context) error {
 	case <-p.done:
 	case <-ctx.Done():
 		p.Kill()
-		return fmt.Errorf("%s did not end by itself and was killed: %w", p.Name, context.Cause(ctx))
+		return fmt.Errorf("%s did not exit in time and was killed: %w", p.Name, context.Cause(ctx))
 	}
 	if p.err != nil {
 		return fmt.Errorf("%s ended: %w", p.Name, p.err)
