@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Crowd starts n upstreams at once. It returns how long it took until each had answered a request
-// through Envoy, and how many updates Envoy received. It kills them afterwards.
+// StartBurst starts n upstreams at once. It returns how long it took until each had answered a request through Envoy,
+// and how many updates Envoy received. It kills the upstreams before it returns.
 func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates int, err error) {
 	before, err := f.Admin.Updates(ctx, localfleet.Backend)
 	if err != nil {
@@ -54,8 +54,8 @@ func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates i
 	return took, after - before, f.has(ctx, 0)
 }
 
-// reachAll sends requests through Envoy, one after the other, until n upstreams have answered;
-// Envoy uses round robin.
+// reachAll sends sequential requests through Envoy until n different upstreams have answered. It relies on Envoy's
+// round-robin load balancing.
 func (f *Fleet) reachAll(ctx context.Context, n int) error {
 	client := localfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
@@ -72,9 +72,8 @@ func (f *Fleet) reachAll(ctx context.Context, n int) error {
 	return fmt.Errorf("%d requests through envoy reached %d of %d upstreams", 10*n, len(reached), n)
 }
 
-// DrainInFlight starts an upstream, sends it a request that takes two seconds, and SIGTERM in the
-// meantime. It returns how long the process took to exit, and an error if the request was not
-// answered.
+// DrainInFlight starts an upstream, sends it a request that takes two seconds, and sends SIGTERM while that request is
+// in flight. It returns how long the process took to exit, and an error if the request failed.
 func (f *Fleet) DrainInFlight(ctx context.Context) (time.Duration, error) {
 	p, err := f.Odd(ctx)
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// database is a port of an upstream's host that no member serves.
+// victimPort is a port on an upstream's host that no member has registered.
 const database = "5432"
 
-// Impostors starts two members on host that announce a port of victim's: one gossips at its own
-// address, the other claims the victim's gossip address too. It waits until the EDS server refuses
+// StartImpostors starts two members on host that try to register a port on the host victim. One advertises its real
+// gossip address, and the other also claims a gossip address on the victim. It waits until the EDS server has rejected
 // both.
 func (m *Machines) Impostors(ctx context.Context, host, victim int) error {
 	target := m.Net.Addr(victim)
@@ -39,7 +39,7 @@ func (m *Machines) Impostors(ctx context.Context, host, victim int) error {
 	})
 }
 
-// refused returns the reasons why the EDS server refuses members.
+// rejectionReasons returns the reason for each member that the EDS server has quarantined.
 func (m *Machines) refused(ctx context.Context) ([]string, error) {
 	var got struct {
 		Members []struct{ Quarantine string }

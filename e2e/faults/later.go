@@ -15,16 +15,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// Later is an upstream of a later version, in this process: its metadata has fields that this
-// version does not know.
+// FutureUpstream simulates an upstream from a future release: its gossip metadata has fields that this version does not
+// know. It runs in this process.
 type Later struct {
 	ID   uuid.UUID
 	pool *gossip.Pool
 	srv  *http.Server
-	done chan struct{} // closed when srv has stopped
+	done chan struct{} // Closed when srv has stopped.
 }
 
-// NewLater starts an upstream that answers with its id, and joins through seed.
+// NewFutureUpstream starts an upstream that responds with its ID, and joins the gossip pool through seed.
 func NewLater(pool, seed, service string) (*Later, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -49,15 +49,15 @@ func NewLater(pool, seed, service string) (*Later, error) {
 	}
 	go func() {
 		defer close(l.done)
-		_ = l.srv.Serve(ln) // until Close
+		_ = l.srv.Serve(ln) // Serve returns when Close is called.
 	}()
 	return l, nil
 }
 
-// Leave leaves the pool.
+// Leave leaves the gossip pool gracefully.
 func (l *Later) Leave(ctx context.Context) error { return l.pool.Leave(ctx) }
 
-// Close stops everything.
+// Close stops gossiping and shuts down the HTTP server.
 func (l *Later) Close() {
 	_ = l.pool.Close()
 	_ = l.srv.Close()

@@ -17,13 +17,14 @@ import (
 type Fleet struct {
 	*localfleet.Fleet
 	Upstreams []*localfleet.Upstream
-	Join      string // the seeds of the upstreams; "" is the fleet's own EDS server
-	Programs  bool   // the upstreams are programs under `rollcall run`
-	Registers string // if not "", the upstreams are programs that register themselves by such requests: Held or Renewed
+	Join      string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
+	Programs  bool   // If true, the upstreams are applications under `rollcall run`.
+	// If set to Held or Renewed, the upstreams are applications that register themselves over HTTP in that way.
+	Registers string
 }
 
-// NewFleet starts n upstreams behind an Envoy that uses api, and waits until it has them all. args
-// are Envoy's.
+// NewFleet starts an EDS server, an Envoy that uses the xDS transport api, and n upstreams. It waits until Envoy has
+// all the upstreams. The args are passed to `rollcall envoy run`.
 func NewFleet(ctx context.Context, f *localfleet.Fleet, api string, n int, args ...string) (*Fleet, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
@@ -35,7 +36,7 @@ func NewFleet(ctx context.Context, f *localfleet.Fleet, api string, n int, args 
 	return fleet, fleet.Fill(ctx, n)
 }
 
-// Fill starts upstreams on new ports until there are n, and waits until Envoy has exactly these.
+// Fill starts upstreams on new ports until there are n, and waits until Envoy has n healthy hosts.
 func (f *Fleet) Fill(ctx context.Context, n int) error {
 	for len(f.Upstreams) < n {
 		port, err := localfleet.FreePort()
@@ -64,12 +65,12 @@ func (f *Fleet) start(ctx context.Context, port int) (*localfleet.Upstream, erro
 	}
 }
 
-// has waits until Envoy may use exactly n hosts.
+// awaitHostCount waits until Envoy has exactly n healthy hosts.
 func (f *Fleet) has(ctx context.Context, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, f.Admin, n) })
 }
 
-// holds returns an error unless an Envoy may use exactly n hosts.
+// checkHostCount returns an error unless an Envoy has exactly n healthy hosts.
 func holds(ctx context.Context, admin *localfleet.Admin, n int) error {
 	hosts, err := admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
@@ -78,8 +79,8 @@ func holds(ctx context.Context, admin *localfleet.Admin, n int) error {
 	return err
 }
 
-// Kill kills the first n upstreams at once, under load. It returns how long it took until the last
-// request that Envoy sent to a dead one.
+// Kill kills the first n upstreams at once, under load. It returns the time from the kill to the last request that
+// failed.
 func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 	client := localfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
@@ -110,7 +111,8 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 	return last, nil
 }
 
-// Odd starts an odd upstream and waits until Envoy has it. It is not added to f.Upstreams.
+// StartFaulty starts an upstream that fails on command (see RunIfChild) and waits until Envoy has it. The upstream is
+// not added to f.Upstreams.
 func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -134,9 +136,8 @@ func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 	return p, nil
 }
 
-// Harm sends a signal to p, an upstream outside of f.Upstreams, and returns how long it took until
-// Envoy no longer used it. Then it sends heal, and returns how long it took until Envoy used it
-// again.
+// BreakAndHeal sends the signal harm to p and measures how long Envoy takes to stop using it (out). It then sends the
+// signal heal and measures how long Envoy takes to use it again (back). The upstream p must not be in f.Upstreams.
 func (f *Fleet) Harm(ctx context.Context, p *localfleet.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
 	since := time.Now()
 	if err := p.Signal(harm); err != nil {
@@ -153,8 +154,8 @@ func (f *Fleet) Harm(ctx context.Context, p *localfleet.Process, harm, heal sysc
 	return out, time.Since(since), err
 }
 
-// Flap starts and kills an upstream on one port, every second for d, and returns how often Envoy
-// added or removed it.
+// Flap alternately starts and kills an upstream on one port, once a second for d. It returns how many times Envoy added
+// or removed the upstream.
 func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
@@ -170,7 +171,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 		if err != nil {
 			return 0, err
 		}
-		if starts == 0 { // later ones may be kept out
+		if starts == 0 { // Flap damping may keep the later processes out of service.
 			if err := f.has(ctx, len(f.Upstreams)+1); err != nil {
 				return 0, err
 			}
@@ -183,7 +184,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 	return after - before, err
 }
 
-// forgets waits until the EDS server and Envoy have dropped old, which f.Upstreams[0] has replaced.
+// awaitRemoval waits until the EDS server and Envoy have removed old, which f.Upstreams[0] has replaced.
 func (f *Fleet) forgets(ctx context.Context, old *localfleet.Upstream) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		service, err := f.API.Service(ctx, f.Service)
@@ -203,7 +204,7 @@ func (f *Fleet) forgets(ctx context.Context, old *localfleet.Upstream) error {
 	})
 }
 
-// Busy runs n endless loops until stop is called.
+// StartBusyLoops starts n processes that consume CPU time until stop is called.
 func (f *Fleet) Busy(n int) (stop func(), err error) {
 	var loops []*localfleet.Process
 	stop = func() {
@@ -225,14 +226,14 @@ func (f *Fleet) Busy(n int) (stop func(), err error) {
 	return stop, nil
 }
 
-// Loses watches Envoy for d and returns how many of its endpoints it lost.
+// WatchLosses watches Envoy for d and returns how many endpoints it lost.
 func (f *Fleet) Loses(ctx context.Context, d time.Duration) (int, error) {
 	return loses(ctx, f.Admin, len(f.Upstreams), d)
 }
 
-// Restart kills an upstream and starts another one after a pause, on the same port or another one.
-// It returns how long it took until Envoy sent requests to the new process, and fails if the new
-// one is removed within watch after that.
+// Restart kills an upstream and, after pause, starts a replacement on the same port or a new one. It returns how long
+// it took until Envoy sent requests to the new process. It then watches Envoy for the duration watch, and returns an
+// error if an endpoint is removed.
 func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Duration) (time.Duration, error) {
 	old := f.Upstreams[0]
 	port := old.Port

@@ -1,6 +1,6 @@
-// Package faults causes faults in a fleet of real processes, on loopback or on hosts in network
-// namespaces, and reports their effect on Envoy. The end-to-end tests cause each a few times, the
-// benchmark often.
+// Package faults injects faults into a fleet of real processes, on loopback or in network namespaces, and reports their
+// effect on Envoy. The end-to-end tests inject each fault a few times, and the benchmarks repeat it many times to
+// measure it.
 package faults
 
 import (
@@ -18,29 +18,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// port is the port of every upstream: each has its own address.
+// upstreamPort is the port of every upstream. They can share it because each host has its own IP address.
 const port = 8080
 
 const gossipPort = 7946
 
-// Options configure the processes.
+// Options configures the hosts and processes of Machines.
 type Options struct {
-	Binary string // rollcall
-	Envoy  string // the Envoy binary
-	Dir    string // for logs and data
+	Binary string // Path of the rollcall binary.
+	Envoy  string // Path of the Envoy binary.
+	Dir    string // Directory for logs and data.
 
-	Server  []string // additional flags of the EDS server
-	Members []string // flags of all members; none: --insecure
-	Spare   int      // hosts on which nothing is started
-	IPv6    bool     // in place of IPv4
+	Server  []string // Additional flags for the EDS server.
+	Members []string // Flags for every gossip member. Defaults to --insecure.
+	Spare   int      // Number of extra hosts on which nothing is started.
+	IPv6    bool     // Use IPv6 instead of IPv4.
 
-	// Mixed has upstreams of each kind in turns: rollcall's sample, a program under `rollcall run`, one
-	// that `rollcall register` registers.
+	// Mixed alternates between three kinds of upstream: `rollcall upstream`, an application under `rollcall run`, and
+	// an application registered by `rollcall register`.
 	Mixed bool
 }
 
-// Machines are hosts in network namespaces: an EDS server and an Envoy on the first
-// one, an upstream on each of the others.
+// Machines is a fleet whose hosts are network namespaces. Host 0 runs an EDS server and an Envoy, and each of the
+// following hosts runs one upstream.
 type Machines struct {
 	Net   *netns.Net
 	API   *localfleet.API
@@ -65,7 +65,7 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	well := localfleet.DefaultAddresses() // the ports are free, since every host has its own
+	well := localfleet.DefaultAddresses() // The default ports are free in a new namespace.
 	m := &Machines{
 		Net: network, opts: opts, upstreams: n,
 		API: localfleet.NewAPIVia(well.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(well.Admin, network.Dialer(0)),
@@ -110,7 +110,7 @@ func (m *Machines) Upstream(host int, args ...string) error {
 	return err
 }
 
-// wrapped starts a program under `rollcall run` on a host.
+// startUnderRun starts an application under `rollcall run` on a host.
 func (m *Machines) wrapped(host int) error {
 	program, err := programAt(m.serving(host))
 	if err != nil {
@@ -121,7 +121,7 @@ func (m *Machines) wrapped(host int) error {
 	return err
 }
 
-// registered starts a program on a host, and `rollcall register` beside it.
+// startWithRegister starts an application on a host, and `rollcall register` alongside it.
 func (m *Machines) registered(host int) error {
 	program, err := programAt(m.serving(host))
 	if err != nil {
@@ -143,7 +143,7 @@ func (m *Machines) gossip(host int) string {
 	return net.JoinHostPort(m.Net.Addr(host), strconv.Itoa(gossipPort))
 }
 
-// Server starts another EDS server on a host, and waits until it serves.
+// Server starts another EDS server on a host and waits until it is ready.
 func (m *Machines) Server(ctx context.Context, host int) error {
 	name := "eds-" + strconv.Itoa(host)
 	args := []string{"eds", "--gossip", m.gossip(host), "--join", m.gossip(0), "--data-dir", filepath.Join(m.opts.Dir, name)}
@@ -167,12 +167,12 @@ func (m *Machines) Kill(host int) error {
 
 func upstreamOn(host int) string { return "upstream-" + strconv.Itoa(host) }
 
-// run starts rollcall on a host.
+// startRollcall starts a rollcall command on a host.
 func (m *Machines) run(host int, name string, args ...string) (*localfleet.Process, error) {
 	return m.command(host, name, append([]string{m.opts.Binary}, args...)...)
 }
 
-// command starts any program on a host.
+// startCommand starts an arbitrary command on a host.
 func (m *Machines) command(host int, name string, line ...string) (*localfleet.Process, error) {
 	program, all := m.Net.Command(host, line[0], line[1:]...)
 	p, err := localfleet.Start(localfleet.Command{
@@ -202,7 +202,7 @@ func (m *Machines) Logs(n int) string {
 	return all.String()
 }
 
-// Has returns an error unless Envoy has n endpoints in use.
+// CheckEndpointCount returns an error unless Envoy has exactly n healthy endpoints.
 func (m *Machines) Has(ctx context.Context, n int) error {
 	hosts, err := m.Admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
@@ -211,19 +211,19 @@ func (m *Machines) Has(ctx context.Context, n int) error {
 	return err
 }
 
-// Until waits until Envoy has n endpoints and returns how long that took.
+// AwaitEndpointCount waits until Envoy has exactly n healthy endpoints, and returns how long that took.
 func (m *Machines) Until(ctx context.Context, n int) (time.Duration, error) {
 	since := time.Now()
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, n) })
 	return time.Since(since), err
 }
 
-// Loses watches Envoy for d and returns how many of its endpoints it lost.
+// WatchLosses watches Envoy for d and returns how many endpoints it lost.
 func (m *Machines) Loses(ctx context.Context, d time.Duration) (int, error) {
 	return loses(ctx, m.Admin, m.upstreams, d)
 }
 
-// All waits until the EDS server reports all upstreams as alive.
+// AwaitAllAlive waits until the EDS server reports all upstreams as alive.
 func (m *Machines) All(ctx context.Context) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		alive, err := m.Alive(ctx)
@@ -234,13 +234,14 @@ func (m *Machines) All(ctx context.Context) error {
 	})
 }
 
-// guards is the answer of GET /guards.
+// guardsResponse is the response to GET /guards.
 type guards struct {
 	Isolated bool
 	Guards   map[string]struct{ Held int }
 }
 
-// Guarded waits until the guard keeps n endpoints in service.
+// AwaitGuarded waits until the guard keeps n endpoints in service. The guard is the EDS server's protection against
+// removing most of a service's endpoints when they all time out together.
 func (m *Machines) Guarded(ctx context.Context, n int) error {
 	return m.guards(ctx, func(g guards) error {
 		held := 0
@@ -254,7 +255,7 @@ func (m *Machines) Guarded(ctx context.Context, n int) error {
 	})
 }
 
-// Unguarded waits until no guard is active and Envoy has every endpoint.
+// AwaitUnguarded waits until no guard is active and Envoy has every endpoint.
 func (m *Machines) Unguarded(ctx context.Context) error {
 	return m.guards(ctx, func(g guards) error {
 		if g.Isolated || len(g.Guards) > 0 {
@@ -264,7 +265,7 @@ func (m *Machines) Unguarded(ctx context.Context) error {
 	})
 }
 
-// guards waits until check accepts the EDS server's guards.
+// awaitGuards polls GET /guards until check returns nil.
 func (m *Machines) guards(ctx context.Context, check func(guards) error) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		var g guards
@@ -275,7 +276,7 @@ func (m *Machines) guards(ctx context.Context, check func(guards) error) error {
 	})
 }
 
-// Cut disconnects hosts, or connects them again.
+// Cut disconnects the hosts if cut is true, and reconnects them otherwise.
 func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
 	var errs []error
 	for _, i := range hosts {
@@ -284,16 +285,17 @@ func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
 	return errors.Join(errs...)
 }
 
-// Reject makes a firewall refuse the EDS server's TCP connections to every upstream, with "tcp
-// reset" or "icmp port-unreachable"; "" removes the rule.
+// Reject adds a firewall rule that rejects the EDS server's TCP connections to every upstream. The argument with is
+// "tcp reset" or "icmp port-unreachable", or "" to remove the rule.
 func (m *Machines) Reject(ctx context.Context, with string) error {
 	return m.Net.Reject(ctx, 0, with, port, gossipPort)
 }
 
-// Drop makes it drop packets to their serving ports instead; Reject with "" removes the rule.
+// Drop adds a firewall rule that drops the EDS server's packets to the upstreams' application port. To remove the rule,
+// call Reject with "".
 func (m *Machines) Drop(ctx context.Context) error { return m.Net.Drop(ctx, 0, port) }
 
-// Lose drops a share of all packets on every host, in percent.
+// SetPacketLoss drops the given percentage of incoming packets on the EDS server's host and every upstream's host.
 func (m *Machines) Lose(ctx context.Context, percent int) error {
 	var errs []error
 	for i := range m.upstreams + 1 {
@@ -302,7 +304,7 @@ func (m *Machines) Lose(ctx context.Context, percent int) error {
 	return errors.Join(errs...)
 }
 
-// Alive returns how many upstreams the EDS server reports as alive.
+// AliveCount returns how many upstreams the EDS server reports as alive.
 func (m *Machines) Alive(ctx context.Context) (int, error) {
 	var pool struct {
 		Members []struct{ Role, Liveness string }
@@ -319,8 +321,8 @@ func (m *Machines) Alive(ctx context.Context) (int, error) {
 	return n, nil
 }
 
-// Silence disconnects a host and returns how long it took until Envoy no longer used it, and, after
-// it was reachable again, until Envoy used it again.
+// DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it (out). It then
+// reconnects the host and, once it is reachable, measures how long Envoy takes to use it again (back).
 func (m *Machines) Silence(ctx context.Context, host int) (out, back time.Duration, err error) {
 	if err := m.Cut(ctx, true, host); err != nil {
 		return 0, 0, err
@@ -338,9 +340,9 @@ func (m *Machines) Silence(ctx context.Context, host int) (out, back time.Durati
 	return out, back, err
 }
 
-// reachable waits until the EDS server's host can connect to another one. That may take two seconds
-// after its link is up: Linux follows the state of links once a second, and repeats an ARP request
-// that was lost meanwhile after another one.
+// awaitReachable waits until the EDS server's host can connect to host. That can take two seconds after the link comes
+// up, because Linux processes link state changes once a second, and takes another second to repeat an ARP request that
+// was lost in the meantime.
 func (m *Machines) reachable(ctx context.Context, host int) error {
 	dial := m.Net.Dialer(0)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {

@@ -19,14 +19,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Crowd is many programs in this process, each at an address of its own. They register when they are told to.
+// AppGroup simulates many applications in this process, each an HTTP server on its own loopback address. They are not
+// registered until Register is called.
 type Crowd struct {
 	Addrs   []string
 	servers []*http.Server
 	serving sync.WaitGroup
 }
 
-// NewCrowd starts n programs, which all answer with the same id.
+// NewAppGroup starts n applications, which all respond with the same ID.
 func NewCrowd(n int) (*Crowd, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
@@ -41,15 +42,15 @@ func NewCrowd(n int) (*Crowd, error) {
 			return nil, err
 		}
 		server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = io.WriteString(w, id) // no answer if the client disconnected
+			_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
 		})}
 		c.Addrs, c.servers = append(c.Addrs, addr), append(c.servers, server)
-		c.serving.Go(func() { _ = server.Serve(lis) }) // until Close
+		c.serving.Go(func() { _ = server.Serve(lis) }) // Serve returns when Close is called.
 	}
 	return c, nil
 }
 
-// Close ends all of them.
+// Close stops all the applications.
 func (c *Crowd) Close() {
 	for _, s := range c.servers {
 		_ = s.Close()
@@ -57,10 +58,10 @@ func (c *Crowd) Close() {
 	c.serving.Wait()
 }
 
-// Register has each of them send its request to an EDS server.
+// Register registers every application with an EDS server over HTTP.
 func (c *Crowd) Register(ctx context.Context, api *localfleet.API, service string) error {
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(64) // those that come together are decided about together
+	all.SetLimit(64) // The server batches concurrent registrations.
 	for _, addr := range c.Addrs {
 		all.Go(func() error {
 			_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, Place(service, addr), "")
@@ -70,14 +71,16 @@ func (c *Crowd) Register(ctx context.Context, api *localfleet.API, service strin
 	return all.Wait()
 }
 
-// Renewals are those of programs that nothing checks. As most programs do, each comes with a connection of its own.
+// Renewals describes a load of registration renewals from applications without health checks. Each renewal uses a new
+// connection, as it does in most real applications.
 type Renewals struct {
 	Service         string
-	Programs, Times int // for all together
-	Rate            int // in a second
+	Programs, Times int // Total numbers of applications and of renewals.
+	Rate            int // Renewals per second.
 }
 
-// Run registers the programs at a server, and returns its processor time for the renewals, for as long as it takes to send them.
+// Run registers the applications and then sends the renewals. It returns the CPU time that the server used during the
+// renewals, and how long they took to send.
 func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfleet.Process) (used, took time.Duration, err error) {
 	send := func(i int) error {
 		i %= r.Programs
@@ -111,29 +114,30 @@ func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfle
 	return after - before, time.Since(since), err
 }
 
-// Used returns the processor time that a process has had.
+// CPUTime returns the CPU time that a process has used.
 func Used(p *localfleet.Process) (time.Duration, error) { return UsedBy(p.PID()) }
 
-// UsedBy is Used for a process that this one has not started.
+// CPUTimeOfPID is like CPUTime, but works for any process.
 func UsedBy(pid int) (time.Duration, error) {
 	var t unix.Timespec
-	clock := int32(^pid)<<3 | 2 // clock_getcpuclockid(3)
+	clock := int32(^pid)<<3 | 2 // The process's CPU clock; see clock_getcpuclockid(3).
 	if err := unix.ClockGettime(clock, &t); err != nil {
 		return 0, fmt.Errorf("processor time of process %d: %w", pid, err)
 	}
 	return time.Duration(t.Nano()), nil
 }
 
-// Forgetting describes how an EDS server is killed and started again while programs are registered by requests.
+// RegistrationRecovery describes a scenario in which an EDS server is killed and restarted while applications are
+// registered over HTTP.
 type Forgetting struct {
 	Programs int
-	Lost     bool          // its disk is lost
-	Pair     bool          // another server goes on
-	Away     time.Duration // after which the programs register again; 0: they do not
+	Lost     bool          // The server's data directory is deleted before the restart.
+	Pair     bool          // A second server keeps running.
+	Away     time.Duration // Delay before the applications register again. Zero means that they do not.
 }
 
-// Run starts a fleet in f, and returns how often the endpoints of Envoy have changed since the server was killed, and how many it
-// has at the end.
+// Run runs the scenario in f. It returns how many times Envoy's endpoints changed after the server was killed, and how
+// many endpoints Envoy has at the end.
 func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left int, err error) {
 	eds, err := f.EDS(ctx)
 	if err != nil {
@@ -183,7 +187,8 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	return after - before, left, err
 }
 
-// again starts the server again, and waits until it serves all programs, and late pushes have arrived.
+// restartServer restarts the EDS server, waits until it serves all the applications, and then allows time for late
+// pushes to arrive.
 func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Crowd, args []string) error {
 	if r.Lost {
 		_, port, _ := net.SplitHostPort(f.Addresses.HTTP)
@@ -214,7 +219,7 @@ func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Cr
 	return nil
 }
 
-// usable returns an error unless Envoy may use exactly n hosts.
+// checkHealthyCount returns an error unless Envoy has exactly n healthy hosts.
 func usable(ctx context.Context, f *localfleet.Fleet, n int) error {
 	has, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 	if err == nil && has != n {

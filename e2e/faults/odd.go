@@ -19,14 +19,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// oddEnv turns a program that calls Odd into an odd upstream. It has the address to serve at, the
-// seed and the name of the pool.
+// faultyEnv is the environment variable that makes RunIfChild run a faulty upstream. Its value is the listen address,
+// the seed and the name of the gossip pool, separated by commas.
 const oddEnv = "ROLLCALL_E2E_ODD"
 
-// Odd must be called first in the main function of a program that starts odd upstreams. In such a
-// process it serves until SIGTERM and returns true. After SIGUSR1 it hangs at every request, after
-// SIGUSR2 it answers its health path with 503, and after SIGHUP it works again. Its gossip always
-// continues.
+// RunIfChild must be the first call in the main function of any binary that uses this package, because the package
+// starts helper processes by re-executing the current binary. In such a child it serves until SIGTERM and returns true.
+// Otherwise it returns false at once.
+//
+// The child is either a plain application (see programEnv) or a faulty upstream. A faulty upstream hangs on every
+// request after SIGUSR1, fails its health check with 503 after SIGUSR2, and recovers after SIGHUP. It keeps gossiping
+// throughout.
 func Odd() (was bool, err error) {
 	if addr := os.Getenv(programEnv); addr != "" {
 		return true, serveProgram(addr)
@@ -39,7 +42,8 @@ func Odd() (was bool, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	moods := make(chan os.Signal, 1)
-	signal.Notify(moods, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGHUP) // before any member can know its address
+	// Handle these signals before registering, because a test may send one as soon as the upstream is visible.
+	signal.Notify(moods, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGHUP)
 	o := &odd{well: make(chan struct{})}
 	close(o.well)
 	lis, err := net.Listen("tcp", listen)
@@ -51,7 +55,7 @@ func Odd() (was bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	go func() { // ends with the process
+	go func() { // Runs until the process exits.
 		for s := range moods {
 			o.change(s)
 		}
@@ -59,17 +63,18 @@ func Odd() (was bool, err error) {
 	return true, reg.Serve(ctx, &http.Server{Handler: o.handler(reg)})
 }
 
-// slowPath is answered after slowTime.
+// A request for slowPath takes slowTime to answer.
 const (
 	slowPath = "/slow"
 	slowTime = 2 * time.Second
 )
 
+// faultyUpstream holds the fault that an upstream is currently simulating, if any.
 type odd struct {
 	ill atomic.Bool
 
 	mu   sync.Mutex
-	well chan struct{} // closed unless it hangs
+	well chan struct{} // Closed except while the upstream is hanging.
 }
 
 func (o *odd) change(s os.Signal) {
@@ -86,7 +91,7 @@ func (o *odd) change(s os.Signal) {
 	}
 }
 
-// wait blocks while the upstream is to hang.
+// waitWhileHanging blocks for as long as the upstream simulates a hang, or until ctx is done.
 func (o *odd) wait(ctx context.Context) error {
 	o.mu.Lock()
 	well := o.well
@@ -114,11 +119,11 @@ func (o *odd) handler(reg *upstream.Registration) http.Handler {
 		if r.URL.Path == slowPath {
 			time.Sleep(slowTime)
 		}
-		_, _ = io.WriteString(w, reg.ID().String()) // no answer if the client disconnected
+		_, _ = io.WriteString(w, reg.ID().String()) // This fails only if the client has disconnected.
 	})
 }
 
-// oddEnvironment returns the environment that turns a program into an odd upstream.
+// faultyEnvironment returns the environment entry that makes a child process run as a faulty upstream.
 func oddEnvironment(listen, seed, pool string) string {
 	return fmt.Sprintf("%s=%s,%s,%s", oddEnv, listen, seed, pool)
 }

@@ -15,11 +15,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// programEnv turns a program that calls Odd into one that knows nothing of rollcall. It has the
-// address to serve at. `rollcall run` passes no variable on whose name begins like its own.
+// programEnv is the environment variable that makes RunIfChild run a plain application, which does not use rollcall's
+// library. Its value is the listen address. The name has no ROLLCALL_ prefix because `rollcall run` does not pass such
+// variables to its child.
 const programEnv = "E2E_PROGRAM"
 
-// program runs this process's program under `rollcall run`.
+// startUnderRun starts the plain application under `rollcall run`.
 func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, error) {
 	line, err := programAt(localfleet.LoopbackAddr(port))
 	if err != nil {
@@ -28,19 +29,19 @@ func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, er
 	return f.Run(ctx, port, line...)
 }
 
-// programAt is the command line of the program that serves at addr.
+// appCommand returns the command line of a plain application that listens on addr.
 func programAt(addr string) ([]string, error) {
 	self, err := os.Executable()
 	return []string{"env", programEnv + "=" + addr, self}, err
 }
 
-// serveProgram answers with an id until SIGTERM, then finishes the requests in flight.
+// serveProgram responds to every request with a random ID until SIGTERM, and then finishes the requests in flight.
 func serveProgram(addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	id := uuid.NewString()
 	srv := &http.Server{Addr: addr, ReadHeaderTimeout: time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, id) // no answer if the client disconnected
+		_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
 	})}
 	served := make(chan error, 1)
 	go func() { served <- srv.ListenAndServe() }()

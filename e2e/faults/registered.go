@@ -16,16 +16,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// How a program registers itself.
+// The ways in which an application can keep itself registered over HTTP.
 const (
-	Held    = "held"    // by a request that it keeps open
-	Renewed = "renewed" // by one that it repeats
+	Held    = "held"    // It keeps one request open.
+	Renewed = "renewed" // It repeats the request periodically.
 )
 
-// placeEnv has a program register itself. It has the URL of its registration, with the query.
+// registrationURLEnv is the environment variable that makes the plain application register itself. Its value is the
+// registration URL, including the query.
 const placeEnv = "E2E_PLACE"
 
-// registered starts a program that registers itself, and waits until it answers.
+// startSelfRegistering starts an application that registers itself, and waits until it answers.
 func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream, error) {
 	place := "http://" + f.Addresses.HTTP + Place(f.Service, localfleet.LoopbackAddr(port))
 	if f.Registers == Held {
@@ -38,10 +39,10 @@ func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream,
 	return u, nil
 }
 
-// Place is the path of the registration of an endpoint.
+// RegistrationPath returns the API path for registering an endpoint.
 func Place(service, addr string) string { return "/register/" + service + "/" + addr }
 
-// StartProgram starts a program that knows nothing of rollcall but what env says, and waits until it answers.
+// StartProgram starts a plain application with the extra environment variables env, and waits until it answers.
 func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
 	line, err := programAt(localfleet.LoopbackAddr(port))
 	if err != nil {
@@ -60,8 +61,8 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 	})
 }
 
-// register keeps this process registered until ctx ends. What it returns ends the registration, and returns once no client has a
-// request for this process.
+// register keeps this process registered until ctx is done. The returned function deregisters it and waits until all
+// clients have acknowledged the removal.
 func register(ctx context.Context, place, instance string) (leave func(context.Context) error) {
 	ended := make(chan struct{})
 	go func() {
@@ -97,7 +98,7 @@ func register(ctx context.Context, place, instance string) (leave func(context.C
 	}
 }
 
-// send sends a request, and has each line of the answer heard.
+// send sends a request and calls onLine for each non-empty line of the response.
 func send(ctx context.Context, method, url, body string, hear func(line []byte) error) error {
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
@@ -124,8 +125,8 @@ func send(ctx context.Context, method, url, body string, hear func(line []byte) 
 	return lines.Err()
 }
 
-// Registers registers a program of which rollcall does not know, and returns how long it took until the answer to its first
-// request. It ends the registration after that.
+// MeasureRegistration registers a running application that rollcall does not know yet, and returns the time until its
+// first response through Envoy. It then deregisters the application.
 func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
 	place := Place(f.Service, localfleet.LoopbackAddr(u.Port))
 	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
@@ -133,7 +134,7 @@ func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream)
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
 		return 0, err
 	}
-	time.Sleep(200 * time.Millisecond) // changes that follow others closely are sent together
+	time.Sleep(200 * time.Millisecond) // Pause, because the server debounces changes in quick succession.
 	since := time.Now()
 	if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, place, ""); err != nil {
 		return 0, err

@@ -11,15 +11,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Restart describes how the EDS servers of a fleet stop, all at once, and are started again while
-// all upstreams keep running.
+// Restart describes a scenario in which all EDS servers of a fleet stop at once and are restarted, while the upstreams
+// keep running.
 type Restart struct {
 	API       string
 	Upstreams int
 	Signal    syscall.Signal
-	Lost      bool // the data folders are lost
-	Pair      bool // two servers that join each other
-	Early     bool // as soon as Envoy has the upstreams, which join at the same time
+	Lost      bool // The servers' data directories are deleted before the restart.
+	Pair      bool // There are two servers, which join each other.
+	Early     bool // The servers stop as soon as Envoy has the upstreams, which all join at once.
 }
 
 // String describes what happens to the servers.
@@ -40,22 +40,22 @@ func (r Restart) String() string {
 	return fmt.Sprintf("%s: %s%s, %s, %s, %d upstreams", servers, ends, when, data, r.API, r.Upstreams)
 }
 
-// Restarted is the effect on Envoy and its clients.
+// RestartResult is the effect of a Restart on Envoy and its callers.
 type Restarted struct {
 	Requests int
 	Failed   []error
-	Fewest   int           // endpoints that Envoy held
-	Took     time.Duration // until the servers served all endpoints again
+	Fewest   int           // Smallest number of healthy endpoints that Envoy had.
+	Took     time.Duration // Time until the servers served all endpoints again.
 }
 
 const (
-	restartRate  = 400                    // requests a second
-	restartLook  = 10 * time.Millisecond  // between two reads of Envoy's endpoints
-	restartWarm  = 300 * time.Millisecond // of load before
-	restartAfter = 3 * time.Second        // and after, to see late pushes
+	restartRate  = 400                    // Requests per second.
+	restartLook  = 10 * time.Millisecond  // Interval between reads of Envoy's endpoint count.
+	restartWarm  = 300 * time.Millisecond // Duration of the load before the restart.
+	restartAfter = 3 * time.Second        // Duration of the load afterwards, to catch late pushes.
 )
 
-// restarting is a fleet whose servers are restarted.
+// restartRun holds the state of one run of a Restart scenario.
 type restarting struct {
 	*Fleet
 	Restart
@@ -136,7 +136,7 @@ func (f *restarting) startServers() error {
 	return nil
 }
 
-// each waits until check succeeds for every server.
+// awaitEachServer waits until check succeeds for every server.
 func (f *restarting) each(ctx context.Context, check func(context.Context, *localfleet.API) error) error {
 	for i, a := range f.at {
 		api := localfleet.NewAPI(a.HTTP)
@@ -147,7 +147,7 @@ func (f *restarting) each(ctx context.Context, check func(context.Context, *loca
 	return nil
 }
 
-// serves returns an error unless a server serves every upstream.
+// checkServesAll returns an error unless a server serves every upstream.
 func (f *restarting) serves(ctx context.Context, api *localfleet.API) error {
 	service, err := api.Service(ctx, f.Service)
 	served := 0
@@ -187,7 +187,7 @@ func (f *restarting) restart(ctx context.Context) (r Restarted, err error) {
 	return r, err
 }
 
-// replace stops the servers and starts them again.
+// restartServers stops the servers and starts them again.
 func (f *restarting) replace(ctx context.Context) error {
 	for _, p := range f.servers {
 		if err := p.Signal(f.Signal); err != nil {
@@ -215,7 +215,7 @@ func (f *restarting) replace(ctx context.Context) error {
 	return f.startServers()
 }
 
-// fewest returns the smallest number of endpoints in use by Envoy until ctx ends.
+// watchMinEndpoints polls Envoy until ctx is done, and returns the smallest number of healthy endpoints it saw.
 func (f *restarting) fewest(ctx context.Context) int {
 	least := f.Restart.Upstreams
 	for ctx.Err() == nil {
@@ -227,7 +227,8 @@ func (f *restarting) fewest(ctx context.Context) int {
 	return least
 }
 
-// Restarts lists all cases: each way to stop, with and without data, over each kind of transport.
+// RestartCases returns the scenarios to test: each way of stopping, with and without data loss, over each kind of xDS
+// transport.
 func Restarts(upstreams int) (all []Restart) {
 	for _, api := range []string{"grpc", "delta-ads", "rest"} {
 		for _, r := range []Restart{

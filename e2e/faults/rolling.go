@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Pair is two fleets in one pool, each with an EDS server and an Envoy that can use both servers.
-// All upstreams belong to the first.
+// Pair is two local fleets in one gossip pool. Each has an EDS server and an Envoy that can use both servers. All
+// upstreams belong to the first fleet.
 type Pair struct {
 	*Fleet
 	Other *localfleet.Fleet
@@ -44,9 +44,8 @@ func other(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 	return first
 }
 
-// Roll restarts every upstream of f on its own port, one after the other: it sends SIGTERM, waits
-// for the exit, starts a new process, and waits until Envoy has it. It returns how long each took
-// to exit.
+// RollingRestart restarts each upstream in turn on the same port: it sends SIGTERM, waits for the exit, starts a new
+// process, and waits until f's Envoy and the Envoys in also have it. It returns how long each process took to exit.
 func (f *Fleet) Roll(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
 	var gone []time.Duration
 	for i, u := range f.Upstreams {
@@ -69,10 +68,10 @@ func (f *Fleet) Roll(ctx context.Context, also ...*localfleet.Admin) ([]time.Dur
 	return gone, nil
 }
 
-// Loads are requests, half of them GETs, half POSTs.
+// Loads is a set of load generators, half of which send GET requests and half POST requests.
 type Loads []*localfleet.Load
 
-// StartLoads sends rate requests a second to each Envoy.
+// StartLoads sends rate requests per second to each Envoy listener.
 func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 	var all Loads
 	for _, l := range listeners {
@@ -82,7 +81,7 @@ func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 	return all
 }
 
-// Enough returns an error unless so many requests were answered that a failure would show.
+// CheckEnough returns an error unless enough requests have completed for the absence of failures to be meaningful.
 func (ls Loads) Enough(context.Context) error {
 	made := 0
 	for _, l := range ls {
@@ -94,7 +93,7 @@ func (ls Loads) Enough(context.Context) error {
 	return nil
 }
 
-// Stop ends the requests. It returns their number, and an error for each that no upstream answered.
+// Stop stops the loads. It returns the number of requests, and an error for each request that failed.
 func (ls Loads) Stop() (made int, failed []error) {
 	for _, l := range ls {
 		answers := l.Stop()

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// singleServer serves one connection at a time until the client closes it, as Python's http.server
-// and the default worker of gunicorn do.
+// serialAppSource is a Python server that serves one connection at a time, until the client closes it. Python's
+// http.server and gunicorn's default worker also serve one connection at a time.
 const singleServer = `
 import http.server, os, sys, time
 port, pause, body = int(sys.argv[1]), float(sys.argv[2]), sys.argv[3].encode()
@@ -32,14 +32,14 @@ with open("pid", "w") as f: f.write(str(os.getpid()))
 server.serve_forever()
 `
 
-// Single is a program that serves one connection at a time. It has its own folder for its files.
+// SerialApp is an application that serves one connection at a time. It keeps its files in Dir.
 type Single struct {
 	Dir  string
 	Port int
-	Args []string // of python3, which runs it in dir
+	Args []string // Arguments for python3, which must run in Dir.
 }
 
-// NewSingle writes a program that answers with body, and at /health after pause seconds.
+// NewSerialApp writes an application to dir that responds with body. Its /health endpoint responds after pause seconds.
 func NewSingle(dir, body string, pause float64) (Single, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
@@ -49,12 +49,12 @@ func NewSingle(dir, body string, pause float64) (Single, error) {
 	return s, os.WriteFile(filepath.Join(dir, "app.py"), []byte(singleServer), 0o600)
 }
 
-// Start runs the program directly.
+// Start runs the application without rollcall.
 func (s Single) Start() (*localfleet.Process, error) {
 	return localfleet.Start(localfleet.Command{Name: "program", Path: "python3", Dir: s.Dir, Args: s.Args, LogFile: filepath.Join(s.Dir, "program.log")})
 }
 
-// Run runs it with `rollcall run` in f's pool, with additional flags.
+// Run runs the application under `rollcall run` in f's gossip pool, with additional flags.
 func (s Single) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
 	args := append([]string{"run", "--service", f.Service, "--port", strconv.Itoa(s.Port), "--health", "/health",
 		"--join", f.Addresses.Gossip, "--fleet", f.Pool}, flags...)
@@ -62,7 +62,7 @@ func (s Single) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, 
 		LogFile: filepath.Join(s.Dir, "run.log")})
 }
 
-// PID returns the program's process id once it serves.
+// PID returns the application's process ID. It fails until the application is listening.
 func (s Single) PID() (int, error) {
 	b, err := os.ReadFile(filepath.Join(s.Dir, "pid"))
 	if err != nil {
@@ -71,7 +71,7 @@ func (s Single) PID() (int, error) {
 	return strconv.Atoi(strings.TrimSpace(string(b)))
 }
 
-// Checks returns the number of requests for its health.
+// HealthCheckCount returns how many health checks the application has received.
 func (s Single) Checks() (int, error) {
 	b, err := os.ReadFile(filepath.Join(s.Dir, "checks"))
 	if os.IsNotExist(err) {
@@ -80,7 +80,7 @@ func (s Single) Checks() (int, error) {
 	return strings.Count(string(b), "\n"), err
 }
 
-// Answers waits until the program answers.
+// AwaitReady waits until the application responds with status 200.
 func (s Single) Answers(ctx context.Context) error {
 	c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {

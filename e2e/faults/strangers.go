@@ -16,8 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Strangers sends so many requests to register from each of many addresses, every one with another token, service, address and
-// instance. None may be answered with 200.
+// SendUnauthorized sends the given number of registration requests from each of several loopback addresses. Every
+// request has a different invalid token, service, endpoint and instance. It returns an error if any request succeeds.
 func Strangers(ctx context.Context, server string, addresses, requests int) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(16)
@@ -42,10 +42,10 @@ func Strangers(ctx context.Context, server string, addresses, requests int) erro
 	return all.Wait()
 }
 
-// together is how many requests are sent before the first answer is read.
+// pipelineDepth is how many requests are sent before the first response is read.
 const together = 50
 
-// intrude sends so many requests, and reads the answers.
+// sendUnauthorizedBatch pipelines the given number of requests on conn and then reads the responses.
 func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomic.Int64, requests int) error {
 	var text strings.Builder
 	for range requests {
@@ -74,7 +74,8 @@ func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomi
 	return nil
 }
 
-// Heap returns the bytes in the heap of an EDS server after a collection. debug is the address of its flag --debug.
+// HeapBytes returns the size of an EDS server's heap after a garbage collection. The argument debug is the address
+// given to the server's --debug flag.
 func Heap(ctx context.Context, debug string) (int, error) {
 	profile, err := localfleet.NewAPI(debug).Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
 	if err != nil {

@@ -7,14 +7,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// loses watches Envoy for d and returns how many of n endpoints it lost: the largest number missing
-// in any answer, or 1 if only Envoy's own counter shows that hosts changed.
+// watchLosses watches Envoy for d and returns how many of its n endpoints it lost. That is the largest number missing
+// in any poll, or 1 if no poll missed any but Envoy's membership counter changed.
 func loses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Duration) (lost int, err error) {
 	before, err := envoy.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err
 	}
-	tick := time.NewTicker(100 * time.Millisecond) // the counter misses nothing between two looks
+	tick := time.NewTicker(100 * time.Millisecond) // The counter catches changes between polls.
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		hosts, err := envoy.Healthy(ctx, localfleet.Backend)
