@@ -113,9 +113,9 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	const long = 20 * time.Second
 	agent := childOf(t, s.agents[0].PID())
-	before := must2(faults.UsedBy(agent))(t)
+	before := must2(faults.CPUTimeOfPID(agent))(t)
 	time.Sleep(long) // CPU time is measured over this period.
-	used := (must2(faults.UsedBy(agent))(t) - before) / (long / time.Second)
+	used := (must2(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
 	memory := resident(t, agent) / 1000
 	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
 	if memory > 60 || used > 200*time.Millisecond {

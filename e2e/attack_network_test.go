@@ -19,7 +19,7 @@ import (
 // server.
 func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 	s := newSecrets(t)
-	m := machinesOf(t, faults.Options{Members: s.member(), Server: []string{"--allow-cidr", "10.77.0.0/30"}, Spare: 1}, 2) // .1 to .3
+	m := machinesOf(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
 	must(t, 0, m.Upstream(3, "--join", m.Net.Addr(1)+":7946"))
 	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
@@ -30,7 +30,7 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 		return err
 	}))
 	keeps(t, m, 2*time.Second)
-	must(t, 0, m.Has(within(t, patience), 2)) // and no other network
+	must(t, 0, m.CheckEndpointCount(within(t, patience), 2)) // and no other network
 	var got struct{ Members []struct{ Gossip string } }
 	must(t, 0, m.API.Get(within(t, patience), "/members", &got))
 	if len(got.Members) != 3 {

@@ -22,7 +22,7 @@ func beginning(fleet string, size int) []byte {
 // The attacker has no key. It begins large messages, and opens connections without sending data.
 func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 	s := newSecrets(t)
-	m := machinesOf(t, faults.Options{Members: s.member(), Spare: 2}, 2)
+	m := machinesOf(t, faults.Options{MemberFlags: s.member(), SpareHosts: 2}, 2)
 	const stranger, newcomer = 3, 4
 	const rss = "process_resident_memory_bytes"
 	before := must2(metricOf(within(t, patience), m.API, rss))(t)
@@ -64,7 +64,7 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 		return err
 	}))
 	must(t, 0, m.Upstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
-	must2(m.Until(ctx, 3))(t) // while the attack lasts
+	must2(m.AwaitEndpointCount(ctx, 3))(t) // while the attack lasts
 	most := 0.0
 	for range 20 {
 		most = max(most, must2(metricOf(ctx, m.API, rss))(t))

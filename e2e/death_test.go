@@ -91,9 +91,9 @@ func TestAStoppedAHangingAndAnIllUpstreamGoAndComeBack(t *testing.T) {
 			f := fleet(t, "grpc", 9)
 			var outs, backs []time.Duration
 			for range 3 { // a new upstream each time, since damping would delay a restarted one
-				p, err := f.Odd(within(t, patience))
+				p, err := f.StartFaulty(within(t, patience))
 				must(t, p, err)
-				out, back, err := f.Harm(within(t, patience), p, tt.harm, tt.heal)
+				out, back, err := f.BreakAndHeal(within(t, patience), p, tt.harm, tt.heal)
 				must(t, 0, err)
 				outs, backs = append(outs, out), append(backs, back)
 				p.Kill()
@@ -133,10 +133,10 @@ func TestBusyMachineRemovesNoEndpoint(t *testing.T) { busyMachineRemovesNone(t, 
 func busyMachineRemovesNone(t *testing.T, long time.Duration) {
 	t.Helper()
 	f := fleetAlone(t, "delta-ads", 10)
-	stop, err := f.Busy(16)
+	stop, err := f.StartBusyLoops(16)
 	must(t, stop, err)
 	t.Cleanup(stop)
-	lost, err := f.Loses(within(t, patience), long)
+	lost, err := f.WatchLosses(within(t, patience), long)
 	if must(t, lost, err) > 0 {
 		t.Errorf("envoy lost %d of 10 endpoints", lost)
 	}

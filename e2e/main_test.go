@@ -27,7 +27,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if odd, err := faults.Odd(); odd {
+	if odd, err := faults.RunIfChild(); odd {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "odd upstream:", err)
 			os.Exit(1)

@@ -151,7 +151,7 @@ func (f *mixedFleet) joinByGossip(rollcall string) mixedEndpoint {
 func (f *mixedFleet) registerByHTTP(api *localfleet.API) mixedEndpoint {
 	f.t.Helper()
 	app := f.startApplication()
-	path := faults.Place(f.Service, localfleet.LoopbackAddr(app.Port))
+	path := faults.RegistrationPath(f.Service, localfleet.LoopbackAddr(app.Port))
 	f.call(api, http.MethodPut, path, "")
 	return mixedEndpoint{app, func() {
 		var result client.Deregistration

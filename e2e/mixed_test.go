@@ -76,7 +76,7 @@ func TestMemberWithUnknownFieldsIsServed(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	h.envoy(envoy.GRPC)
-	u := must2(faults.NewLater(h.Pool, h.Addresses.Gossip, h.Service))(t)
+	u := must2(faults.NewFutureUpstream(h.Pool, h.Addresses.Gossip, h.Service))(t)
 	t.Cleanup(u.Close)
 	h.serves(&localfleet.Upstream{ID: u.ID.String()})
 	var got struct {

@@ -18,5 +18,5 @@ func TestUpstreamWhosePacketsAreDroppedStaysInService(t *testing.T) {
 	must(t, 0, m.Net.Mute(ctx, 1, false))
 	must(t, 0, m.Net.Part(ctx, 1))
 	keeps(t, m, 5*time.Second)
-	must(t, 0, m.All(ctx))
+	must(t, 0, m.AwaitAllAlive(ctx))
 }

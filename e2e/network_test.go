@@ -45,7 +45,7 @@ func machinesAlone(t *testing.T, opts faults.Options, n int) *faults.Machines {
 // keeps fails the test if Envoy loses an endpoint within d.
 func keeps(t *testing.T, m *faults.Machines, d time.Duration) {
 	t.Helper()
-	lost, err := m.Loses(within(t, d+patience), d)
+	lost, err := m.WatchLosses(within(t, d+patience), d)
 	if must(t, lost, err) > 0 {
 		t.Errorf("envoy lost %d endpoints", lost)
 	}
@@ -55,7 +55,7 @@ func TestSilentHostIsRemovedAndRestored(t *testing.T) {
 	m := machines(t, 10)
 	var outs, backs []time.Duration
 	for i := range 10 {
-		out, back, err := m.Silence(within(t, patience), 1+i)
+		out, back, err := m.DisconnectAndReconnect(within(t, patience), 1+i)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,9 +75,9 @@ func TestAMajorityThatFallsSilentIsKept(t *testing.T) {
 	ctx := within(t, 2*patience)
 	must(t, 0, m.Cut(ctx, true, silent...))
 	keeps(t, m, 10*time.Second)
-	must(t, 0, m.Guarded(ctx, len(silent)))
+	must(t, 0, m.AwaitGuarded(ctx, len(silent)))
 	must(t, 0, m.Cut(ctx, false, silent...))
-	must(t, 0, m.Unguarded(ctx))
+	must(t, 0, m.AwaitUnguarded(ctx))
 	keeps(t, m, 2*time.Second)
 }
 
@@ -88,7 +88,7 @@ func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 	keeps(t, m, 10*time.Second)
 	must(t, 0, m.Cut(ctx, false, 0))
 	healed := time.Now()
-	must(t, 0, m.All(ctx))
+	must(t, 0, m.AwaitAllAlive(ctx))
 	t.Logf("gossip saw the whole pool %s after the link was up", time.Since(healed))
 	keeps(t, m, 3*time.Second)
 }
@@ -96,9 +96,9 @@ func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 func TestLossyNetworkRemovesNoEndpoint(t *testing.T) {
 	m := machines(t, 20)
 	ctx := within(t, 2*patience)
-	must(t, 0, m.Lose(ctx, 20))
+	must(t, 0, m.SetPacketLoss(ctx, 20))
 	keeps(t, m, 20*time.Second)
-	must(t, 0, m.Lose(ctx, 0))
+	must(t, 0, m.SetPacketLoss(ctx, 0))
 	keeps(t, m, 2*time.Second)
 }
 

@@ -15,14 +15,14 @@ func TestEndpointsThatOthersReachStayInService(t *testing.T) {
 	ctx := within(t, 3*patience)
 	must(t, 0, m.Net.Part(ctx, 0, apart...))
 	keeps(t, m, 15*time.Second)
-	must(t, 0, m.Guarded(ctx, len(apart)))
+	must(t, 0, m.AwaitGuarded(ctx, len(apart)))
 	if log := m.EDS.Tail(50); !strings.Contains(log, "endpoints fail, but their processes are alive") {
 		t.Error("the log does not show the contradiction")
 	}
 	for _, host := range apart {
 		must(t, 0, m.Kill(host))
 	}
-	took, err := m.Until(ctx, 10-len(apart))
+	took, err := m.AwaitEndpointCount(ctx, 10-len(apart))
 	t.Logf("out %s after they died", must(t, took, err))
 	if took > 10*time.Second {
 		t.Errorf("endpoints that died behind the broken link are out after %s", took)

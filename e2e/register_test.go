@@ -21,7 +21,7 @@ import (
 func registering(t *testing.T, by string, n int) *faults.Fleet {
 	t.Helper()
 	f := fleet(t, "grpc", 0)
-	f.Registers = by
+	f.SelfRegistration = by
 	must(t, 0, f.Fill(within(t, patience), n))
 	return f
 }
@@ -33,7 +33,7 @@ func TestProgramIsServedAsSoonAsItRegisters(t *testing.T) {
 	t.Cleanup(u.Kill)
 	var took []time.Duration
 	for range 15 {
-		d, err := faults.Registers(within(t, patience), f.Fleet, u)
+		d, err := faults.MeasureRegistration(within(t, patience), f.Fleet, u)
 		took = append(took, must(t, d, err))
 	}
 	slices.Sort(took)
@@ -74,7 +74,7 @@ func TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest(t *testing
 		t.Run(by, func(t *testing.T) {
 			f := registering(t, by, 5)
 			loads := faults.StartLoads(within(t, 3*time.Minute), 500, f.Addresses.Listener)
-			gone, err := f.Roll(within(t, 2*patience))
+			gone, err := f.RollingRestart(within(t, 2*patience))
 			limit(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
 			noneLost(t, loads)
 		})
@@ -83,10 +83,10 @@ func TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest(t *testing
 
 func TestRestartOfAnEDSServerLosesNoProgramThatRegisteredItself(t *testing.T) {
 	t.Parallel()
-	for name, r := range map[string]faults.Forgetting{
+	for name, r := range map[string]faults.RegistrationRecovery{
 		"with its disk":                          {},
-		"without its disk beside another server": {Lost: true, Pair: true},
-		"without its disk alone":                 {Lost: true, Away: 12 * time.Second},
+		"without its disk beside another server": {LoseData: true, Pair: true},
+		"without its disk alone":                 {LoseData: true, ReregisterAfter: 12 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -104,7 +104,7 @@ func TestRenewalsTakeLittleProcessorTime(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds("--http-rate", "0")
-	used, took, err := faults.Renewals{Service: h.Service, Programs: 500, Times: 2000, Rate: 1_000_000}.Run(within(t, 3*patience), h.API, eds)
+	used, took, err := faults.Renewals{Service: h.Service, Programs: 500, Requests: 2000, Rate: 1_000_000}.Run(within(t, 3*patience), h.API, eds)
 	must(t, 0, err)
 	t.Logf("2000 renewals: %s of processor time in %s", used, took)
 	if most := 10 * 12 * time.Second / 20; used > most {
@@ -138,10 +138,10 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 			}
 			must2(h.StartEDS(args...))(t)
 			h.eventually("the server runs", h.API.Ready)
-			must(t, 0, faults.Strangers(within(t, patience), h.Addresses.HTTP, 200, 5)) // what is made once
-			before := must2(faults.Heap(within(t, patience), debug))(t)
-			must(t, 0, faults.Strangers(within(t, 2*patience), h.Addresses.HTTP, 200, 100))
-			after := must2(faults.Heap(within(t, patience), debug))(t)
+			must(t, 0, faults.SendUnauthorized(within(t, patience), h.Addresses.HTTP, 200, 5)) // what is made once
+			before := must2(faults.HeapBytes(within(t, patience), debug))(t)
+			must(t, 0, faults.SendUnauthorized(within(t, 2*patience), h.Addresses.HTTP, 200, 100))
+			after := must2(faults.HeapBytes(within(t, patience), debug))(t)
 			t.Logf("the heap went from %d to %d KB", before>>10, after>>10)
 			if after > before+2<<20 {
 				t.Errorf("strangers have left %d KB", (after-before)>>10)

@@ -21,18 +21,18 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 			ctx := within(t, 2*patience)
 			must(t, 0, m.Reject(ctx, tt.with))
 			keeps(t, m, 5*time.Second)
-			must(t, 0, m.Guarded(ctx, tt.upstreams))
+			must(t, 0, m.AwaitGuarded(ctx, tt.upstreams))
 			if log := m.EDS.Tail(50); !strings.Contains(log, "endpoints fail, but their processes are alive") {
 				t.Error("the log does not show the contradiction")
 			}
 			must(t, 0, m.Kill(1))
-			took, err := m.Until(ctx, tt.upstreams-1)
+			took, err := m.AwaitEndpointCount(ctx, tt.upstreams-1)
 			if must(t, took, err) > 10*time.Second {
 				t.Errorf("a process that died behind the firewall is out after %s", took)
 			}
 			must(t, 0, m.Upstream(1))
 			must(t, 0, m.Reject(ctx, ""))
-			must(t, 0, m.Unguarded(ctx))
+			must(t, 0, m.AwaitUnguarded(ctx))
 			keeps(t, m, 2*time.Second)
 		})
 	}
@@ -45,10 +45,10 @@ func TestAFirewallThatDropsTakesNoEndpointOut(t *testing.T) {
 	m := machines(t, upstreams)
 	ctx := within(t, 2*patience)
 	must(t, 0, m.Drop(ctx))
-	must(t, 0, m.Guarded(ctx, upstreams))
+	must(t, 0, m.AwaitGuarded(ctx, upstreams))
 	keeps(t, m, 5*time.Second)
 	must(t, 0, m.Reject(ctx, ""))
-	must(t, 0, m.Unguarded(ctx))
+	must(t, 0, m.AwaitUnguarded(ctx))
 }
 
 // A firewall between one of two EDS servers and endpoints rejects what it does not let through as
@@ -58,14 +58,14 @@ func TestAFirewallThatRejectsAllByDefaultTakesNoEndpointOut(t *testing.T) {
 	const upstreams = 6
 	for family, ipv6 := range map[string]bool{"IPv4": false, "IPv6": true} {
 		t.Run(family, func(t *testing.T) {
-			m := machinesOf(t, faults.Options{IPv6: ipv6, Mixed: true, Spare: 1}, upstreams)
+			m := machinesOf(t, faults.Options{IPv6: ipv6, Mixed: true, SpareHosts: 1}, upstreams)
 			ctx := within(t, 5*patience)
 			must(t, 0, m.Server(ctx, upstreams+1))
 			for _, apart := range [][]int{{1}, {2}, {3}, {1, 2, 3, 4}, {1, 2, 3, 4, 5, 6}} {
 				must(t, 0, m.Net.Wall(ctx, 0, "output", apart...))
 				keeps(t, m, 3*time.Second)
 				must(t, 0, m.Net.Wall(ctx, 0, "output"))
-				must(t, 0, m.Unguarded(ctx))
+				must(t, 0, m.AwaitUnguarded(ctx))
 				for _, host := range apart {
 					must(t, 0, m.Net.Wall(ctx, host, "input", 0))
 				}
@@ -73,13 +73,13 @@ func TestAFirewallThatRejectsAllByDefaultTakesNoEndpointOut(t *testing.T) {
 				for _, host := range apart {
 					must(t, 0, m.Net.Wall(ctx, host, "input"))
 				}
-				must(t, 0, m.Unguarded(ctx))
+				must(t, 0, m.AwaitUnguarded(ctx))
 			}
 			must(t, 0, m.Net.Wall(ctx, 0, "output", 1, 2, 3, 4, 5, 6))
-			must(t, 0, m.Guarded(ctx, upstreams))
+			must(t, 0, m.AwaitGuarded(ctx, upstreams))
 			must(t, 0, m.Kill(1))
 			must(t, 0, m.Kill(2))
-			if took := must2(m.Until(ctx, upstreams-2))(t); took > 20*time.Second {
+			if took := must2(m.AwaitEndpointCount(ctx, upstreams-2))(t); took > 20*time.Second {
 				t.Errorf("processes that died behind the firewall are out after %s", took)
 			}
 		})

@@ -17,7 +17,7 @@ import (
 
 func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
 	t.Parallel()
-	for _, r := range faults.Restarts(5) {
+	for _, r := range faults.RestartCases(5) {
 		t.Run(r.String(), func(t *testing.T) { restartsAll(t, r) })
 	}
 }

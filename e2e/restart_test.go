@@ -14,8 +14,8 @@ func restartsAll(t *testing.T, r faults.Restart) {
 	saw, err := r.Run(within(t, 2*patience), newHarness(t).Fleet)
 	must(t, saw, err)
 	t.Logf("all served again after %s", saw.Took)
-	if saw.Fewest != r.Upstreams {
-		t.Errorf("envoy held %d of %d endpoints", saw.Fewest, r.Upstreams)
+	if saw.MinEndpoints != r.Upstreams {
+		t.Errorf("envoy held %d of %d endpoints", saw.MinEndpoints, r.Upstreams)
 	}
 	for i, err := range saw.Failed {
 		if i < 3 {
@@ -29,9 +29,9 @@ func TestEDSServerThatRestartsLosesNoEndpoint(t *testing.T) {
 	t.Parallel()
 	for _, r := range []faults.Restart{
 		{API: "delta-ads", Upstreams: 5, Signal: syscall.SIGKILL, Early: true},
-		{API: "rest", Upstreams: 5, Signal: syscall.SIGKILL, Lost: true},
-		{API: "grpc", Upstreams: 5, Signal: syscall.SIGKILL, Lost: true, Pair: true},
-		{API: "delta-ads", Upstreams: 5, Signal: syscall.SIGTERM, Lost: true},
+		{API: "rest", Upstreams: 5, Signal: syscall.SIGKILL, LoseData: true},
+		{API: "grpc", Upstreams: 5, Signal: syscall.SIGKILL, LoseData: true, Pair: true},
+		{API: "delta-ads", Upstreams: 5, Signal: syscall.SIGTERM, LoseData: true},
 	} {
 		t.Run(r.String(), func(t *testing.T) { restartsAll(t, r) })
 	}

@@ -12,7 +12,7 @@ import (
 // noneLost stops the loads and fails the test unless every request was answered.
 func noneLost(t *testing.T, loads faults.Loads) {
 	t.Helper()
-	must(t, 0, localfleet.Eventually(within(t, patience), loads.Enough))
+	must(t, 0, localfleet.Eventually(within(t, patience), loads.CheckEnough))
 	made, failed := loads.Stop()
 	for i, err := range failed {
 		if i < 5 {
@@ -28,7 +28,7 @@ func TestARollingRestartLosesNoRequest(t *testing.T) {
 			f := fleet(t, api, 5)
 			loads := faults.StartLoads(within(t, 3*time.Minute), 500, f.Addresses.Listener)
 			for range 3 {
-				gone, err := f.Roll(within(t, 2*patience))
+				gone, err := f.RollingRestart(within(t, 2*patience))
 				limit(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
 			}
 			noneLost(t, loads)
@@ -52,7 +52,7 @@ func TestARollingRestartBesideARestartedEDSServerLosesNoRequest(t *testing.T) {
 		_, err := second.EDS(within(t, patience), "--join", first.Addresses.Gossip)
 		restarted <- err
 	}()
-	gone, err := p.Roll(within(t, 2*patience), second.Admin)
+	gone, err := p.RollingRestart(within(t, 2*patience), second.Admin)
 	must(t, gone, err)
 	must(t, 0, <-restarted)
 	noneLost(t, loads)
@@ -79,7 +79,7 @@ func TestARequestInFlightIsAnsweredBeforeItsUpstreamStops(t *testing.T) {
 // Changes that happen together are sent together.
 func TestUpstreamsThatStartTogetherAllGetRequests(t *testing.T) {
 	f := fleet(t, "delta-ads", 0)
-	took, updates, err := f.Crowd(within(t, patience), 20)
+	took, updates, err := f.StartBurst(within(t, patience), 20)
 	must(t, took, err)
 	limit(t, "start → all answer", 20*time.Second, []time.Duration{took})
 	if updates > 20 {

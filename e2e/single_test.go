@@ -14,13 +14,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func (h *harness) singleApp(pause float64) faults.Single {
+func (h *harness) singleApp(pause float64) faults.SerialApp {
 	h.t.Helper()
-	return must2(faults.NewSingle(h.t.TempDir(), "python", pause))(h.t)
+	return must2(faults.NewSerialApp(h.t.TempDir(), "python", pause))(h.t)
 }
 
 // under runs it with `rollcall run`.
-func (h *harness) under(s faults.Single, flags ...string) *localfleet.Process {
+func (h *harness) under(s faults.SerialApp, flags ...string) *localfleet.Process {
 	h.t.Helper()
 	p := must2(s.Run(h.Fleet, flags...))(h.t)
 	h.t.Cleanup(func() {
@@ -85,15 +85,15 @@ func TestAProgramThatServesOneConnectionAtATimeKeepsItsLatency(t *testing.T) {
 	h.secondEDS()
 	alone := h.singleApp(0)
 	t.Cleanup(must2(alone.Start())(t).Kill)
-	must(t, 0, alone.Answers(within(t, patience)))
+	must(t, 0, alone.AwaitReady(within(t, patience)))
 	// A connection that waits for its check would hold up every request behind it.
 	if took := latencies(t, 200, app.Port, alone.Port); took[0] > 5*took[1] {
 		t.Errorf("a request takes %v (median) with two EDS servers, %v without", took[0], took[1])
 	}
 	// Only the wrapper checks the program, once a second.
-	before, began := must2(app.Checks())(t), time.Now()
+	before, began := must2(app.HealthCheckCount())(t), time.Now()
 	h.eventually("five more checks", func(context.Context) error {
-		if n := must2(app.Checks())(t) - before; n < 5 {
+		if n := must2(app.HealthCheckCount())(t) - before; n < 5 {
 			return fmt.Errorf("%d checks", n)
 		}
 		return nil
@@ -181,7 +181,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 	first := localfleet.NewAPI(h.Addresses.HTTP)
 	h.eventually("the program is served", func(ctx context.Context) error { return servesOne(ctx, first) })
 	second := h.secondEDS()
-	before, began, unused := must2(app.Checks())(t), time.Now(), 0
+	before, began, unused := must2(app.HealthCheckCount())(t), time.Now(), 0
 	// The application must stay in service for 20 s, during which its connections are sampled.
 	for ; time.Since(began) < 20*time.Second; time.Sleep(250 * time.Millisecond) {
 		if must2(connectionsTo(app.Port))(t) == 0 {
@@ -194,7 +194,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 		}
 	}
 	watched := time.Since(began)
-	if n := must2(app.Checks())(t) - before; n < 3 || n > 1+int(watched/(3*time.Second)) {
+	if n := must2(app.HealthCheckCount())(t) - before; n < 3 || n > 1+int(watched/(3*time.Second)) {
 		t.Errorf("%d checks of two seconds each in %v", n, watched)
 	}
 	if unused == 0 {

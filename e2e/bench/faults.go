@@ -99,11 +99,11 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
-			p, err := fleet.Odd(ctx)
+			p, err := fleet.StartFaulty(ctx)
 			if err != nil {
 				return 0, err
 			}
-			out, back, err := fleet.Harm(ctx, p, harm, heal)
+			out, back, err := fleet.BreakAndHeal(ctx, p, harm, heal)
 			p.Kill()
 			if err == nil {
 				err = fleet.Fill(ctx, 9) // waits until Envoy has removed it
@@ -128,7 +128,7 @@ func stopped(d time.Duration) setup {
 			}
 			resume := time.AfterFunc(d, func() { _ = u.Signal(syscall.SIGCONT) })
 			defer resume.Stop()
-			lost, err := fleet.Loses(ctx, d+time.Second)
+			lost, err := fleet.WatchLosses(ctx, d+time.Second)
 			return counted(lost), err
 		}, err
 	}
@@ -145,12 +145,12 @@ func flap(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 func starve(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 	return func(ctx context.Context) (time.Duration, error) {
-		stop, err := fleet.Busy(16)
+		stop, err := fleet.StartBusyLoops(16)
 		if err != nil {
 			return 0, err
 		}
 		defer stop()
-		lost, err := fleet.Loses(ctx, 2*time.Minute)
+		lost, err := fleet.WatchLosses(ctx, 2*time.Minute)
 		return counted(lost), err
 	}, err
 }
@@ -175,7 +175,7 @@ func silence(returning bool) hosts {
 	next := 0
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		next = next%10 + 1
-		out, back, err := m.Silence(ctx, next)
+		out, back, err := m.DisconnectAndReconnect(ctx, next)
 		if returning {
 			return back, err
 		}
@@ -189,28 +189,28 @@ func majority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 	if err := m.Cut(ctx, true, six...); err != nil {
 		return 0, err
 	}
-	lost, err := m.Loses(ctx, 20*time.Second)
+	lost, err := m.WatchLosses(ctx, 20*time.Second)
 	if err != nil {
 		return 0, err
 	}
 	if err := m.Cut(ctx, false, six...); err != nil {
 		return 0, err
 	}
-	return counted(lost), m.Unguarded(ctx)
+	return counted(lost), m.AwaitUnguarded(ctx)
 }
 
 func majorityBack(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 	if err := m.Cut(ctx, true, six...); err != nil {
 		return 0, err
 	}
-	if err := m.Guarded(ctx, len(six)); err != nil {
+	if err := m.AwaitGuarded(ctx, len(six)); err != nil {
 		return 0, err
 	}
 	if err := m.Cut(ctx, false, six...); err != nil {
 		return 0, err
 	}
 	since := time.Now()
-	err := m.Unguarded(ctx)
+	err := m.AwaitUnguarded(ctx)
 	return time.Since(since), err
 }
 
@@ -219,14 +219,14 @@ func cutOff(d time.Duration) hosts {
 		if err := m.Cut(ctx, true, 0); err != nil {
 			return 0, err
 		}
-		lost, err := m.Loses(ctx, d)
+		lost, err := m.WatchLosses(ctx, d)
 		if err != nil {
 			return 0, err
 		}
 		if err := m.Cut(ctx, false, 0); err != nil {
 			return 0, err
 		}
-		after, err := m.Loses(ctx, 10*time.Second)
+		after, err := m.WatchLosses(ctx, 10*time.Second)
 		return counted(max(lost, after)), err
 	}
 }
@@ -241,7 +241,7 @@ func wayBack(d time.Duration) hosts {
 			return 0, err
 		}
 		since := time.Now()
-		err := m.All(ctx)
+		err := m.AwaitAllAlive(ctx)
 		return time.Since(since), err
 	}
 }
@@ -250,27 +250,27 @@ func asleep(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 	if err := m.EDS.Signal(syscall.SIGSTOP); err != nil {
 		return 0, err
 	}
-	lost, err := m.Loses(ctx, 5*time.Second)
+	lost, err := m.WatchLosses(ctx, 5*time.Second)
 	if err != nil {
 		return 0, err
 	}
 	if err := m.EDS.Signal(syscall.SIGCONT); err != nil {
 		return 0, err
 	}
-	after, err := m.Loses(ctx, 10*time.Second)
+	after, err := m.WatchLosses(ctx, 10*time.Second)
 	return counted(max(lost, after)), err
 }
 
 func loss(percent int) hosts {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
-		if err := m.Lose(ctx, percent); err != nil {
+		if err := m.SetPacketLoss(ctx, percent); err != nil {
 			return 0, err
 		}
-		lost, err := m.Loses(ctx, 5*time.Minute)
+		lost, err := m.WatchLosses(ctx, 5*time.Minute)
 		if err != nil {
 			return 0, err
 		}
-		return counted(lost), m.Lose(ctx, 0)
+		return counted(lost), m.SetPacketLoss(ctx, 0)
 	}
 }
 

@@ -191,14 +191,14 @@ func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) 
 	if err != nil || envoy == 0 {
 		return 0, fmt.Errorf("%s runs no Envoy (%w)", p.Name, err)
 	}
-	before, err := faults.UsedBy(envoy)
+	before, err := faults.CPUTimeOfPID(envoy)
 	if err != nil {
 		return 0, err
 	}
 	if err := do(ctx); err != nil {
 		return 0, err
 	}
-	after, err := faults.UsedBy(envoy)
+	after, err := faults.CPUTimeOfPID(envoy)
 	return after - before, err
 }
 

@@ -73,7 +73,7 @@ func processorTime(upstreams []*localfleet.Upstream) (time.Duration, error) {
 // usedBy is the processor time that processes have had.
 func usedBy(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 	for _, u := range upstreams {
-		used, err := faults.Used(u.Process)
+		used, err := faults.CPUTime(u.Process)
 		if err != nil {
 			return 0, err
 		}

@@ -28,7 +28,7 @@ func main() {
 	only := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
 	against := flag.String("against", "", "commit to build and compare this tree with, in turns")
 	flag.Parse()
-	if odd, err := faults.Odd(); odd {
+	if odd, err := faults.RunIfChild(); odd {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "odd upstream:", err)
 			os.Exit(1)

@@ -17,8 +17,8 @@ func registeredRows() []row {
 		{name: "kill -9 of a program that holds its registration → last failed request", want: wantMax(50 * time.Millisecond), most: 30, setup: killRegistered(faults.Held)},
 		{name: "kill -9 of a program that renews its registration → last failed request", want: wantMax(1050 * time.Millisecond), most: 30, setup: killRegistered(faults.Renewed)},
 		{name: "rolling restart of 10 registered programs, 500 requests/s, no retries → failed", want: wantZero, unit: count, most: 1, setup: rollRegistered},
-		{name: "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.Forgetting{})},
-		{name: "the same beside another server: data lost → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.Forgetting{Lost: true, Pair: true})},
+		{name: "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.RegistrationRecovery{})},
+		{name: "the same beside another server: data lost → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.RegistrationRecovery{LoseData: true, Pair: true})},
 		{name: fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many), want: wantMax(counted(5)), unit: percent, most: 1, setup: renewals(many)},
 		{name: "the requests of these registrations to a server that only answers → processor time", want: wantMax(counted(5)), unit: percent, most: 1, setup: answersAlone(many)},
 		{name: "100,000 requests to register of 200 strangers → heap of the EDS server", want: wantMax(counted(2048)), unit: kilobytes, most: 1, setup: strangers},
@@ -35,7 +35,9 @@ func registers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		return nil, err
 	}
 	u, err := faults.StartProgram(ctx, f, port)
-	return func(ctx context.Context) (time.Duration, error) { return faults.Registers(ctx, fleet.Fleet, u) }, err
+	return func(ctx context.Context) (time.Duration, error) {
+		return faults.MeasureRegistration(ctx, fleet.Fleet, u)
+	}, err
 }
 
 // registered starts n programs that register themselves.
@@ -44,7 +46,7 @@ func registered(ctx context.Context, f *localfleet.Fleet, by string, n int) (*fa
 	if err != nil {
 		return nil, err
 	}
-	fleet.Registers = by
+	fleet.SelfRegistration = by
 	return fleet, fleet.Fill(ctx, n)
 }
 
@@ -64,7 +66,7 @@ func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := registered(ctx, f, faults.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
-		if _, err := fleet.Roll(ctx); err != nil {
+		if _, err := fleet.RollingRestart(ctx); err != nil {
 			loads.Stop()
 			return 0, err
 		}
@@ -72,7 +74,7 @@ func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-func forgetting(r faults.Forgetting) setup {
+func forgetting(r faults.RegistrationRecovery) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
@@ -109,7 +111,7 @@ func answersAlone(n int) setup {
 
 func renewed(n int, api *localfleet.API, server *localfleet.Process) trial {
 	return func(ctx context.Context) (time.Duration, error) {
-		used, took, err := faults.Renewals{Service: "renewed", Programs: n, Times: n / 2, Rate: n / 60}.Run(ctx, api, server)
+		used, took, err := faults.Renewals{Service: "renewed", Programs: n, Requests: n / 2, Rate: n / 60}.Run(ctx, api, server)
 		if err != nil {
 			return 0, err
 		}
@@ -127,14 +129,14 @@ func strangers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
-		before, err := faults.Heap(ctx, debug)
+		before, err := faults.HeapBytes(ctx, debug)
 		if err != nil {
 			return 0, err
 		}
-		if err := faults.Strangers(ctx, f.Addresses.HTTP, 200, 500); err != nil {
+		if err := faults.SendUnauthorized(ctx, f.Addresses.HTTP, 200, 500); err != nil {
 			return 0, err
 		}
-		after, err := faults.Heap(ctx, debug)
+		after, err := faults.HeapBytes(ctx, debug)
 		return counted((after - before) >> 10), err
 	}, nil
 }

@@ -31,7 +31,7 @@ func roll(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
 		for range 3 {
-			if _, err := fleet.Roll(ctx); err != nil {
+			if _, err := fleet.RollingRestart(ctx); err != nil {
 				loads.Stop()
 				return 0, err
 			}
@@ -47,11 +47,11 @@ func rollAll(programs bool) setup {
 		if err != nil {
 			return nil, err
 		}
-		fleet.Programs = programs
+		fleet.UseRun = programs
 		return func(ctx context.Context) (time.Duration, error) {
 			loads := faults.StartLoads(ctx, 200, f.Addresses.Listener)
 			since := time.Now()
-			_, err := fleet.Roll(ctx)
+			_, err := fleet.RollingRestart(ctx)
 			took := time.Since(since)
 			if made, failed := loads.Stop(); err == nil && len(failed) > 0 {
 				err = fmt.Errorf("%d of %d requests failed: %w", len(failed), made, failed[0])
@@ -92,7 +92,7 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			restarted <- err
 		}()
 		for range 3 {
-			if _, err := pair.Roll(ctx, second.Admin); err != nil {
+			if _, err := pair.RollingRestart(ctx, second.Admin); err != nil {
 				loads.Stop()
 				return 0, err
 			}
@@ -129,7 +129,7 @@ func crowd(updates bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
-			took, n, err := fleet.Crowd(ctx, 100)
+			took, n, err := fleet.StartBurst(ctx, 100)
 			if updates {
 				return counted(n), err
 			}

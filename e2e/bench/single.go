@@ -51,7 +51,7 @@ func latencyRow(servers, p, most int) row {
 }
 
 // startBoth starts the program directly, and with run and this number of EDS servers.
-func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, under faults.Single, err error) {
+func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, under faults.SerialApp, err error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return alone, under, err
 	}
@@ -64,12 +64,12 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 			return alone, under, err
 		}
 	}
-	for _, s := range []*faults.Single{&alone, &under} {
+	for _, s := range []*faults.SerialApp{&alone, &under} {
 		dir, err := os.MkdirTemp(f.Dir, "program-")
 		if err != nil {
 			return alone, under, err
 		}
-		if *s, err = faults.NewSingle(dir, "python", 0); err != nil {
+		if *s, err = faults.NewSerialApp(dir, "python", 0); err != nil {
 			return alone, under, err
 		}
 	}
@@ -79,7 +79,7 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 	if _, err := under.Run(f); err != nil {
 		return alone, under, err
 	}
-	if err := alone.Answers(ctx); err != nil {
+	if err := alone.AwaitReady(ctx); err != nil {
 		return alone, under, err
 	}
 	return alone, under, localfleet.Eventually(ctx, func(ctx context.Context) error {
@@ -92,11 +92,11 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 }
 
 // compare returns the p-th percentile of one as a percentage of the other's.
-func compare(ctx context.Context, alone, under faults.Single, p int) (time.Duration, error) {
+func compare(ctx context.Context, alone, under faults.SerialApp, p int) (time.Duration, error) {
 	const requests = 1000
 	var took [2][]time.Duration
 	for range requests {
-		for i, s := range []faults.Single{alone, under} {
+		for i, s := range []faults.SerialApp{alone, under} {
 			c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
@@ -126,7 +126,7 @@ func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program 
 			if err != nil {
 				return 0, err
 			}
-			s, err := faults.NewSingle(dir, uuid.NewString(), 0)
+			s, err := faults.NewSerialApp(dir, uuid.NewString(), 0)
 			if err != nil {
 				return 0, err
 			}

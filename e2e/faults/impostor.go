@@ -9,25 +9,25 @@ import (
 )
 
 // victimPort is a port on an upstream's host that no member has registered.
-const database = "5432"
+const victimPort = "5432"
 
 // StartImpostors starts two members on host that try to register a port on the host victim. One advertises its real
 // gossip address, and the other also claims a gossip address on the victim. It waits until the EDS server has rejected
 // both.
-func (m *Machines) Impostors(ctx context.Context, host, victim int) error {
+func (m *Machines) StartImpostors(ctx context.Context, host, victim int) error {
 	target := m.Net.Addr(victim)
-	common := []string{"register", "--service", "myservice", "--address", target + ":" + database, "--health", "exec:true",
+	common := []string{"register", "--service", "myservice", "--address", target + ":" + victimPort, "--health", "exec:true",
 		"--join", m.Net.Addr(0) + ":7946", "--insecure"}
 	for name, more := range map[string][]string{
 		"declares":   {"--gossip", m.Net.Addr(host) + ":17946"},
 		"advertises": {"--gossip", m.Net.Addr(host) + ":17947", "--advertise", target + ":17947"},
 	} {
-		if _, err := m.run(host, name, append(common[:len(common):len(common)], more...)...); err != nil {
+		if _, err := m.startRollcall(host, name, append(common[:len(common):len(common)], more...)...); err != nil {
 			return err
 		}
 	}
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		reasons, err := m.refused(ctx)
+		reasons, err := m.rejectionReasons(ctx)
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func (m *Machines) Impostors(ctx context.Context, host, victim int) error {
 }
 
 // rejectionReasons returns the reason for each member that the EDS server has quarantined.
-func (m *Machines) refused(ctx context.Context) ([]string, error) {
+func (m *Machines) rejectionReasons(ctx context.Context) ([]string, error) {
 	var got struct {
 		Members []struct{ Quarantine string }
 	}

@@ -18,9 +18,9 @@ type Fleet struct {
 	*localfleet.Fleet
 	Upstreams []*localfleet.Upstream
 	Join      string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
-	Programs  bool   // If true, the upstreams are applications under `rollcall run`.
+	UseRun    bool   // If true, the upstreams are applications under `rollcall run`.
 	// If set to Held or Renewed, the upstreams are applications that register themselves over HTTP in that way.
-	Registers string
+	SelfRegistration string
 }
 
 // NewFleet starts an EDS server, an Envoy that uses the xDS transport api, and n upstreams. It waits until Envoy has
@@ -49,15 +49,15 @@ func (f *Fleet) Fill(ctx context.Context, n int) error {
 		}
 		f.Upstreams = append(f.Upstreams, u)
 	}
-	return f.has(ctx, n)
+	return f.awaitHostCount(ctx, n)
 }
 
 func (f *Fleet) start(ctx context.Context, port int) (*localfleet.Upstream, error) {
 	switch {
-	case f.Programs:
-		return f.program(ctx, port)
-	case f.Registers != "":
-		return f.registered(ctx, port)
+	case f.UseRun:
+		return f.startUnderRun(ctx, port)
+	case f.SelfRegistration != "":
+		return f.startSelfRegistering(ctx, port)
 	case f.Join == "":
 		return f.Upstream(ctx, port)
 	default:
@@ -66,12 +66,12 @@ func (f *Fleet) start(ctx context.Context, port int) (*localfleet.Upstream, erro
 }
 
 // awaitHostCount waits until Envoy has exactly n healthy hosts.
-func (f *Fleet) has(ctx context.Context, n int) error {
-	return localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, f.Admin, n) })
+func (f *Fleet) awaitHostCount(ctx context.Context, n int) error {
+	return localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHostCount(ctx, f.Admin, n) })
 }
 
 // checkHostCount returns an error unless an Envoy has exactly n healthy hosts.
-func holds(ctx context.Context, admin *localfleet.Admin, n int) error {
+func checkHostCount(ctx context.Context, admin *localfleet.Admin, n int) error {
 	hosts, err := admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", len(hosts), n)
@@ -97,7 +97,7 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 		}
 	}
 	f.Upstreams = rest
-	if err := f.has(ctx, len(rest)); err != nil {
+	if err := f.awaitHostCount(ctx, len(rest)); err != nil {
 		return 0, err
 	}
 	until := time.Now().Add(50 * time.Millisecond)
@@ -113,7 +113,7 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 
 // StartFaulty starts an upstream that fails on command (see RunIfChild) and waits until Envoy has it. The upstream is
 // not added to f.Upstreams.
-func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
+func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -123,13 +123,13 @@ func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 		return nil, err
 	}
 	p, err := localfleet.Start(localfleet.Command{
-		Name: "odd", Path: self, Env: []string{oddEnvironment(localfleet.LoopbackAddr(port), f.Addresses.Gossip, f.Pool)},
+		Name: "odd", Path: self, Env: []string{faultyEnvironment(localfleet.LoopbackAddr(port), f.Addresses.Gossip, f.Pool)},
 		LogFile: filepath.Join(f.Dir, "odd-"+strconv.Itoa(port)+".log"),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := f.has(ctx, len(f.Upstreams)+1); err != nil {
+	if err := f.awaitHostCount(ctx, len(f.Upstreams)+1); err != nil {
 		p.Kill()
 		return nil, err
 	}
@@ -138,19 +138,19 @@ func (f *Fleet) Odd(ctx context.Context) (*localfleet.Process, error) {
 
 // BreakAndHeal sends the signal harm to p and measures how long Envoy takes to stop using it (out). It then sends the
 // signal heal and measures how long Envoy takes to use it again (back). The upstream p must not be in f.Upstreams.
-func (f *Fleet) Harm(ctx context.Context, p *localfleet.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
+func (f *Fleet) BreakAndHeal(ctx context.Context, p *localfleet.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
 	since := time.Now()
 	if err := p.Signal(harm); err != nil {
 		return 0, 0, err
 	}
-	if err := f.has(ctx, len(f.Upstreams)); err != nil {
+	if err := f.awaitHostCount(ctx, len(f.Upstreams)); err != nil {
 		return time.Since(since), 0, err
 	}
 	out, since = time.Since(since), time.Now()
 	if err := p.Signal(heal); err != nil {
 		return out, 0, err
 	}
-	err = f.has(ctx, len(f.Upstreams)+1)
+	err = f.awaitHostCount(ctx, len(f.Upstreams)+1)
 	return out, time.Since(since), err
 }
 
@@ -172,7 +172,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 			return 0, err
 		}
 		if starts == 0 { // Flap damping may keep the later processes out of service.
-			if err := f.has(ctx, len(f.Upstreams)+1); err != nil {
+			if err := f.awaitHostCount(ctx, len(f.Upstreams)+1); err != nil {
 				return 0, err
 			}
 		}
@@ -185,7 +185,7 @@ func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err err
 }
 
 // awaitRemoval waits until the EDS server and Envoy have removed old, which f.Upstreams[0] has replaced.
-func (f *Fleet) forgets(ctx context.Context, old *localfleet.Upstream) error {
+func (f *Fleet) awaitRemoval(ctx context.Context, old *localfleet.Upstream) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		service, err := f.API.Service(ctx, f.Service)
 		if err != nil {
@@ -205,7 +205,7 @@ func (f *Fleet) forgets(ctx context.Context, old *localfleet.Upstream) error {
 }
 
 // StartBusyLoops starts n processes that consume CPU time until stop is called.
-func (f *Fleet) Busy(n int) (stop func(), err error) {
+func (f *Fleet) StartBusyLoops(n int) (stop func(), err error) {
 	var loops []*localfleet.Process
 	stop = func() {
 		for _, p := range loops {
@@ -227,8 +227,8 @@ func (f *Fleet) Busy(n int) (stop func(), err error) {
 }
 
 // WatchLosses watches Envoy for d and returns how many endpoints it lost.
-func (f *Fleet) Loses(ctx context.Context, d time.Duration) (int, error) {
-	return loses(ctx, f.Admin, len(f.Upstreams), d)
+func (f *Fleet) WatchLosses(ctx context.Context, d time.Duration) (int, error) {
+	return watchLosses(ctx, f.Admin, len(f.Upstreams), d)
 }
 
 // Restart kills an upstream and, after pause, starts a replacement on the same port or a new one. It returns how long
@@ -260,10 +260,10 @@ func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Du
 	if err != nil {
 		return took, err
 	}
-	if err := f.forgets(ctx, old); err != nil {
+	if err := f.awaitRemoval(ctx, old); err != nil {
 		return took, err
 	}
-	lost, err := f.Loses(ctx, watch)
+	lost, err := f.WatchLosses(ctx, watch)
 	if err == nil && lost > 0 {
 		err = errors.New("the new process was taken out")
 	}

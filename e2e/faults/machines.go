@@ -19,7 +19,7 @@ import (
 )
 
 // upstreamPort is the port of every upstream. They can share it because each host has its own IP address.
-const port = 8080
+const upstreamPort = 8080
 
 const gossipPort = 7946
 
@@ -29,10 +29,10 @@ type Options struct {
 	Envoy  string // Path of the Envoy binary.
 	Dir    string // Directory for logs and data.
 
-	Server  []string // Additional flags for the EDS server.
-	Members []string // Flags for every gossip member. Defaults to --insecure.
-	Spare   int      // Number of extra hosts on which nothing is started.
-	IPv6    bool     // Use IPv6 instead of IPv4.
+	ServerFlags []string // Additional flags for the EDS server.
+	MemberFlags []string // Flags for every gossip member. Defaults to --insecure.
+	SpareHosts  int      // Number of extra hosts on which nothing is started.
+	IPv6        bool     // Use IPv6 instead of IPv4.
 
 	// Mixed alternates between three kinds of upstream: `rollcall upstream`, an application under `rollcall run`, and
 	// an application registered by `rollcall register`.
@@ -54,21 +54,21 @@ type Machines struct {
 
 // NewMachines starts n upstreams and waits until Envoy has them all.
 func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
-	if len(opts.Members) == 0 {
-		opts.Members = []string{"--insecure"}
+	if len(opts.MemberFlags) == 0 {
+		opts.MemberFlags = []string{"--insecure"}
 	}
 	create := netns.New
 	if opts.IPv6 {
 		create = netns.NewIPv6
 	}
-	network, err := create(ctx, n+1+opts.Spare)
+	network, err := create(ctx, n+1+opts.SpareHosts)
 	if err != nil {
 		return nil, err
 	}
-	well := localfleet.DefaultAddresses() // The default ports are free in a new namespace.
+	defaults := localfleet.DefaultAddresses() // The default ports are free in a new namespace.
 	m := &Machines{
 		Net: network, opts: opts, upstreams: n,
-		API: localfleet.NewAPIVia(well.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(well.Admin, network.Dialer(0)),
+		API: localfleet.NewAPIVia(defaults.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(defaults.Admin, network.Dialer(0)),
 	}
 	if err := m.start(ctx); err != nil {
 		return nil, errors.Join(err, m.Close())
@@ -77,8 +77,8 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 }
 
 func (m *Machines) start(ctx context.Context) (err error) {
-	args := []string{"eds", "--gossip", m.gossip(0), "--data-dir", filepath.Join(m.opts.Dir, "data")}
-	if m.EDS, err = m.run(0, "eds", slices.Concat(args, m.opts.Members, m.opts.Server)...); err != nil {
+	args := []string{"eds", "--gossip", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, "data")}
+	if m.EDS, err = m.startRollcall(0, "eds", slices.Concat(args, m.opts.MemberFlags, m.opts.ServerFlags)...); err != nil {
 		return err
 	}
 	if err := m.EDS.Await(ctx, m.API.Ready); err != nil {
@@ -87,67 +87,67 @@ func (m *Machines) start(ctx context.Context) (err error) {
 	for i := range m.upstreams {
 		start := func(host int) error { return m.Upstream(host) }
 		if m.opts.Mixed {
-			start = []func(int) error{start, m.wrapped, m.registered}[i%3]
+			start = []func(int) error{start, m.startUnderRun, m.startWithRegister}[i%3]
 		}
 		if err := start(i + 1); err != nil {
 			return err
 		}
 	}
-	envoy, err := m.run(0, "envoy", "envoy", "run", "--envoy", m.opts.Envoy, "--api", "delta-ads", "--log-level", "warning")
+	envoy, err := m.startRollcall(0, "envoy", "envoy", "run", "--envoy", m.opts.Envoy, "--api", "delta-ads", "--log-level", "warning")
 	if err != nil {
 		return err
 	}
 	if err := envoy.Await(ctx, m.Admin.Ready); err != nil {
 		return err
 	}
-	return localfleet.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, m.upstreams) })
+	return localfleet.Eventually(ctx, func(ctx context.Context) error { return m.CheckEndpointCount(ctx, m.upstreams) })
 }
 
 // Upstream starts an upstream on a host, without waiting for it.
 func (m *Machines) Upstream(host int, args ...string) error {
-	flags := []string{"upstream", "-p", strconv.Itoa(port), "--address", m.Net.Addr(host), "--gossip", m.gossip(host), "--join", m.gossip(0)}
-	_, err := m.run(host, upstreamOn(host), slices.Concat(flags, m.opts.Members, args)...)
+	flags := []string{"upstream", "-p", strconv.Itoa(upstreamPort), "--address", m.Net.Addr(host), "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
+	_, err := m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags, args)...)
 	return err
 }
 
 // startUnderRun starts an application under `rollcall run` on a host.
-func (m *Machines) wrapped(host int) error {
-	program, err := programAt(m.serving(host))
+func (m *Machines) startUnderRun(host int) error {
+	program, err := appCommand(m.endpointAddr(host))
 	if err != nil {
 		return err
 	}
-	flags := []string{"run", "--service", "myservice", "-p", strconv.Itoa(port), "--address", m.Net.Addr(host), "--health", "/", "--gossip", m.gossip(host), "--join", m.gossip(0)}
-	_, err = m.run(host, upstreamOn(host), slices.Concat(flags, m.opts.Members, []string{"--"}, program)...)
+	flags := []string{"run", "--service", "myservice", "-p", strconv.Itoa(upstreamPort), "--address", m.Net.Addr(host), "--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
+	_, err = m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags, []string{"--"}, program)...)
 	return err
 }
 
 // startWithRegister starts an application on a host, and `rollcall register` alongside it.
-func (m *Machines) registered(host int) error {
-	program, err := programAt(m.serving(host))
+func (m *Machines) startWithRegister(host int) error {
+	program, err := appCommand(m.endpointAddr(host))
 	if err != nil {
 		return err
 	}
-	if _, err := m.command(host, "program-"+strconv.Itoa(host), program...); err != nil {
+	if _, err := m.startCommand(host, "program-"+strconv.Itoa(host), program...); err != nil {
 		return err
 	}
-	flags := []string{"register", "--service", "myservice", "--address", m.serving(host), "--health", "/", "--gossip", m.gossip(host), "--join", m.gossip(0)}
-	_, err = m.run(host, upstreamOn(host), slices.Concat(flags, m.opts.Members)...)
+	flags := []string{"register", "--service", "myservice", "--address", m.endpointAddr(host), "--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
+	_, err = m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags)...)
 	return err
 }
 
-func (m *Machines) serving(host int) string {
-	return net.JoinHostPort(m.Net.Addr(host), strconv.Itoa(port))
+func (m *Machines) endpointAddr(host int) string {
+	return net.JoinHostPort(m.Net.Addr(host), strconv.Itoa(upstreamPort))
 }
 
-func (m *Machines) gossip(host int) string {
+func (m *Machines) gossipAddr(host int) string {
 	return net.JoinHostPort(m.Net.Addr(host), strconv.Itoa(gossipPort))
 }
 
 // Server starts another EDS server on a host and waits until it is ready.
 func (m *Machines) Server(ctx context.Context, host int) error {
 	name := "eds-" + strconv.Itoa(host)
-	args := []string{"eds", "--gossip", m.gossip(host), "--join", m.gossip(0), "--data-dir", filepath.Join(m.opts.Dir, name)}
-	p, err := m.run(host, name, slices.Concat(args, m.opts.Members, m.opts.Server)...)
+	args := []string{"eds", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, name)}
+	p, err := m.startRollcall(host, name, slices.Concat(args, m.opts.MemberFlags, m.opts.ServerFlags)...)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (m *Machines) Server(ctx context.Context, host int) error {
 // Kill kills the upstream on a host.
 func (m *Machines) Kill(host int) error {
 	for _, p := range slices.Backward(m.processes) {
-		if p.Name == upstreamOn(host) {
+		if p.Name == upstreamName(host) {
 			p.Kill()
 			return nil
 		}
@@ -165,15 +165,15 @@ func (m *Machines) Kill(host int) error {
 	return fmt.Errorf("no upstream was started on host %d", host)
 }
 
-func upstreamOn(host int) string { return "upstream-" + strconv.Itoa(host) }
+func upstreamName(host int) string { return "upstream-" + strconv.Itoa(host) }
 
 // startRollcall starts a rollcall command on a host.
-func (m *Machines) run(host int, name string, args ...string) (*localfleet.Process, error) {
-	return m.command(host, name, append([]string{m.opts.Binary}, args...)...)
+func (m *Machines) startRollcall(host int, name string, args ...string) (*localfleet.Process, error) {
+	return m.startCommand(host, name, append([]string{m.opts.Binary}, args...)...)
 }
 
 // startCommand starts an arbitrary command on a host.
-func (m *Machines) command(host int, name string, line ...string) (*localfleet.Process, error) {
+func (m *Machines) startCommand(host int, name string, line ...string) (*localfleet.Process, error) {
 	program, all := m.Net.Command(host, line[0], line[1:]...)
 	p, err := localfleet.Start(localfleet.Command{
 		Name: name, Path: program, Args: all, Env: []string{"TMPDIR=" + m.opts.Dir},
@@ -203,7 +203,7 @@ func (m *Machines) Logs(n int) string {
 }
 
 // CheckEndpointCount returns an error unless Envoy has exactly n healthy endpoints.
-func (m *Machines) Has(ctx context.Context, n int) error {
+func (m *Machines) CheckEndpointCount(ctx context.Context, n int) error {
 	hosts, err := m.Admin.Healthy(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d endpoints, not %d: %v", len(hosts), n, hosts)
@@ -212,21 +212,21 @@ func (m *Machines) Has(ctx context.Context, n int) error {
 }
 
 // AwaitEndpointCount waits until Envoy has exactly n healthy endpoints, and returns how long that took.
-func (m *Machines) Until(ctx context.Context, n int) (time.Duration, error) {
+func (m *Machines) AwaitEndpointCount(ctx context.Context, n int) (time.Duration, error) {
 	since := time.Now()
-	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return m.Has(ctx, n) })
+	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return m.CheckEndpointCount(ctx, n) })
 	return time.Since(since), err
 }
 
 // WatchLosses watches Envoy for d and returns how many endpoints it lost.
-func (m *Machines) Loses(ctx context.Context, d time.Duration) (int, error) {
-	return loses(ctx, m.Admin, m.upstreams, d)
+func (m *Machines) WatchLosses(ctx context.Context, d time.Duration) (int, error) {
+	return watchLosses(ctx, m.Admin, m.upstreams, d)
 }
 
 // AwaitAllAlive waits until the EDS server reports all upstreams as alive.
-func (m *Machines) All(ctx context.Context) error {
+func (m *Machines) AwaitAllAlive(ctx context.Context) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		alive, err := m.Alive(ctx)
+		alive, err := m.AliveCount(ctx)
 		if err == nil && alive != m.upstreams {
 			err = fmt.Errorf("gossip sees %d of %d", alive, m.upstreams)
 		}
@@ -235,15 +235,15 @@ func (m *Machines) All(ctx context.Context) error {
 }
 
 // guardsResponse is the response to GET /guards.
-type guards struct {
+type guardsResponse struct {
 	Isolated bool
 	Guards   map[string]struct{ Held int }
 }
 
 // AwaitGuarded waits until the guard keeps n endpoints in service. The guard is the EDS server's protection against
 // removing most of a service's endpoints when they all time out together.
-func (m *Machines) Guarded(ctx context.Context, n int) error {
-	return m.guards(ctx, func(g guards) error {
+func (m *Machines) AwaitGuarded(ctx context.Context, n int) error {
+	return m.awaitGuards(ctx, func(g guardsResponse) error {
 		held := 0
 		for _, one := range g.Guards {
 			held += one.Held
@@ -256,19 +256,19 @@ func (m *Machines) Guarded(ctx context.Context, n int) error {
 }
 
 // AwaitUnguarded waits until no guard is active and Envoy has every endpoint.
-func (m *Machines) Unguarded(ctx context.Context) error {
-	return m.guards(ctx, func(g guards) error {
+func (m *Machines) AwaitUnguarded(ctx context.Context) error {
+	return m.awaitGuards(ctx, func(g guardsResponse) error {
 		if g.Isolated || len(g.Guards) > 0 {
 			return fmt.Errorf("guards hold: %+v", g)
 		}
-		return m.Has(ctx, m.upstreams)
+		return m.CheckEndpointCount(ctx, m.upstreams)
 	})
 }
 
 // awaitGuards polls GET /guards until check returns nil.
-func (m *Machines) guards(ctx context.Context, check func(guards) error) error {
+func (m *Machines) awaitGuards(ctx context.Context, check func(guardsResponse) error) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		var g guards
+		var g guardsResponse
 		if err := m.API.Get(ctx, "/guards", &g); err != nil {
 			return err
 		}
@@ -288,15 +288,15 @@ func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
 // Reject adds a firewall rule that rejects the EDS server's TCP connections to every upstream. The argument with is
 // "tcp reset" or "icmp port-unreachable", or "" to remove the rule.
 func (m *Machines) Reject(ctx context.Context, with string) error {
-	return m.Net.Reject(ctx, 0, with, port, gossipPort)
+	return m.Net.Reject(ctx, 0, with, upstreamPort, gossipPort)
 }
 
 // Drop adds a firewall rule that drops the EDS server's packets to the upstreams' application port. To remove the rule,
 // call Reject with "".
-func (m *Machines) Drop(ctx context.Context) error { return m.Net.Drop(ctx, 0, port) }
+func (m *Machines) Drop(ctx context.Context) error { return m.Net.Drop(ctx, 0, upstreamPort) }
 
 // SetPacketLoss drops the given percentage of incoming packets on the EDS server's host and every upstream's host.
-func (m *Machines) Lose(ctx context.Context, percent int) error {
+func (m *Machines) SetPacketLoss(ctx context.Context, percent int) error {
 	var errs []error
 	for i := range m.upstreams + 1 {
 		errs = append(errs, m.Net.Lose(ctx, i, percent))
@@ -305,7 +305,7 @@ func (m *Machines) Lose(ctx context.Context, percent int) error {
 }
 
 // AliveCount returns how many upstreams the EDS server reports as alive.
-func (m *Machines) Alive(ctx context.Context) (int, error) {
+func (m *Machines) AliveCount(ctx context.Context) (int, error) {
 	var pool struct {
 		Members []struct{ Role, Liveness string }
 	}
@@ -323,32 +323,32 @@ func (m *Machines) Alive(ctx context.Context) (int, error) {
 
 // DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it (out). It then
 // reconnects the host and, once it is reachable, measures how long Envoy takes to use it again (back).
-func (m *Machines) Silence(ctx context.Context, host int) (out, back time.Duration, err error) {
+func (m *Machines) DisconnectAndReconnect(ctx context.Context, host int) (out, back time.Duration, err error) {
 	if err := m.Cut(ctx, true, host); err != nil {
 		return 0, 0, err
 	}
-	if out, err = m.Until(ctx, m.upstreams-1); err != nil {
+	if out, err = m.AwaitEndpointCount(ctx, m.upstreams-1); err != nil {
 		return out, 0, err
 	}
 	if err := m.Cut(ctx, false, host); err != nil {
 		return out, 0, err
 	}
-	if err := m.reachable(ctx, host); err != nil {
+	if err := m.awaitReachable(ctx, host); err != nil {
 		return out, 0, err
 	}
-	back, err = m.Until(ctx, m.upstreams)
+	back, err = m.AwaitEndpointCount(ctx, m.upstreams)
 	return out, back, err
 }
 
 // awaitReachable waits until the EDS server's host can connect to host. That can take two seconds after the link comes
 // up, because Linux processes link state changes once a second, and takes another second to repeat an ARP request that
 // was lost in the meantime.
-func (m *Machines) reachable(ctx context.Context, host int) error {
+func (m *Machines) awaitReachable(ctx context.Context, host int) error {
 	dial := m.Net.Dialer(0)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		defer cancel()
-		conn, err := dial(ctx, "tcp", m.gossip(host))
+		conn, err := dial(ctx, "tcp", m.gossipAddr(host))
 		if err != nil {
 			return err
 		}

@@ -21,8 +21,8 @@ import (
 const programEnv = "E2E_PROGRAM"
 
 // startUnderRun starts the plain application under `rollcall run`.
-func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, error) {
-	line, err := programAt(localfleet.LoopbackAddr(port))
+func (f *Fleet) startUnderRun(ctx context.Context, port int) (*localfleet.Upstream, error) {
+	line, err := appCommand(localfleet.LoopbackAddr(port))
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (f *Fleet) program(ctx context.Context, port int) (*localfleet.Upstream, er
 }
 
 // appCommand returns the command line of a plain application that listens on addr.
-func programAt(addr string) ([]string, error) {
+func appCommand(addr string) ([]string, error) {
 	self, err := os.Executable()
 	return []string{"env", programEnv + "=" + addr, self}, err
 }
@@ -45,15 +45,15 @@ func serveProgram(addr string) error {
 	})}
 	served := make(chan error, 1)
 	go func() { served <- srv.ListenAndServe() }()
-	left := func(context.Context) error { return nil }
-	if place := os.Getenv(placeEnv); place != "" {
-		left = register(ctx, place, id)
+	deregister := func(context.Context) error { return nil }
+	if target := os.Getenv(registrationURLEnv); target != "" {
+		deregister = register(ctx, target, id)
 	}
 	select {
 	case err := <-served:
 		return err
 	case <-ctx.Done():
 		after := context.WithoutCancel(ctx)
-		return errors.Join(left(after), srv.Shutdown(after))
+		return errors.Join(deregister(after), srv.Shutdown(after))
 	}
 }

@@ -17,7 +17,7 @@ type Restart struct {
 	API       string
 	Upstreams int
 	Signal    syscall.Signal
-	Lost      bool // The servers' data directories are deleted before the restart.
+	LoseData  bool // The servers' data directories are deleted before the restart.
 	Pair      bool // There are two servers, which join each other.
 	Early     bool // The servers stop as soon as Envoy has the upstreams, which all join at once.
 }
@@ -31,7 +31,7 @@ func (r Restart) String() string {
 	if r.Signal == syscall.SIGTERM {
 		ends = "SIGTERM"
 	}
-	if r.Lost {
+	if r.LoseData {
 		data = "data lost"
 	}
 	if r.Early {
@@ -41,54 +41,54 @@ func (r Restart) String() string {
 }
 
 // RestartResult is the effect of a Restart on Envoy and its callers.
-type Restarted struct {
-	Requests int
-	Failed   []error
-	Fewest   int           // Smallest number of healthy endpoints that Envoy had.
-	Took     time.Duration // Time until the servers served all endpoints again.
+type RestartResult struct {
+	Requests     int
+	Failed       []error
+	MinEndpoints int           // Smallest number of healthy endpoints that Envoy had.
+	Took         time.Duration // Time until the servers served all endpoints again.
 }
 
 const (
-	restartRate  = 400                    // Requests per second.
-	restartLook  = 10 * time.Millisecond  // Interval between reads of Envoy's endpoint count.
-	restartWarm  = 300 * time.Millisecond // Duration of the load before the restart.
-	restartAfter = 3 * time.Second        // Duration of the load afterwards, to catch late pushes.
+	restartRate         = 400                    // Requests per second.
+	restartPollInterval = 10 * time.Millisecond  // Interval between reads of Envoy's endpoint count.
+	restartWarmup       = 300 * time.Millisecond // Duration of the load before the restart.
+	restartSettleTime   = 3 * time.Second        // Duration of the load afterwards, to catch late pushes.
 )
 
 // restartRun holds the state of one run of a Restart scenario.
-type restarting struct {
+type restartRun struct {
 	*Fleet
 	Restart
-	at      []localfleet.Addresses
-	servers []*localfleet.Process
+	serverAddrs []localfleet.Addresses
+	servers     []*localfleet.Process
 }
 
 // Run starts a fleet in f, restarts its servers, and returns the effect.
-func (r Restart) Run(ctx context.Context, f *localfleet.Fleet) (Restarted, error) {
-	fleet := &restarting{Fleet: &Fleet{Fleet: f}, Restart: r, at: []localfleet.Addresses{f.Addresses}}
+func (r Restart) Run(ctx context.Context, f *localfleet.Fleet) (RestartResult, error) {
+	fleet := &restartRun{Fleet: &Fleet{Fleet: f}, Restart: r, serverAddrs: []localfleet.Addresses{f.Addresses}}
 	if r.Pair {
 		second, err := localfleet.FreeAddresses()
 		if err != nil {
-			return Restarted{}, err
+			return RestartResult{}, err
 		}
-		fleet.at = append(fleet.at, second)
+		fleet.serverAddrs = append(fleet.serverAddrs, second)
 		fleet.Join = f.Addresses.Gossip + "," + second.Gossip
 	}
 	if err := fleet.start(ctx); err != nil {
-		return Restarted{}, err
+		return RestartResult{}, err
 	}
 	return fleet.restart(ctx)
 }
 
-func (f *restarting) start(ctx context.Context) error {
+func (f *restartRun) start(ctx context.Context) error {
 	if err := f.startServers(); err != nil {
 		return err
 	}
-	if err := f.each(ctx, func(ctx context.Context, api *localfleet.API) error { return api.Ready(ctx) }); err != nil {
+	if err := f.awaitEachServer(ctx, func(ctx context.Context, api *localfleet.API) error { return api.Ready(ctx) }); err != nil {
 		return err
 	}
 	args := []string{"--no-retries", "--refresh-delay", "100ms"}
-	for _, a := range f.at[1:] {
+	for _, a := range f.serverAddrs[1:] {
 		eds := a.XDS
 		if f.API == "rest" {
 			eds = a.HTTP
@@ -107,25 +107,25 @@ func (f *restarting) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := f.has(ctx, f.Restart.Upstreams); err != nil || f.Early {
+	if err := f.awaitHostCount(ctx, f.Restart.Upstreams); err != nil || f.Early {
 		return err
 	}
-	return f.each(ctx, f.serves)
+	return f.awaitEachServer(ctx, f.checkServesAll)
 }
 
-func (f *restarting) startUpstream(port int) (*localfleet.Process, error) {
+func (f *restartRun) startUpstream(port int) (*localfleet.Process, error) {
 	if f.Join == "" {
 		return f.StartUpstream(port)
 	}
 	return f.StartUpstream(port, "--join", f.Join)
 }
 
-func (f *restarting) startServers() error {
+func (f *restartRun) startServers() error {
 	f.servers = nil
-	for i, a := range f.at {
+	for i, a := range f.serverAddrs {
 		var args []string
 		if f.Pair {
-			args = []string{"--join", f.at[1-i].Gossip}
+			args = []string{"--join", f.serverAddrs[1-i].Gossip}
 		}
 		p, err := f.StartEDSAt(a, args...)
 		if err != nil {
@@ -137,8 +137,8 @@ func (f *restarting) startServers() error {
 }
 
 // awaitEachServer waits until check succeeds for every server.
-func (f *restarting) each(ctx context.Context, check func(context.Context, *localfleet.API) error) error {
-	for i, a := range f.at {
+func (f *restartRun) awaitEachServer(ctx context.Context, check func(context.Context, *localfleet.API) error) error {
+	for i, a := range f.serverAddrs {
 		api := localfleet.NewAPI(a.HTTP)
 		if err := f.servers[i].Await(ctx, func(ctx context.Context) error { return check(ctx, api) }); err != nil {
 			return err
@@ -148,7 +148,7 @@ func (f *restarting) each(ctx context.Context, check func(context.Context, *loca
 }
 
 // checkServesAll returns an error unless a server serves every upstream.
-func (f *restarting) serves(ctx context.Context, api *localfleet.API) error {
+func (f *restartRun) checkServesAll(ctx context.Context, api *localfleet.API) error {
 	service, err := api.Service(ctx, f.Service)
 	served := 0
 	for _, h := range service.Hosts {
@@ -162,33 +162,33 @@ func (f *restarting) serves(ctx context.Context, api *localfleet.API) error {
 	return err
 }
 
-func (f *restarting) restart(ctx context.Context) (r Restarted, err error) {
+func (f *restartRun) restart(ctx context.Context) (r RestartResult, err error) {
 	loads := StartLoads(ctx, restartRate, f.Addresses.Listener)
 	if !f.Early {
-		time.Sleep(restartWarm)
+		time.Sleep(restartWarmup)
 	}
-	looking, stop := context.WithCancel(ctx)
+	watchCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	fewest := make(chan int, 1)
-	go func() { fewest <- f.fewest(looking) }()
+	go func() { fewest <- f.watchMinEndpoints(watchCtx) }()
 	began := time.Now()
-	err = f.replace(ctx)
+	err = f.restartServers(ctx)
 	if err == nil {
-		err = f.each(ctx, f.serves)
+		err = f.awaitEachServer(ctx, f.checkServesAll)
 	}
 	r.Took = time.Since(began)
-	time.Sleep(restartAfter)
+	time.Sleep(restartSettleTime)
 	if err == nil {
-		err = localfleet.Eventually(ctx, loads.Enough)
+		err = localfleet.Eventually(ctx, loads.CheckEnough)
 	}
 	stop()
-	r.Fewest = <-fewest
+	r.MinEndpoints = <-fewest
 	r.Requests, r.Failed = loads.Stop()
 	return r, err
 }
 
 // restartServers stops the servers and starts them again.
-func (f *restarting) replace(ctx context.Context) error {
+func (f *restartRun) restartServers(ctx context.Context) error {
 	for _, p := range f.servers {
 		if err := p.Signal(f.Signal); err != nil {
 			return err
@@ -201,7 +201,7 @@ func (f *restarting) replace(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	if f.Lost {
+	if f.LoseData {
 		folders, err := filepath.Glob(filepath.Join(f.Dir, "eds-*"))
 		if err != nil {
 			return err
@@ -216,27 +216,27 @@ func (f *restarting) replace(ctx context.Context) error {
 }
 
 // watchMinEndpoints polls Envoy until ctx is done, and returns the smallest number of healthy endpoints it saw.
-func (f *restarting) fewest(ctx context.Context) int {
+func (f *restartRun) watchMinEndpoints(ctx context.Context) int {
 	least := f.Restart.Upstreams
 	for ctx.Err() == nil {
 		if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err == nil {
 			least = min(least, n)
 		}
-		time.Sleep(restartLook)
+		time.Sleep(restartPollInterval)
 	}
 	return least
 }
 
 // RestartCases returns the scenarios to test: each way of stopping, with and without data loss, over each kind of xDS
 // transport.
-func Restarts(upstreams int) (all []Restart) {
+func RestartCases(upstreams int) (all []Restart) {
 	for _, api := range []string{"grpc", "delta-ads", "rest"} {
 		for _, r := range []Restart{
 			{Signal: syscall.SIGKILL, Early: true},
-			{Signal: syscall.SIGKILL, Lost: true},
+			{Signal: syscall.SIGKILL, LoseData: true},
 			{Signal: syscall.SIGTERM},
-			{Signal: syscall.SIGTERM, Lost: true},
-			{Signal: syscall.SIGKILL, Lost: true, Pair: true},
+			{Signal: syscall.SIGTERM, LoseData: true},
+			{Signal: syscall.SIGKILL, LoseData: true, Pair: true},
 		} {
 			r.API, r.Upstreams = api, upstreams
 			all = append(all, r)

@@ -26,7 +26,7 @@ func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair
 		}
 	}
 	for _, f := range []*localfleet.Fleet{first, second} {
-		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id", "envoy-at-"+f.Addresses.HTTP, "--eds", other(f, first, second).Addresses.XDS); err != nil {
+		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id", "envoy-at-"+f.Addresses.HTTP, "--eds", otherFleet(f, first, second).Addresses.XDS); err != nil {
 			return nil, err
 		}
 	}
@@ -34,10 +34,10 @@ func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair
 	if err := p.Fill(ctx, n); err != nil {
 		return nil, err
 	}
-	return p, localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, second.Admin, n) })
+	return p, localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHostCount(ctx, second.Admin, n) })
 }
 
-func other(f, first, second *localfleet.Fleet) *localfleet.Fleet {
+func otherFleet(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 	if f == first {
 		return second
 	}
@@ -46,26 +46,26 @@ func other(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 
 // RollingRestart restarts each upstream in turn on the same port: it sends SIGTERM, waits for the exit, starts a new
 // process, and waits until f's Envoy and the Envoys in also have it. It returns how long each process took to exit.
-func (f *Fleet) Roll(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
-	var gone []time.Duration
+func (f *Fleet) RollingRestart(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
+	var exitTimes []time.Duration
 	for i, u := range f.Upstreams {
 		since := time.Now()
 		if err := u.Stop(ctx); err != nil {
-			return gone, err
+			return exitTimes, err
 		}
-		gone = append(gone, time.Since(since))
-		again, err := f.start(ctx, u.Port)
+		exitTimes = append(exitTimes, time.Since(since))
+		restarted, err := f.start(ctx, u.Port)
 		if err != nil {
-			return gone, err
+			return exitTimes, err
 		}
-		f.Upstreams[i] = again
+		f.Upstreams[i] = restarted
 		for _, admin := range append(also, f.Admin) {
-			if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return holds(ctx, admin, len(f.Upstreams)) }); err != nil {
-				return gone, err
+			if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHostCount(ctx, admin, len(f.Upstreams)) }); err != nil {
+				return exitTimes, err
 			}
 		}
 	}
-	return gone, nil
+	return exitTimes, nil
 }
 
 // Loads is a set of load generators, half of which send GET requests and half POST requests.
@@ -82,7 +82,7 @@ func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 }
 
 // CheckEnough returns an error unless enough requests have completed for the absence of failures to be meaningful.
-func (ls Loads) Enough(context.Context) error {
+func (ls Loads) CheckEnough(context.Context) error {
 	made := 0
 	for _, l := range ls {
 		made += len(l.Answers())
@@ -107,7 +107,7 @@ func (ls Loads) Stop() (made int, failed []error) {
 
 // Drain sends SIGTERM to an upstream, and returns how long it took until its port was closed and
 // until the process had exited.
-func (f *Fleet) Drain(ctx context.Context) (closed, gone time.Duration, err error) {
+func (f *Fleet) Drain(ctx context.Context) (closed, exited time.Duration, err error) {
 	u := f.Upstreams[0]
 	f.Upstreams = f.Upstreams[1:]
 	since := time.Now()

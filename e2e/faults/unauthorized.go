@@ -18,7 +18,7 @@ import (
 
 // SendUnauthorized sends the given number of registration requests from each of several loopback addresses. Every
 // request has a different invalid token, service, endpoint and instance. It returns an error if any request succeeds.
-func Strangers(ctx context.Context, server string, addresses, requests int) error {
+func SendUnauthorized(ctx context.Context, server string, addresses, requests int) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(16)
 	var n atomic.Int64
@@ -31,8 +31,8 @@ func Strangers(ctx context.Context, server string, addresses, requests int) erro
 			}
 			defer conn.Close()
 			answers := bufio.NewReader(conn)
-			for left := requests; left > 0; left -= together {
-				if err := intrude(conn, answers, server, &n, min(left, together)); err != nil {
+			for left := requests; left > 0; left -= pipelineDepth {
+				if err := sendUnauthorizedBatch(conn, answers, server, &n, min(left, pipelineDepth)); err != nil {
 					return err
 				}
 			}
@@ -43,10 +43,10 @@ func Strangers(ctx context.Context, server string, addresses, requests int) erro
 }
 
 // pipelineDepth is how many requests are sent before the first response is read.
-const together = 50
+const pipelineDepth = 50
 
 // sendUnauthorizedBatch pipelines the given number of requests on conn and then reads the responses.
-func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomic.Int64, requests int) error {
+func sendUnauthorizedBatch(conn net.Conn, answers *bufio.Reader, server string, counter *atomic.Int64, requests int) error {
 	var text strings.Builder
 	for range requests {
 		n := counter.Add(1)
@@ -62,10 +62,10 @@ func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomi
 		if err != nil {
 			return err
 		}
-		said, err := io.ReadAll(resp.Body)
+		body, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if err == nil && resp.StatusCode == http.StatusOK {
-			err = fmt.Errorf("a stranger is answered 200: %s", said)
+			err = fmt.Errorf("a stranger is answered 200: %s", body)
 		}
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func intrude(conn net.Conn, answers *bufio.Reader, server string, counter *atomi
 
 // HeapBytes returns the size of an EDS server's heap after a garbage collection. The argument debug is the address
 // given to the server's --debug flag.
-func Heap(ctx context.Context, debug string) (int, error) {
+func HeapBytes(ctx context.Context, debug string) (int, error) {
 	profile, err := localfleet.NewAPI(debug).Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
 	if err != nil {
 		return 0, err

@@ -13,7 +13,7 @@ import (
 
 // serialAppSource is a Python server that serves one connection at a time, until the client closes it. Python's
 // http.server and gunicorn's default worker also serve one connection at a time.
-const singleServer = `
+const serialAppSource = `
 import http.server, os, sys, time
 port, pause, body = int(sys.argv[1]), float(sys.argv[2]), sys.argv[3].encode()
 class H(http.server.BaseHTTPRequestHandler):
@@ -33,29 +33,29 @@ server.serve_forever()
 `
 
 // SerialApp is an application that serves one connection at a time. It keeps its files in Dir.
-type Single struct {
+type SerialApp struct {
 	Dir  string
 	Port int
 	Args []string // Arguments for python3, which must run in Dir.
 }
 
 // NewSerialApp writes an application to dir that responds with body. Its /health endpoint responds after pause seconds.
-func NewSingle(dir, body string, pause float64) (Single, error) {
+func NewSerialApp(dir, body string, pause float64) (SerialApp, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
-		return Single{}, err
+		return SerialApp{}, err
 	}
-	s := Single{Dir: dir, Port: port, Args: []string{"app.py", strconv.Itoa(port), fmt.Sprint(pause), body}}
-	return s, os.WriteFile(filepath.Join(dir, "app.py"), []byte(singleServer), 0o600)
+	s := SerialApp{Dir: dir, Port: port, Args: []string{"app.py", strconv.Itoa(port), fmt.Sprint(pause), body}}
+	return s, os.WriteFile(filepath.Join(dir, "app.py"), []byte(serialAppSource), 0o600)
 }
 
 // Start runs the application without rollcall.
-func (s Single) Start() (*localfleet.Process, error) {
+func (s SerialApp) Start() (*localfleet.Process, error) {
 	return localfleet.Start(localfleet.Command{Name: "program", Path: "python3", Dir: s.Dir, Args: s.Args, LogFile: filepath.Join(s.Dir, "program.log")})
 }
 
 // Run runs the application under `rollcall run` in f's gossip pool, with additional flags.
-func (s Single) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
+func (s SerialApp) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
 	args := append([]string{"run", "--service", f.Service, "--port", strconv.Itoa(s.Port), "--health", "/health",
 		"--join", f.Addresses.Gossip, "--fleet", f.Pool}, flags...)
 	return localfleet.Start(localfleet.Command{Name: "run", Path: f.Binary, Dir: s.Dir, Args: append(append(args, "--", "python3"), s.Args...),
@@ -63,7 +63,7 @@ func (s Single) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, 
 }
 
 // PID returns the application's process ID. It fails until the application is listening.
-func (s Single) PID() (int, error) {
+func (s SerialApp) PID() (int, error) {
 	b, err := os.ReadFile(filepath.Join(s.Dir, "pid"))
 	if err != nil {
 		return 0, err
@@ -72,7 +72,7 @@ func (s Single) PID() (int, error) {
 }
 
 // HealthCheckCount returns how many health checks the application has received.
-func (s Single) Checks() (int, error) {
+func (s SerialApp) HealthCheckCount() (int, error) {
 	b, err := os.ReadFile(filepath.Join(s.Dir, "checks"))
 	if os.IsNotExist(err) {
 		return 0, nil
@@ -81,7 +81,7 @@ func (s Single) Checks() (int, error) {
 }
 
 // AwaitReady waits until the application responds with status 200.
-func (s Single) Answers(ctx context.Context) error {
+func (s SerialApp) AwaitReady(ctx context.Context) error {
 	c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		a := c.Get(ctx)

@@ -12,7 +12,7 @@ import (
 
 // StartBurst starts n upstreams at once. It returns how long it took until each had answered a request through Envoy,
 // and how many updates Envoy received. It kills the upstreams before it returns.
-func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates int, err error) {
+func (f *Fleet) StartBurst(ctx context.Context, n int) (took time.Duration, updates int, err error) {
 	before, err := f.Admin.Updates(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, 0, err
@@ -37,7 +37,7 @@ func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates i
 		}
 		all = append(all, p)
 	}
-	if err := f.has(ctx, n); err != nil {
+	if err := f.awaitHostCount(ctx, n); err != nil {
 		return 0, 0, err
 	}
 	if err := f.reachAll(ctx, n); err != nil {
@@ -51,7 +51,7 @@ func (f *Fleet) Crowd(ctx context.Context, n int) (took time.Duration, updates i
 	for _, p := range all {
 		p.Kill()
 	}
-	return took, after - before, f.has(ctx, 0)
+	return took, after - before, f.awaitHostCount(ctx, 0)
 }
 
 // reachAll sends sequential requests through Envoy until n different upstreams have answered. It relies on Envoy's
@@ -75,7 +75,7 @@ func (f *Fleet) reachAll(ctx context.Context, n int) error {
 // DrainInFlight starts an upstream, sends it a request that takes two seconds, and sends SIGTERM while that request is
 // in flight. It returns how long the process took to exit, and an error if the request failed.
 func (f *Fleet) DrainInFlight(ctx context.Context) (time.Duration, error) {
-	p, err := f.Odd(ctx)
+	p, err := f.StartFaulty(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -24,15 +24,15 @@ const (
 
 // registrationURLEnv is the environment variable that makes the plain application register itself. Its value is the
 // registration URL, including the query.
-const placeEnv = "E2E_PLACE"
+const registrationURLEnv = "E2E_PLACE"
 
 // startSelfRegistering starts an application that registers itself, and waits until it answers.
-func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream, error) {
-	place := "http://" + f.Addresses.HTTP + Place(f.Service, localfleet.LoopbackAddr(port))
-	if f.Registers == Held {
-		place += "?hold=true"
+func (f *Fleet) startSelfRegistering(ctx context.Context, port int) (*localfleet.Upstream, error) {
+	target := "http://" + f.Addresses.HTTP + RegistrationPath(f.Service, localfleet.LoopbackAddr(port))
+	if f.SelfRegistration == Held {
+		target += "?hold=true"
 	}
-	u, err := StartProgram(ctx, f.Fleet, port, placeEnv+"="+place)
+	u, err := StartProgram(ctx, f.Fleet, port, registrationURLEnv+"="+target)
 	if err != nil {
 		return nil, err
 	}
@@ -40,11 +40,11 @@ func (f *Fleet) registered(ctx context.Context, port int) (*localfleet.Upstream,
 }
 
 // RegistrationPath returns the API path for registering an endpoint.
-func Place(service, addr string) string { return "/register/" + service + "/" + addr }
+func RegistrationPath(service, addr string) string { return "/register/" + service + "/" + addr }
 
 // StartProgram starts a plain application with the extra environment variables env, and waits until it answers.
 func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
-	line, err := programAt(localfleet.LoopbackAddr(port))
+	line, err := appCommand(localfleet.LoopbackAddr(port))
 	if err != nil {
 		return nil, err
 	}
@@ -63,30 +63,30 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 
 // register keeps this process registered until ctx is done. The returned function deregisters it and waits until all
 // clients have acknowledged the removal.
-func register(ctx context.Context, place, instance string) (leave func(context.Context) error) {
-	ended := make(chan struct{})
+func register(ctx context.Context, target, instance string) (leave func(context.Context) error) {
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		for ctx.Err() == nil {
-			again := time.Second
-			err := send(ctx, http.MethodPut, place, fmt.Sprintf(`{"instance":%q}`, instance), func(line []byte) error {
+			renewAfter := time.Second
+			err := send(ctx, http.MethodPut, target, fmt.Sprintf(`{"instance":%q}`, instance), func(line []byte) error {
 				var answer client.Registration
 				err := json.Unmarshal(line, &answer)
-				again = time.Duration(answer.Again) * time.Second
+				renewAfter = time.Duration(answer.Again) * time.Second
 				return err
 			})
 			if err != nil && ctx.Err() == nil {
 				fmt.Println("register:", err)
 			}
 			select {
-			case <-time.After(again):
+			case <-time.After(renewAfter):
 			case <-ctx.Done():
 			}
 		}
 	}()
 	return func(ctx context.Context) error {
-		<-ended
-		path, _, _ := strings.Cut(place, "?")
+		<-done
+		path, _, _ := strings.Cut(target, "?")
 		return send(ctx, http.MethodDelete, path+"?wait=acked", "", func(line []byte) error {
 			var answer client.Deregistration
 			err := json.Unmarshal(line, &answer)
@@ -99,7 +99,7 @@ func register(ctx context.Context, place, instance string) (leave func(context.C
 }
 
 // send sends a request and calls onLine for each non-empty line of the response.
-func send(ctx context.Context, method, url, body string, hear func(line []byte) error) error {
+func send(ctx context.Context, method, url, body string, onLine func(line []byte) error) error {
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func send(ctx context.Context, method, url, body string, hear func(line []byte) 
 		if len(lines.Bytes()) == 0 {
 			continue
 		}
-		if err := hear(lines.Bytes()); err != nil {
+		if err := onLine(lines.Bytes()); err != nil {
 			return err
 		}
 	}
@@ -127,8 +127,8 @@ func send(ctx context.Context, method, url, body string, hear func(line []byte) 
 
 // MeasureRegistration registers a running application that rollcall does not know yet, and returns the time until its
 // first response through Envoy. It then deregisters the application.
-func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
-	place := Place(f.Service, localfleet.LoopbackAddr(u.Port))
+func MeasureRegistration(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
+	target := RegistrationPath(f.Service, localfleet.LoopbackAddr(u.Port))
 	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
 	defer load.Stop()
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
@@ -136,13 +136,13 @@ func Registers(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream)
 	}
 	time.Sleep(200 * time.Millisecond) // Pause, because the server debounces changes in quick succession.
 	since := time.Now()
-	if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, place, ""); err != nil {
+	if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, target, ""); err != nil {
 		return 0, err
 	}
 	first, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() == u.ID })
 	if err != nil {
 		return 0, err
 	}
-	_, err = f.API.Expect(ctx, http.StatusOK, http.MethodDelete, place+"?wait=acked", "")
+	_, err = f.API.Expect(ctx, http.StatusOK, http.MethodDelete, target+"?wait=acked", "")
 	return first.Received.Sub(since), err
 }

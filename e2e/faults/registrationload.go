@@ -21,19 +21,19 @@ import (
 
 // AppGroup simulates many applications in this process, each an HTTP server on its own loopback address. They are not
 // registered until Register is called.
-type Crowd struct {
+type AppGroup struct {
 	Addrs   []string
 	servers []*http.Server
 	serving sync.WaitGroup
 }
 
 // NewAppGroup starts n applications, which all respond with the same ID.
-func NewCrowd(n int) (*Crowd, error) {
+func NewAppGroup(n int) (*AppGroup, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
 	}
-	c, id := new(Crowd), uuid.NewString()
+	c, id := new(AppGroup), uuid.NewString()
 	for i := range n {
 		addr := fmt.Sprintf("127.0.%d.%d:%d", 1+i/250, 1+i%250, port)
 		lis, err := net.Listen("tcp", addr)
@@ -51,7 +51,7 @@ func NewCrowd(n int) (*Crowd, error) {
 }
 
 // Close stops all the applications.
-func (c *Crowd) Close() {
+func (c *AppGroup) Close() {
 	for _, s := range c.servers {
 		_ = s.Close()
 	}
@@ -59,12 +59,12 @@ func (c *Crowd) Close() {
 }
 
 // Register registers every application with an EDS server over HTTP.
-func (c *Crowd) Register(ctx context.Context, api *localfleet.API, service string) error {
+func (c *AppGroup) Register(ctx context.Context, api *localfleet.API, service string) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(64) // The server batches concurrent registrations.
 	for _, addr := range c.Addrs {
 		all.Go(func() error {
-			_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, Place(service, addr), "")
+			_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, RegistrationPath(service, addr), "")
 			return err
 		})
 	}
@@ -74,9 +74,9 @@ func (c *Crowd) Register(ctx context.Context, api *localfleet.API, service strin
 // Renewals describes a load of registration renewals from applications without health checks. Each renewal uses a new
 // connection, as it does in most real applications.
 type Renewals struct {
-	Service         string
-	Programs, Times int // Total numbers of applications and of renewals.
-	Rate            int // Renewals per second.
+	Service            string
+	Programs, Requests int // Total numbers of applications and of renewals.
+	Rate               int // Renewals per second.
 }
 
 // Run registers the applications and then sends the renewals. It returns the CPU time that the server used during the
@@ -84,8 +84,8 @@ type Renewals struct {
 func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfleet.Process) (used, took time.Duration, err error) {
 	send := func(i int) error {
 		i %= r.Programs
-		place := Place(r.Service, fmt.Sprintf("127.0.%d.%d:9", 1+i/250, 1+i%250))
-		_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, place, `{"health":"none"}`)
+		target := RegistrationPath(r.Service, fmt.Sprintf("127.0.%d.%d:9", 1+i/250, 1+i%250))
+		_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, target, `{"health":"none"}`)
 		return err
 	}
 	sendAll := func(n, rate int) error {
@@ -102,23 +102,23 @@ func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfle
 	if err := sendAll(r.Programs, 100_000); err != nil {
 		return 0, 0, err
 	}
-	before, err := Used(server)
+	before, err := CPUTime(server)
 	if err != nil {
 		return 0, 0, err
 	}
 	since := time.Now()
-	if err := sendAll(r.Times, r.Rate); err != nil {
+	if err := sendAll(r.Requests, r.Rate); err != nil {
 		return 0, 0, err
 	}
-	after, err := Used(server)
+	after, err := CPUTime(server)
 	return after - before, time.Since(since), err
 }
 
 // CPUTime returns the CPU time that a process has used.
-func Used(p *localfleet.Process) (time.Duration, error) { return UsedBy(p.PID()) }
+func CPUTime(p *localfleet.Process) (time.Duration, error) { return CPUTimeOfPID(p.PID()) }
 
 // CPUTimeOfPID is like CPUTime, but works for any process.
-func UsedBy(pid int) (time.Duration, error) {
+func CPUTimeOfPID(pid int) (time.Duration, error) {
 	var t unix.Timespec
 	clock := int32(^pid)<<3 | 2 // The process's CPU clock; see clock_getcpuclockid(3).
 	if err := unix.ClockGettime(clock, &t); err != nil {
@@ -129,16 +129,16 @@ func UsedBy(pid int) (time.Duration, error) {
 
 // RegistrationRecovery describes a scenario in which an EDS server is killed and restarted while applications are
 // registered over HTTP.
-type Forgetting struct {
-	Programs int
-	Lost     bool          // The server's data directory is deleted before the restart.
-	Pair     bool          // A second server keeps running.
-	Away     time.Duration // Delay before the applications register again. Zero means that they do not.
+type RegistrationRecovery struct {
+	Programs        int
+	LoseData        bool          // The server's data directory is deleted before the restart.
+	Pair            bool          // A second server keeps running.
+	ReregisterAfter time.Duration // Delay before the applications register again. Zero means that they do not.
 }
 
 // Run runs the scenario in f. It returns how many times Envoy's endpoints changed after the server was killed, and how
 // many endpoints Envoy has at the end.
-func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left int, err error) {
+func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (changes, left int, err error) {
 	eds, err := f.EDS(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -160,7 +160,7 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	if _, err := f.Envoy(ctx, "grpc", "--no-retries"); err != nil {
 		return 0, 0, err
 	}
-	programs, err := NewCrowd(r.Programs)
+	programs, err := NewAppGroup(r.Programs)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -168,7 +168,7 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 	if err := programs.Register(ctx, f.API, f.Service); err != nil {
 		return 0, 0, err
 	}
-	if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return usable(ctx, f, r.Programs) }); err != nil {
+	if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHealthyCount(ctx, f, r.Programs) }); err != nil {
 		return 0, 0, err
 	}
 	before, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
@@ -176,7 +176,7 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 		return 0, 0, err
 	}
 	eds.Kill()
-	if err := r.again(ctx, f, programs, args); err != nil {
+	if err := r.restartServer(ctx, f, programs, args); err != nil {
 		return 0, 0, err
 	}
 	after, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
@@ -189,8 +189,8 @@ func (r Forgetting) Run(ctx context.Context, f *localfleet.Fleet) (changes, left
 
 // restartServer restarts the EDS server, waits until it serves all the applications, and then allows time for late
 // pushes to arrive.
-func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Crowd, args []string) error {
-	if r.Lost {
+func (r RegistrationRecovery) restartServer(ctx context.Context, f *localfleet.Fleet, programs *AppGroup, args []string) error {
+	if r.LoseData {
 		_, port, _ := net.SplitHostPort(f.Addresses.HTTP)
 		if err := os.RemoveAll(filepath.Join(f.Dir, "eds-"+port)); err != nil {
 			return err
@@ -199,8 +199,8 @@ func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Cr
 	if _, err := f.EDS(ctx, args...); err != nil {
 		return err
 	}
-	if r.Away > 0 {
-		time.Sleep(r.Away)
+	if r.ReregisterAfter > 0 {
+		time.Sleep(r.ReregisterAfter)
 		if err := programs.Register(ctx, f.API, f.Service); err != nil {
 			return err
 		}
@@ -215,15 +215,15 @@ func (r Forgetting) again(ctx context.Context, f *localfleet.Fleet, programs *Cr
 	}); err != nil {
 		return err
 	}
-	time.Sleep(restartAfter)
+	time.Sleep(restartSettleTime)
 	return nil
 }
 
 // checkHealthyCount returns an error unless Envoy has exactly n healthy hosts.
-func usable(ctx context.Context, f *localfleet.Fleet, n int) error {
-	has, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
-	if err == nil && has != n {
-		err = fmt.Errorf("envoy has %d hosts, not %d", has, n)
+func checkHealthyCount(ctx context.Context, f *localfleet.Fleet, n int) error {
+	count, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
+	if err == nil && count != n {
+		err = fmt.Errorf("envoy has %d hosts, not %d", count, n)
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 
 // FutureUpstream simulates an upstream from a future release: its gossip metadata has fields that this version does not
 // know. It runs in this process.
-type Later struct {
+type FutureUpstream struct {
 	ID   uuid.UUID
 	pool *gossip.Pool
 	srv  *http.Server
@@ -25,12 +25,12 @@ type Later struct {
 }
 
 // NewFutureUpstream starts an upstream that responds with its ID, and joins the gossip pool through seed.
-func NewLater(pool, seed, service string) (*Later, error) {
+func NewFutureUpstream(pool, seed, service string) (*FutureUpstream, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	l := &Later{ID: uuid.New(), done: make(chan struct{})}
+	l := &FutureUpstream{ID: uuid.New(), done: make(chan struct{})}
 	l.srv = &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(fleet.IDHeader, l.ID.String())
 		_, _ = io.WriteString(w, l.ID.String())
@@ -55,10 +55,10 @@ func NewLater(pool, seed, service string) (*Later, error) {
 }
 
 // Leave leaves the gossip pool gracefully.
-func (l *Later) Leave(ctx context.Context) error { return l.pool.Leave(ctx) }
+func (l *FutureUpstream) Leave(ctx context.Context) error { return l.pool.Leave(ctx) }
 
 // Close stops gossiping and shuts down the HTTP server.
-func (l *Later) Close() {
+func (l *FutureUpstream) Close() {
 	_ = l.pool.Close()
 	_ = l.srv.Close()
 	<-l.done
