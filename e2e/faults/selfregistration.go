@@ -91,7 +91,7 @@ func register(ctx context.Context, target, instance string) (leave func(context.
 			var answer client.Deregistration
 			err := json.Unmarshal(line, &answer)
 			if err == nil && !answer.Acked {
-				err = fmt.Errorf("clients have not let go: %s", line)
+				err = fmt.Errorf("clients have not acknowledged the removal: %s", line)
 			}
 			return err
 		})

@@ -65,7 +65,7 @@ func sendUnauthorizedBatch(conn net.Conn, answers *bufio.Reader, server string, 
 		body, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if err == nil && resp.StatusCode == http.StatusOK {
-			err = fmt.Errorf("a stranger is answered 200: %s", body)
+			err = fmt.Errorf("an unauthorized request got status 200: %s", body)
 		}
 		if err != nil {
 			return err
