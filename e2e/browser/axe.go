@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Axe returns the source of axe-core, which it fetches if this machine does not have it. script is
-// the path of scripts/fetch-axe.sh.
+// AxeSource returns the source of the accessibility checker axe-core, downloading it if necessary. The argument script
+// is the path of scripts/fetch-axe.sh.
 func Axe(script string) (string, error) {
 	path, err := exec.Command(script).Output()
 	if err != nil {
@@ -19,8 +19,8 @@ func Axe(script string) (string, error) {
 	return string(source), err
 }
 
-// Barriers returns what axe-core finds on the page that keeps people from using it: a line for each
-// serious or critical violation of the rules given, or of all.
+// AccessibilityViolations runs axe-core on the page and returns one line for each serious or critical violation. It
+// checks the given rules, or all rules if none are given.
 func (p *Page) Barriers(axe string, rules ...string) ([]string, error) {
 	loaded, err := Eval[bool](p, "Boolean(window.axe)")
 	if err == nil && !loaded {

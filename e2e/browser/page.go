@@ -1,5 +1,5 @@
-// Package browser drives a real, headless Chromium as a person does: it reads what is on a page,
-// clicks what is named so, and notes what the page complains of.
+// Package browser drives headless Chromium for the tests of the web console. It interacts with a page as a person
+// would, by visible text and labels, and records the page's errors and warnings.
 package browser
 
 import (
@@ -19,19 +19,19 @@ import (
 )
 
 const (
-	startWithin = 60 * time.Second // a browser's first start can take 10 s
+	startWithin = 60 * time.Second // Chromium's first start can take 10 seconds.
 	pollEvery   = 100 * time.Millisecond
 )
 
-// needless are features of Chromium that make each tab start more processes: for the parts of the window
-// that are pages themselves, which nobody sees here, and for pages that may be opened next. A tab costs half
-// without them. The first two are off by default in chromedp.
+// disabledFeatures lists Chromium features that start extra processes for each tab, either for browser UI that a
+// headless browser never shows or for pages that might be opened next. Disabling them halves the cost of a tab. The
+// first two are repeated from chromedp's defaults.
 var needless = []string{
 	"Translate", "BlinkGenPropertyTrees",
 	"PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxFullPopup", "WebUIOmniboxAimPopup", "SpareRendererForSitePerProcess",
 }
 
-// Page is a tab of a browser. One goroutine at a time may use it.
+// Page is a browser tab. It is not safe for concurrent use.
 type Page struct {
 	ctx context.Context
 
@@ -46,7 +46,7 @@ type Browser struct {
 	stop func()
 }
 
-// Start starts a browser with a profile of its own. It ends with ctx, or with Stop.
+// Start starts a browser with a fresh profile. It runs until ctx is done or Stop is called.
 func Start(ctx context.Context, more ...chromedp.ExecAllocatorOption) (*Browser, error) {
 	path, err := exec.LookPath("chromium")
 	if err != nil {
@@ -58,7 +58,7 @@ func Start(ctx context.Context, more ...chromedp.ExecAllocatorOption) (*Browser,
 		chromedp.Flag("disable-features", strings.Join(needless, ",")))
 	b := &Browser{}
 	ctx, b.stop = chromedp.NewExecAllocator(ctx, append(opts, more...)...)
-	b.ctx, _ = chromedp.NewContext(ctx) // ends with ctx
+	b.ctx, _ = chromedp.NewContext(ctx) // Canceled along with ctx.
 	if err := chromedp.Do(b.ctx); err != nil {
 		b.stop()
 		return nil, fmt.Errorf("start %s: %w", path, err)
@@ -66,10 +66,11 @@ func Start(ctx context.Context, more ...chromedp.ExecAllocatorOption) (*Browser,
 	return b, nil
 }
 
-// Stop ends the browser, and waits for that.
+// Stop closes the browser and waits for it to exit.
 func (b *Browser) Stop() { b.stop() }
 
-// Open starts a browser and returns its first tab. It ends with ctx, or with stop, which waits for that.
+// Open starts a browser and returns a tab in it. The browser runs until ctx is done or stop is called. The function
+// stop waits for the browser to exit.
 func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (p *Page, stop func(), err error) {
 	b, err := Start(ctx, more...)
 	if err != nil {
@@ -81,8 +82,7 @@ func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (p *Page, s
 	return p, b.Stop, err
 }
 
-// Tab returns a new tab, which shares nothing with others: neither storage nor cache. It is closed by
-// closeTab.
+// Tab opens a new tab that shares no storage or cache with other tabs. Call closeTab to close it.
 func (b *Browser) Tab() (p *Page, closeTab func(), err error) {
 	p = &Page{}
 	p.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.note))
@@ -101,7 +101,7 @@ func (p *Page) note(event any) {
 		p.requests = append(p.requests, e.Request.URL)
 	case *network.EventWebSocketCreated:
 		p.requests = append(p.requests, e.URL)
-	case *log.EventEntryAdded: // includes violations of the content security policy
+	case *log.EventEntryAdded: // This includes Content Security Policy violations.
 		p.complaints = append(p.complaints, strings.TrimSpace(e.Entry.Text+" "+e.Entry.URL))
 	case *runtime.EventExceptionThrown:
 		text := e.ExceptionDetails.Text
@@ -119,8 +119,8 @@ func (p *Page) note(event any) {
 	}
 }
 
-// Complaints returns the errors, warnings and exceptions of the page so far, and each request to
-// another origin, and forgets them.
+// TakeProblems returns and clears the page's errors, warnings, console output and exceptions, as well as any requests
+// that it made outside origin.
 func (p *Page) Complaints(origin string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +134,7 @@ func (p *Page) Complaints(origin string) []string {
 	return all
 }
 
-// Do runs actions of chromedp in the tab.
+// Do runs chromedp actions in the tab.
 func (p *Page) Do(actions ...chromedp.Action[chromedp.Void]) error {
 	return chromedp.Do(p.ctx, actions...)
 }
@@ -144,7 +144,7 @@ func Eval[T any](p *Page, js string) (T, error) {
 	return chromedp.Run(p.ctx, chromedp.Evaluate[T](js, chromedp.EvalAwaitPromise))
 }
 
-// Until waits until a JavaScript expression that may use the functions of tools is true.
+// Until waits until a JavaScript expression is true. The expression can use the functions in tools.js.
 func (p *Page) Until(ctx context.Context, js string) error {
 	for {
 		ok, err := Eval[bool](p, "(() => {"+tools+"return Boolean("+js+")})()")
@@ -154,7 +154,7 @@ func (p *Page) Until(ctx context.Context, js string) error {
 		if refused := new(chromedp.ExceptionError); errors.As(err, &refused) {
 			return fmt.Errorf("evaluate %s: %w", js, err)
 		}
-		select { // err may be of a page that is being left
+		select { // Other errors are retried, because they can occur during navigation.
 		case <-ctx.Done():
 			text, _ := Eval[string](p, "document.body.innerText")
 			return fmt.Errorf("%s is not true in time (%v); the page says:\n%s\nand complained of %q", js, err, text, p.Complaints(""))
@@ -163,22 +163,22 @@ func (p *Page) Until(ctx context.Context, js string) error {
 	}
 }
 
-// Shows waits until the page has this text.
+// AwaitText waits until the page contains text.
 func (p *Page) Shows(ctx context.Context, text string) error {
 	return p.Until(ctx, "says(document.body).includes("+strconv.Quote(text)+")")
 }
 
-// Click clicks what is named so, as soon as it can be clicked. With in, it is looked for in the row,
-// entry or group with that text, and the beginning of its name is enough. While a dialog is open,
-// only that is looked at.
+// Click clicks the element with the given name as soon as it is clickable. If container is not empty, Click searches
+// only the row, entry or group that contains that text, and a prefix of the name is enough. While a dialog is open, it
+// searches only the dialog.
 func (p *Page) Click(ctx context.Context, in, name string) error {
 	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", in, name))
 }
 
-// Fill writes a value into the field with this label.
+// Fill enters a value into the field with the given label.
 func (p *Page) Fill(ctx context.Context, label, value string) error {
 	return p.Until(ctx, fmt.Sprintf("fill(%q, %q)", label, value))
 }
 
-// Context is the tab's, for what chromedp can do beyond this package.
+// Context returns the tab's chromedp context, for operations that this package does not wrap.
 func (p *Page) Context() context.Context { return p.ctx }

@@ -2,7 +2,7 @@ package browser
 
 import _ "embed"
 
-// tools finds what is on a page by its words.
+// helperScript holds JavaScript functions that find elements by their visible text.
 //
 //go:embed tools.js
 var tools string
