@@ -60,7 +60,7 @@ func marked(t *testing.T) (c console, screens []screen) {
 // than a telephone.
 func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 	t.Parallel()
-	axe := must2(browser.Axe("../scripts/fetch-axe.sh"))(t)
+	axe := must2(browser.AxeSource("../scripts/fetch-axe.sh"))(t)
 	c, screens := marked(t)
 	const unknown = "/edsservice/nosuch" // one of the screens asks for it, maybe more than once
 	for _, s := range screens {
@@ -73,7 +73,7 @@ func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 			media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}
 			must2(chromedp.Call(c.page.Context(), emulation.SetEmulatedMedia, media))(t)
 			must(t, 0, c.page.Do(chromedp.EmulateViewport(width, 900)))
-			for _, barrier := range must2(c.page.Barriers(axe, rules...))(t) {
+			for _, barrier := range must2(c.page.AccessibilityViolations(axe, rules...))(t) {
 				t.Errorf("%s, %s, %d px wide: %s", s.at, scheme, width, barrier)
 			}
 			if got := must2(browser.Eval[int64](c.page, "document.documentElement.scrollWidth"))(t); got > width {

@@ -47,7 +47,7 @@ func (c console) open(screen string) {
 
 func (c console) shows(text string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.Shows(within(c.t, patience), text))
+	must(c.t, 0, c.page.AwaitText(within(c.t, patience), text))
 }
 
 func (c console) click(in, name string) {
@@ -82,7 +82,7 @@ func (c console) asked(text string) {
 // wellBehaved fails the test if the page asked another server, or complained of anything but these requests.
 func (c console) wellBehaved(but ...string) {
 	c.t.Helper()
-	for _, complaint := range c.page.Complaints("http://" + c.Addresses.HTTP + "/") {
+	for _, complaint := range c.page.TakeProblems("http://" + c.Addresses.HTTP + "/") {
 		if !slices.ContainsFunc(but, func(path string) bool { return strings.HasSuffix(complaint, path) }) {
 			c.t.Errorf("the page complained: %s", complaint)
 		}

@@ -10,7 +10,7 @@ import (
 
 // AxeSource returns the source of the accessibility checker axe-core, downloading it if necessary. The argument script
 // is the path of scripts/fetch-axe.sh.
-func Axe(script string) (string, error) {
+func AxeSource(script string) (string, error) {
 	path, err := exec.Command(script).Output()
 	if err != nil {
 		return "", fmt.Errorf("get axe-core by %s: %w", script, err)
@@ -21,7 +21,7 @@ func Axe(script string) (string, error) {
 
 // AccessibilityViolations runs axe-core on the page and returns one line for each serious or critical violation. It
 // checks the given rules, or all rules if none are given.
-func (p *Page) Barriers(axe string, rules ...string) ([]string, error) {
+func (p *Page) AccessibilityViolations(axe string, rules ...string) ([]string, error) {
 	loaded, err := Eval[bool](p, "Boolean(window.axe)")
 	if err == nil && !loaded {
 		_, err = Eval[bool](p, axe+"; true")

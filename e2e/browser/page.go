@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	startWithin = 60 * time.Second // Chromium's first start can take 10 seconds.
-	pollEvery   = 100 * time.Millisecond
+	startTimeout = 60 * time.Second // Chromium's first start can take 10 seconds.
+	pollInterval = 100 * time.Millisecond
 )
 
 // disabledFeatures lists Chromium features that start extra processes for each tab, either for browser UI that a
 // headless browser never shows or for pages that might be opened next. Disabling them halves the cost of a tab. The
 // first two are repeated from chromedp's defaults.
-var needless = []string{
+var disabledFeatures = []string{
 	"Translate", "BlinkGenPropertyTrees",
 	"PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxFullPopup", "WebUIOmniboxAimPopup", "SpareRendererForSitePerProcess",
 }
@@ -35,9 +35,9 @@ var needless = []string{
 type Page struct {
 	ctx context.Context
 
-	mu         sync.Mutex
-	requests   []string
-	complaints []string
+	mu       sync.Mutex
+	requests []string
+	problems []string
 }
 
 // Browser is a running Chromium.
@@ -47,17 +47,17 @@ type Browser struct {
 }
 
 // Start starts a browser with a fresh profile. It runs until ctx is done or Stop is called.
-func Start(ctx context.Context, more ...chromedp.ExecAllocatorOption) (*Browser, error) {
+func Start(ctx context.Context, extra ...chromedp.ExecAllocatorOption) (*Browser, error) {
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		return nil, fmt.Errorf("find a browser: %w: install Debian's package chromium", err)
 	}
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.WSURLReadTimeout(startWithin),
+		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.WSURLReadTimeout(startTimeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
-		chromedp.Flag("disable-features", strings.Join(needless, ",")))
+		chromedp.Flag("disable-features", strings.Join(disabledFeatures, ",")))
 	b := &Browser{}
-	ctx, b.stop = chromedp.NewExecAllocator(ctx, append(opts, more...)...)
+	ctx, b.stop = chromedp.NewExecAllocator(ctx, append(opts, extra...)...)
 	b.ctx, _ = chromedp.NewContext(ctx) // Canceled along with ctx.
 	if err := chromedp.Do(b.ctx); err != nil {
 		b.stop()
@@ -71,8 +71,8 @@ func (b *Browser) Stop() { b.stop() }
 
 // Open starts a browser and returns a tab in it. The browser runs until ctx is done or stop is called. The function
 // stop waits for the browser to exit.
-func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (p *Page, stop func(), err error) {
-	b, err := Start(ctx, more...)
+func Open(ctx context.Context, extra ...chromedp.ExecAllocatorOption) (p *Page, stop func(), err error) {
+	b, err := Start(ctx, extra...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,7 +85,7 @@ func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (p *Page, s
 // Tab opens a new tab that shares no storage or cache with other tabs. Call closeTab to close it.
 func (b *Browser) Tab() (p *Page, closeTab func(), err error) {
 	p = &Page{}
-	p.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.note))
+	p.ctx, closeTab = chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.recordEvent))
 	if err := chromedp.Do(p.ctx); err != nil {
 		closeTab()
 		return nil, nil, fmt.Errorf("open a tab: %w", err)
@@ -93,7 +93,7 @@ func (b *Browser) Tab() (p *Page, closeTab func(), err error) {
 	return p, closeTab, nil
 }
 
-func (p *Page) note(event any) {
+func (p *Page) recordEvent(event any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch e := event.(type) {
@@ -102,35 +102,35 @@ func (p *Page) note(event any) {
 	case *network.EventWebSocketCreated:
 		p.requests = append(p.requests, e.URL)
 	case *log.EventEntryAdded: // This includes Content Security Policy violations.
-		p.complaints = append(p.complaints, strings.TrimSpace(e.Entry.Text+" "+e.Entry.URL))
+		p.problems = append(p.problems, strings.TrimSpace(e.Entry.Text+" "+e.Entry.URL))
 	case *runtime.EventExceptionThrown:
 		text := e.ExceptionDetails.Text
 		if e.ExceptionDetails.Exception != nil {
 			text += " " + e.ExceptionDetails.Exception.Description
 		}
-		p.complaints = append(p.complaints, text)
+		p.problems = append(p.problems, text)
 	case *runtime.EventConsoleAPICalled:
 		var text strings.Builder
 		text.WriteString("console." + string(e.Type))
 		for _, arg := range e.Args {
 			text.WriteString(" " + string(arg.Value) + arg.Description)
 		}
-		p.complaints = append(p.complaints, text.String())
+		p.problems = append(p.problems, text.String())
 	}
 }
 
 // TakeProblems returns and clears the page's errors, warnings, console output and exceptions, as well as any requests
 // that it made outside origin.
-func (p *Page) Complaints(origin string) []string {
+func (p *Page) TakeProblems(origin string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := p.complaints
+	all := p.problems
 	for _, url := range p.requests {
 		if !strings.HasPrefix(url, origin) && !strings.HasPrefix(url, "data:") {
 			all = append(all, "request to "+url)
 		}
 	}
-	p.complaints, p.requests = nil, nil
+	p.problems, p.requests = nil, nil
 	return all
 }
 
@@ -147,32 +147,32 @@ func Eval[T any](p *Page, js string) (T, error) {
 // Until waits until a JavaScript expression is true. The expression can use the functions in tools.js.
 func (p *Page) Until(ctx context.Context, js string) error {
 	for {
-		ok, err := Eval[bool](p, "(() => {"+tools+"return Boolean("+js+")})()")
+		ok, err := Eval[bool](p, "(() => {"+helperScript+"return Boolean("+js+")})()")
 		if ok {
 			return nil
 		}
-		if refused := new(chromedp.ExceptionError); errors.As(err, &refused) {
+		if exception := new(chromedp.ExceptionError); errors.As(err, &exception) {
 			return fmt.Errorf("evaluate %s: %w", js, err)
 		}
 		select { // Other errors are retried, because they can occur during navigation.
 		case <-ctx.Done():
 			text, _ := Eval[string](p, "document.body.innerText")
-			return fmt.Errorf("%s is not true in time (%v); the page says:\n%s\nand complained of %q", js, err, text, p.Complaints(""))
-		case <-time.After(pollEvery):
+			return fmt.Errorf("%s is not true in time (%v); the page says:\n%s\nand complained of %q", js, err, text, p.TakeProblems(""))
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
 // AwaitText waits until the page contains text.
-func (p *Page) Shows(ctx context.Context, text string) error {
+func (p *Page) AwaitText(ctx context.Context, text string) error {
 	return p.Until(ctx, "says(document.body).includes("+strconv.Quote(text)+")")
 }
 
 // Click clicks the element with the given name as soon as it is clickable. If container is not empty, Click searches
 // only the row, entry or group that contains that text, and a prefix of the name is enough. While a dialog is open, it
 // searches only the dialog.
-func (p *Page) Click(ctx context.Context, in, name string) error {
-	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", in, name))
+func (p *Page) Click(ctx context.Context, container, name string) error {
+	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", container, name))
 }
 
 // Fill enters a value into the field with the given label.

@@ -5,4 +5,4 @@ import _ "embed"
 // helperScript holds JavaScript functions that find elements by their visible text.
 //
 //go:embed tools.js
-var tools string
+var helperScript string

@@ -94,7 +94,7 @@ func take(ctx context.Context, p *browser.Page, url, shows, file string) error {
 	if err := p.Do(chromedp.Navigate(url)); err != nil {
 		return err
 	}
-	if err := p.Shows(ctx, shows); err != nil {
+	if err := p.AwaitText(ctx, shows); err != nil {
 		return err
 	}
 	// The charts are loaded by a separate request, after the text.

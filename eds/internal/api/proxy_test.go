@@ -115,7 +115,7 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 			t.Fatalf("after %s the store has %+v", step.operation, list)
 		}
 	}
-	for _, complaint := range page.Complaints(origin + "/fleet/") { // includes requests to other origins, and violations of the content security policy
+	for _, complaint := range page.TakeProblems(origin + "/fleet/") { // includes requests to other origins, and violations of the content security policy
 		if !strings.HasPrefix(complaint, "The Cross-Origin-Opener-Policy header has been ignored") { // as it is over plain HTTP
 			t.Errorf("the page complained: %s", complaint)
 		}
