@@ -8,15 +8,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Backend is a gRPC server that rollcall run has registered.
+// Backend is a gRPC server that runs under `rollcall run`.
 type Backend struct {
-	*localfleet.Process // rollcall run; the server dies with it
+	*localfleet.Process // The `rollcall run` process. The server dies with it.
 	Port                int
 	Addr                string
 }
 
-// StartBackend starts a server on a port of this machine as a member of f's pool, with these flags
-// of rollcall run.
+// StartBackend starts a gRPC server on a loopback port and registers it in f's gossip pool. The flags are passed to
+// `rollcall run`.
 func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
 	addr := localfleet.LoopbackAddr(port)
 	name := fmt.Sprintf("backend-%d", port)

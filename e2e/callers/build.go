@@ -1,5 +1,5 @@
-// Package callers builds and runs gRPC programs that need no proxy: one in each language with an
-// xDS client, all with the same behavior, and the servers that they call.
+// Package callers builds and runs proxyless gRPC applications for the end-to-end tests and benchmarks. There is one
+// caller for each language that has an xDS client, all with the same behavior, and a backend server for them to call.
 package callers
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// The languages of callers, with the clients that testdata pins.
+// The languages that have a caller. The files in testdata pin the versions of their gRPC libraries.
 const (
 	Go     = "go"
 	Python = "python"
@@ -20,20 +20,20 @@ const (
 	Java   = "java"
 )
 
-// copier is the version of the Maven plugin that fetches what a Java program needs.
+// mavenDependencyPluginVersion is the version of the Maven plugin that downloads the Java dependencies.
 const copier = "3.8.1"
 
-// Programs are what Build has built.
+// Programs holds the backend and the callers that Build has built.
 type Programs struct {
 	Backend string
-	Callers map[string][]string // the command of each language's caller
+	Callers map[string][]string // Command line of each caller, by language.
 
 	dir, source string
-	python      string // the folder with what a Python program needs
+	python      string // Directory that contains the Python dependencies.
 }
 
-// Build builds the backend and the callers in these languages into dir. The working directory must
-// be inside the module.
+// Build builds the backend and the callers for the given languages into dir. The working directory must be inside the
+// module.
 func Build(ctx context.Context, dir string, languages ...string) (*Programs, error) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
@@ -49,7 +49,7 @@ func Build(ctx context.Context, dir string, languages ...string) (*Programs, err
 	return p.With(ctx, languages...)
 }
 
-// With returns p with the callers in these languages, too.
+// WithLanguages returns a copy of p that also has callers for the given languages.
 func (p *Programs) With(ctx context.Context, languages ...string) (*Programs, error) {
 	more := *p
 	more.Callers = maps.Clone(p.Callers)
@@ -65,7 +65,7 @@ func (p *Programs) With(ctx context.Context, languages ...string) (*Programs, er
 	return &more, nil
 }
 
-// run runs a command in the folder of the sources.
+// run runs a command in the source directory.
 func (p *Programs) run(ctx context.Context, name string, args ...string) error {
 	c := exec.CommandContext(ctx, name, args...)
 	c.Dir = p.source
@@ -111,8 +111,8 @@ func (p *Programs) classes() string {
 	return strings.Join([]string{filepath.Join(p.dir, "jars", "*"), p.dir, p.source}, ":")
 }
 
-// Compile builds a program from one file, and returns its command. It has what the caller in its
-// language has.
+// Compile builds a program from a single source file and returns its command line. The program can use the same
+// dependencies as the caller for its language.
 func (p *Programs) Compile(ctx context.Context, language, file string) ([]string, error) {
 	if language == Go {
 		binary := strings.TrimSuffix(file, ".go")

@@ -12,25 +12,26 @@ import (
 	"strings"
 )
 
-// Options say how a caller is started.
+// Options configures a caller.
 type Options struct {
-	Command  []string // of Programs
-	Target   string   // xds:///SERVICE, as its last argument; "" for none
-	Rollcall string   // the binary
-	Flags    []string // of rollcall grpc env
-	Dir      string   // for the bootstrap
+	Command  []string // Command line, usually from Programs.Callers.
+	Target   string   // Passed as the last argument unless empty: xds:///SERVICE.
+	Rollcall string   // Path of the rollcall binary.
+	Flags    []string // Flags for `rollcall grpc env`.
+	Dir      string   // Directory for the xDS bootstrap file.
 	Log      io.Writer
 }
 
-// Caller is a gRPC program with one channel.
+// Caller is a running gRPC application with one channel. It reads a number of calls from stdin, makes them, and prints
+// the results.
 type Caller struct {
 	program *exec.Cmd
 	in      io.WriteCloser
 	out     *bufio.Reader
 }
 
-// Start starts a program in a shell where rollcall grpc env was evaluated. It ends with ctx, or
-// by Stop.
+// Start starts a caller with the environment that `rollcall grpc env` prints. It runs until ctx is done or Stop is
+// called.
 func Start(ctx context.Context, o Options) (*Caller, error) {
 	c := &Caller{program: Shell(ctx, o)}
 	c.program.Stderr = o.Log
@@ -46,7 +47,7 @@ func Start(ctx context.Context, o Options) (*Caller, error) {
 	return c, c.program.Start()
 }
 
-// Shell returns a program that is run in a shell where rollcall grpc env was evaluated.
+// Shell returns a command that evaluates the output of `rollcall grpc env` in a shell and then runs o.Command.
 func Shell(ctx context.Context, o Options) *exec.Cmd {
 	env := strings.Join(append([]string{o.Rollcall, "grpc env"}, o.Flags...), " ")
 	args := slices.Concat([]string{"-ec", `eval "$(` + env + `)"; exec "$@"`, "sh"}, o.Command)
@@ -58,19 +59,20 @@ func Shell(ctx context.Context, o Options) *exec.Cmd {
 	return program
 }
 
-// Stop ends the program.
+// Stop closes the caller's stdin and waits for it to exit.
 func (c *Caller) Stop() {
 	_ = c.in.Close()
 	_ = c.program.Wait()
 }
 
-// Ask makes the program call n times, one after the other. Seen has the outcome.
+// StartCalls tells the caller to make n sequential calls. Use ReadResults to get their outcome.
 func (c *Caller) Ask(n int) error {
 	_, err := fmt.Fprintln(c.in, n)
 	return err
 }
 
-// Seen returns how many calls each backend has answered, and how many ended with each code.
+// ReadResults waits for the calls to finish. It returns the number of successful calls by backend address, and the
+// number of failed calls by status code.
 func (c *Caller) Seen() (seen map[string]int, err error) {
 	line, err := c.out.ReadBytes('\n')
 	if err == nil {
@@ -79,7 +81,7 @@ func (c *Caller) Seen() (seen map[string]int, err error) {
 	return seen, err
 }
 
-// Calls is Ask, then Seen.
+// Calls makes n sequential calls and returns their results, as ReadResults does.
 func (c *Caller) Calls(n int) (map[string]int, error) {
 	if err := c.Ask(n); err != nil {
 		return nil, err

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// Call is a call of a Load.
+// Call records one call made by a Load.
 type Call struct {
 	Sent, Got time.Time
-	By        string // the address of the backend that answered, or the code of the failure
+	By        string // Address of the backend that answered, or the status code of the failure.
 }
 
 // Failed reports whether no backend answered.
 func (c Call) Failed() bool { return !strings.Contains(c.By, ":") }
 
-// enough is how many calls a Load makes at least: fewer would say nothing.
+// minCalls is the minimum number of calls that a Load makes, so that its result is meaningful.
 const enough = 20
 
-// Load makes a program call without a pause.
+// Load makes a Caller send calls back to back.
 type Load struct {
 	stop chan struct{}
 	done chan struct{}
 
-	calls []Call // until done
+	calls []Call // Owned by run until done is closed.
 	err   error
 }
 
-// StartLoad makes calls until Stop. The program must not be used otherwise meanwhile.
+// StartLoad makes calls until the Load is stopped. The Caller must not be used for anything else in the meantime.
 func (c *Caller) StartLoad() *Load {
 	l := &Load{stop: make(chan struct{}), done: make(chan struct{})}
 	go l.run(c)
@@ -53,7 +53,7 @@ func (l *Load) run(c *Caller) {
 	}
 }
 
-// Stop waits for the call under way, and for enough of them. It returns all.
+// Stop waits until the current call has finished and at least minCalls have been made, and returns all the calls.
 func (l *Load) Stop() ([]Call, error) {
 	close(l.stop)
 	<-l.done
