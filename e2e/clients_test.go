@@ -159,7 +159,7 @@ func (p *payments) during(what string, most int, happens func()) {
 			if c.Failed() {
 				failed++
 			}
-			longest = max(longest, c.Got.Sub(c.Sent))
+			longest = max(longest, c.Received.Sub(c.Sent))
 		}
 		p.t.Logf("%s, %s: %d calls, %d failed, the longest took %s", what, language, len(calls), failed, longest)
 		if failed > most || longest > 5*time.Second {

@@ -38,7 +38,7 @@ func programs(t *testing.T, languages ...string) *callers.Programs {
 	if grpcPrograms.built == nil {
 		grpcPrograms.built = must2(callers.Build(t.Context(), sharedDir))(t)
 	}
-	grpcPrograms.built = must2(grpcPrograms.built.With(t.Context(), languages...))(t)
+	grpcPrograms.built = must2(grpcPrograms.built.WithLanguages(t.Context(), languages...))(t)
 	return grpcPrograms.built
 }
 
@@ -65,13 +65,13 @@ func (h *harness) caller(o callers.Options) caller {
 // ask makes the client call n times, one after the other.
 func (c caller) ask(n int) {
 	c.h.t.Helper()
-	must(c.h.t, 0, c.Ask(n))
+	must(c.h.t, 0, c.StartCalls(n))
 }
 
 // seen returns how many calls each backend has answered, and how many ended with each code.
 func (c caller) seen() map[string]int {
 	c.h.t.Helper()
-	return must2(c.Seen())(c.h.t)
+	return must2(c.ReadResults())(c.h.t)
 }
 
 func (c caller) calls(n int) map[string]int {

@@ -21,7 +21,7 @@ const (
 )
 
 // mavenDependencyPluginVersion is the version of the Maven plugin that downloads the Java dependencies.
-const copier = "3.8.1"
+const mavenDependencyPluginVersion = "3.8.1"
 
 // Programs holds the backend and the callers that Build has built.
 type Programs struct {
@@ -29,7 +29,7 @@ type Programs struct {
 	Callers map[string][]string // Command line of each caller, by language.
 
 	dir, source string
-	python      string // Directory that contains the Python dependencies.
+	pythonPath  string // Directory that contains the Python dependencies.
 }
 
 // Build builds the backend and the callers for the given languages into dir. The working directory must be inside the
@@ -46,23 +46,23 @@ func Build(ctx context.Context, dir string, languages ...string) (*Programs, err
 	if err := p.run(ctx, "go", "build", "-o", dir, "./..."); err != nil {
 		return nil, err
 	}
-	return p.With(ctx, languages...)
+	return p.WithLanguages(ctx, languages...)
 }
 
 // WithLanguages returns a copy of p that also has callers for the given languages.
-func (p *Programs) With(ctx context.Context, languages ...string) (*Programs, error) {
-	more := *p
-	more.Callers = maps.Clone(p.Callers)
+func (p *Programs) WithLanguages(ctx context.Context, languages ...string) (*Programs, error) {
+	extended := *p
+	extended.Callers = maps.Clone(p.Callers)
 	for _, language := range languages {
-		if more.Callers[language] != nil {
+		if extended.Callers[language] != nil {
 			continue
 		}
 		var err error
-		if more.Callers[language], err = more.caller(ctx, language); err != nil {
+		if extended.Callers[language], err = extended.buildCaller(ctx, language); err != nil {
 			return nil, err
 		}
 	}
-	return &more, nil
+	return &extended, nil
 }
 
 // run runs a command in the source directory.
@@ -75,15 +75,15 @@ func (p *Programs) run(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-func (p *Programs) caller(ctx context.Context, language string) ([]string, error) {
+func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, error) {
 	switch language {
 	case Python:
 		folder, err := exec.CommandContext(ctx, filepath.Join(p.source, "..", "..", "..", "scripts", "fetch-python.sh"), filepath.Join(p.source, "requirements.txt")).Output()
 		if err != nil {
 			return nil, fmt.Errorf("get what Python needs by scripts/fetch-python.sh: %w", err)
 		}
-		p.python = strings.TrimSpace(string(folder))
-		return p.interpret(Python, filepath.Join(p.source, "caller.py")), nil
+		p.pythonPath = strings.TrimSpace(string(folder))
+		return p.interpreterCommand(Python, filepath.Join(p.source, "caller.py")), nil
 	case Node:
 		for _, file := range []string{"package.json", "package-lock.json"} {
 			b, err := os.ReadFile(filepath.Join(p.source, file))
@@ -94,20 +94,20 @@ func (p *Programs) caller(ctx context.Context, language string) ([]string, error
 				return nil, err
 			}
 		}
-		return p.interpret(Node, filepath.Join(p.source, "caller.js")),
+		return p.interpreterCommand(Node, filepath.Join(p.source, "caller.js")),
 			p.run(ctx, "npm", "ci", "--prefix", p.dir, "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
 	case Java:
-		if err := p.run(ctx, "mvn", "--quiet", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:"+copier+":copy-dependencies",
+		if err := p.run(ctx, "mvn", "--quiet", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:"+mavenDependencyPluginVersion+":copy-dependencies",
 			"-DoutputDirectory="+filepath.Join(p.dir, "jars")); err != nil {
 			return nil, err
 		}
-		return []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", p.classes(), "Caller"},
-			p.run(ctx, "javac", "-cp", p.classes(), "-d", p.dir, "Caller.java", "MutualTLS.java")
+		return []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", p.classPath(), "Caller"},
+			p.run(ctx, "javac", "-cp", p.classPath(), "-d", p.dir, "Caller.java", "MutualTLS.java")
 	}
 	return []string{filepath.Join(p.dir, "caller")}, nil
 }
 
-func (p *Programs) classes() string {
+func (p *Programs) classPath() string {
 	return strings.Join([]string{filepath.Join(p.dir, "jars", "*"), p.dir, p.source}, ":")
 }
 
@@ -118,15 +118,15 @@ func (p *Programs) Compile(ctx context.Context, language, file string) ([]string
 		binary := strings.TrimSuffix(file, ".go")
 		return []string{binary}, p.run(ctx, "go", "build", "-o", binary, file)
 	}
-	return p.interpret(language, file), nil
+	return p.interpreterCommand(language, file), nil
 }
 
-func (p *Programs) interpret(language, file string) []string {
+func (p *Programs) interpreterCommand(language, file string) []string {
 	switch language {
 	case Python:
-		return []string{"env", "PYTHONPATH=" + p.python, "python3", file}
+		return []string{"env", "PYTHONPATH=" + p.pythonPath, "python3", file}
 	case Node:
 		return []string{"env", "NODE_PATH=" + filepath.Join(p.dir, "node_modules"), "node", file}
 	}
-	return []string{"jshell", "-s", "--class-path", p.classes(), file}
+	return []string{"jshell", "-s", "--class-path", p.classPath(), file}
 }

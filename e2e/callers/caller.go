@@ -66,14 +66,14 @@ func (c *Caller) Stop() {
 }
 
 // StartCalls tells the caller to make n sequential calls. Use ReadResults to get their outcome.
-func (c *Caller) Ask(n int) error {
+func (c *Caller) StartCalls(n int) error {
 	_, err := fmt.Fprintln(c.in, n)
 	return err
 }
 
 // ReadResults waits for the calls to finish. It returns the number of successful calls by backend address, and the
 // number of failed calls by status code.
-func (c *Caller) Seen() (seen map[string]int, err error) {
+func (c *Caller) ReadResults() (seen map[string]int, err error) {
 	line, err := c.out.ReadBytes('\n')
 	if err == nil {
 		err = json.Unmarshal(line, &seen)
@@ -83,8 +83,8 @@ func (c *Caller) Seen() (seen map[string]int, err error) {
 
 // Calls makes n sequential calls and returns their results, as ReadResults does.
 func (c *Caller) Calls(n int) (map[string]int, error) {
-	if err := c.Ask(n); err != nil {
+	if err := c.StartCalls(n); err != nil {
 		return nil, err
 	}
-	return c.Seen()
+	return c.ReadResults()
 }

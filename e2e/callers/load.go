@@ -7,15 +7,15 @@ import (
 
 // Call records one call made by a Load.
 type Call struct {
-	Sent, Got time.Time
-	By        string // Address of the backend that answered, or the status code of the failure.
+	Sent, Received time.Time
+	Outcome        string // Address of the backend that answered, or the status code of the failure.
 }
 
 // Failed reports whether no backend answered.
-func (c Call) Failed() bool { return !strings.Contains(c.By, ":") }
+func (c Call) Failed() bool { return !strings.Contains(c.Outcome, ":") }
 
 // minCalls is the minimum number of calls that a Load makes, so that its result is meaningful.
-const enough = 20
+const minCalls = 20
 
 // Load makes a Caller send calls back to back.
 type Load struct {
@@ -38,7 +38,7 @@ func (l *Load) run(c *Caller) {
 	for l.err == nil {
 		select {
 		case <-l.stop:
-			if len(l.calls) >= enough {
+			if len(l.calls) >= minCalls {
 				return
 			}
 		default:
@@ -46,8 +46,8 @@ func (l *Load) run(c *Caller) {
 		call := Call{Sent: time.Now()}
 		var seen map[string]int
 		seen, l.err = c.Calls(1)
-		call.Got = time.Now()
-		for call.By = range seen {
+		call.Received = time.Now()
+		for call.Outcome = range seen {
 		}
 		l.calls = append(l.calls, call)
 	}
