@@ -37,7 +37,7 @@ type Programs struct {
 func Build(ctx context.Context, dir string, languages ...string) (*Programs, error) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
-		return nil, fmt.Errorf("find the module's folder: %w", err)
+		return nil, fmt.Errorf("find the module's directory: %w", err)
 	}
 	p := &Programs{
 		Backend: filepath.Join(dir, "backend"), Callers: make(map[string][]string),
@@ -80,7 +80,7 @@ func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, 
 	case Python:
 		folder, err := exec.CommandContext(ctx, filepath.Join(p.source, "..", "..", "..", "scripts", "fetch-python.sh"), filepath.Join(p.source, "requirements.txt")).Output()
 		if err != nil {
-			return nil, fmt.Errorf("get what Python needs by scripts/fetch-python.sh: %w", err)
+			return nil, fmt.Errorf("fetch Python dependencies with scripts/fetch-python.sh: %w", err)
 		}
 		p.pythonPath = strings.TrimSpace(string(folder))
 		return p.interpreterCommand(Python, filepath.Join(p.source, "caller.py")), nil
