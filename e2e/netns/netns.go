@@ -1,6 +1,6 @@
-// Package netns creates hosts on one machine: network namespaces with an address each, connected by
-// a bridge in its own namespace, without access to the machine's network. It can cut links and drop
-// packets. It needs root, ip and nft.
+// Package netns simulates several hosts on one machine, for the end-to-end tests and benchmarks. Each host is a network
+// namespace with one address. A bridge in a separate namespace connects the hosts, and none of them can reach the
+// machine's own network. The package can cut links, drop packets and add firewall rules. It requires root, ip and nft.
 package netns
 
 import (
@@ -20,22 +20,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// prefix is the beginning of the name of every namespace created here; the process id follows.
+// namespacePrefix starts the name of every namespace that this package creates. It is followed by the process ID.
 const prefix = "rollcall-"
 
-// Net is a set of hosts. Any goroutine may call its methods.
+// Net is a set of connected hosts. It is safe for concurrent use.
 type Net struct {
 	name  string
 	hosts int
 	ipv6  bool
 }
 
-var made atomic.Int32 // counts the networks of this process, for their names
+var made atomic.Int32 // Number of networks that this process has created, used to name them.
 
-// New creates n hosts, numbered from 0, with addresses from 10.77.0.1.
+// New creates n hosts, numbered from 0, with addresses starting at 10.77.0.1.
 func New(ctx context.Context, n int) (*Net, error) { return create(ctx, n, false) }
 
-// NewIPv6 creates n hosts with addresses from fd77::1 instead.
+// NewIPv6 is like New, but the addresses start at fd77::1.
 func NewIPv6(ctx context.Context, n int) (*Net, error) { return create(ctx, n, true) }
 
 func create(ctx context.Context, n int, ipv6 bool) (*Net, error) {
@@ -50,7 +50,7 @@ func create(ctx context.Context, n int, ipv6 bool) (*Net, error) {
 	return net, nil
 }
 
-// check returns an error that names what is missing.
+// checkPrerequisites returns an error if the process is not root or a required tool is missing.
 func check() error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces want root: run the tests as root")
@@ -95,7 +95,8 @@ func (n *Net) Addr(i int) string {
 	return fmt.Sprintf("10.77.0.%d", i+1)
 }
 
-// subnet is host i's address as ip wants it. An IPv6 address is usable at once with nodad.
+// ipAddrArgs returns host i's address as arguments for `ip addr add`. For IPv6, nodad skips duplicate address detection
+// so that the address is usable immediately.
 func (n *Net) subnet(i int) string {
 	if n.ipv6 {
 		return n.Addr(i) + "/64 nodad"
@@ -108,7 +109,7 @@ func (n *Net) Command(i int, program string, args ...string) (string, []string) 
 	return "ip", append([]string{"netns", "exec", n.Namespace(i), program}, args...)
 }
 
-// Cut disconnects host i, or connects it again.
+// Cut disconnects host i if cut is true, and reconnects it otherwise.
 func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
 	state := "up"
 	if cut {
@@ -117,7 +118,7 @@ func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
 	return run(ctx, "ip", "-n", n.bridge(), "link", "set", fmt.Sprintf("port%d", i), state)
 }
 
-// Lose drops this percentage of the packets that reach host i, at random; 0 ends it.
+// SetPacketLoss randomly drops the given percentage of host i's incoming packets. Zero removes the rule.
 func (n *Net) Lose(ctx context.Context, i, percent int) error {
 	rules := "table inet loss\ndelete table inet loss\n"
 	if percent > 0 {
@@ -126,8 +127,8 @@ func (n *Net) Lose(ctx context.Context, i, percent int) error {
 	return n.nft(ctx, i, rules)
 }
 
-// Reject adds a firewall on host i that refuses its TCP connections to the given ports of others,
-// with "tcp reset" or "icmp port-unreachable"; "" removes it. UDP is not affected.
+// Reject adds a firewall rule on host i that rejects its outgoing TCP connections to the given ports. The argument with
+// is "tcp reset" or "icmp port-unreachable", or "" to remove the rule. UDP is not affected.
 func (n *Net) Reject(ctx context.Context, i int, with string, ports ...int) error {
 	if with != "" {
 		with = "reject with " + with
@@ -135,7 +136,7 @@ func (n *Net) Reject(ctx context.Context, i int, with string, ports ...int) erro
 	return n.filter(ctx, i, with, ports)
 }
 
-// Drop adds a firewall that drops such packets instead.
+// Drop is like Reject, but silently drops the packets.
 func (n *Net) Drop(ctx context.Context, i int, ports ...int) error {
 	return n.filter(ctx, i, "drop", ports)
 }
@@ -153,7 +154,7 @@ func (n *Net) filter(ctx context.Context, i int, verdict string, ports []int) er
 	return n.nft(ctx, i, rules)
 }
 
-// Mute drops all UDP packets that host i sends, or no longer does so. TCP is not affected.
+// DropUDP starts or stops dropping all UDP packets that host i sends. TCP is not affected.
 func (n *Net) Mute(ctx context.Context, i int, mute bool) error {
 	rules := "table inet mute\ndelete table inet mute\n"
 	if mute {
@@ -162,15 +163,15 @@ func (n *Net) Mute(ctx context.Context, i int, mute bool) error {
 	return n.nft(ctx, i, rules)
 }
 
-// Part drops all packets between host i and others; their other links stay. Without others it ends
-// that.
+// Partition drops all packets between host i and the hosts in others, and leaves their other links intact. If others is
+// empty, it removes the rule.
 func (n *Net) Part(ctx context.Context, i int, others ...int) error {
 	return n.wall(ctx, i, "drop", []string{"input", "output"}, others)
 }
 
-// Wall adds a firewall on host i that rejects TCP and UDP from others (chain "input") or to them
-// ("output") as nftables and iptables do by default: with ICMP's "port unreachable", of which the
-// kernel sends only a few. Without others it ends that.
+// RejectHosts adds a firewall rule on host i that rejects TCP and UDP from the hosts in others (chain "input") or to
+// them (chain "output"). Like the default of nftables and iptables, it rejects with ICMP "port unreachable", which the
+// kernel rate-limits. If others is empty, it removes the rule.
 func (n *Net) Wall(ctx context.Context, i int, chain string, others ...int) error {
 	return n.wall(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, others)
 }
@@ -192,7 +193,7 @@ func (n *Net) wall(ctx context.Context, i int, verdict string, chains []string, 
 	return n.nft(ctx, i, rules.String())
 }
 
-// nft loads rules on host i.
+// nft loads nftables rules on host i.
 func (n *Net) nft(ctx context.Context, i int, rules string) error {
 	cmd := exec.CommandContext(ctx, "ip", "netns", "exec", n.Namespace(i), "nft", "-f", "-")
 	cmd.Stdin = strings.NewReader(rules)
@@ -202,7 +203,7 @@ func (n *Net) nft(ctx context.Context, i int, rules string) error {
 	return nil
 }
 
-// Dialer dials from host i. Its connections can be used in any goroutine.
+// Dialer returns a dial function that connects from host i. The connections can be used from any goroutine.
 func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		type result struct {
@@ -211,7 +212,8 @@ func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (
 		}
 		done := make(chan result, 1)
 		go func() {
-			runtime.LockOSThread() // the thread stays in that namespace, so it cannot be reused
+			// Never unlock the thread: it stays in the host's namespace, so Go must discard it instead of reusing it.
+			runtime.LockOSThread()
 			if err := enter(n.Namespace(i)); err != nil {
 				done <- result{err: err}
 				return
@@ -234,7 +236,7 @@ func enter(namespace string) error {
 	return os.NewSyscallError("setns", unix.Setns(int(f.Fd()), unix.CLONE_NEWNET))
 }
 
-// Close removes all hosts. Processes that still run on them lose their network when they end.
+// Close removes all hosts. The kernel keeps a namespace alive until the last process in it exits.
 func (n *Net) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -252,17 +254,17 @@ func remove(ctx context.Context, namespace string) error {
 	return run(ctx, "ip", "netns", "del", namespace)
 }
 
-// sweep removes the namespaces of processes that no longer exist.
+// removeStaleNamespaces removes the namespaces left behind by processes that no longer exist.
 func sweep(ctx context.Context) {
 	entries, err := os.ReadDir("/run/netns")
 	if err != nil {
-		return // there are none
+		return // There are no namespaces.
 	}
 	for _, e := range entries {
 		rest, ours := strings.CutPrefix(e.Name(), prefix)
 		pid, err := strconv.Atoi(strings.SplitN(rest, "-", 2)[0])
 		if ours && err == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-			_ = remove(ctx, e.Name()) // another process may remove them at the same time
+			_ = remove(ctx, e.Name()) // Another process may be removing it concurrently.
 		}
 	}
 }
