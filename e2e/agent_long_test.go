@@ -159,15 +159,15 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	for what, trouble := range map[string]func(){
 		"all its processors are busy": func() { m.sh("for i in 1 2 3 4; do timeout 10 sh -c \"while :; do :; done\" & done; wait") },
 		"it loses 1 % of its packets": func() {
-			must(t, 0, s.network.Lose(t.Context(), s.index[m.host], 1))
+			must(t, 0, s.network.SetPacketLoss(t.Context(), s.index[m.host], 1))
 			time.Sleep(30 * time.Second) // This is how long the packet loss lasts.
-			must(t, 0, s.network.Lose(t.Context(), s.index[m.host], 0))
+			must(t, 0, s.network.SetPacketLoss(t.Context(), s.index[m.host], 0))
 		},
 		"it pauses for 500 ms": func() {
 			for range 10 {
-				must(t, 0, s.network.Part(t.Context(), s.index[m.host], others...))
+				must(t, 0, s.network.Partition(t.Context(), s.index[m.host], others...))
 				time.Sleep(500 * time.Millisecond) // This is how long the partition lasts.
-				must(t, 0, s.network.Part(t.Context(), s.index[m.host]))
+				must(t, 0, s.network.Partition(t.Context(), s.index[m.host]))
 				// The partitions are spaced irregularly.
 				time.Sleep(time.Duration(1000+rand.N(1000)) * time.Millisecond)
 			}

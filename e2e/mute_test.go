@@ -12,11 +12,11 @@ import (
 func TestUpstreamWhosePacketsAreDroppedStaysInService(t *testing.T) {
 	m := machinesOf(t, faults.Options{}, 3)
 	ctx := within(t, 2*patience)
-	must(t, 0, m.Net.Part(ctx, 1, 2, 3))
-	must(t, 0, m.Net.Mute(ctx, 1, true))
+	must(t, 0, m.Net.Partition(ctx, 1, 2, 3))
+	must(t, 0, m.Net.DropUDP(ctx, 1, true))
 	keeps(t, m, 25*time.Second)
-	must(t, 0, m.Net.Mute(ctx, 1, false))
-	must(t, 0, m.Net.Part(ctx, 1))
+	must(t, 0, m.Net.DropUDP(ctx, 1, false))
+	must(t, 0, m.Net.Partition(ctx, 1))
 	keeps(t, m, 5*time.Second)
 	must(t, 0, m.AwaitAllAlive(ctx))
 }

@@ -13,7 +13,7 @@ func TestEndpointsThatOthersReachStayInService(t *testing.T) {
 	m := machines(t, 10)
 	apart := []int{1, 2, 3, 4}
 	ctx := within(t, 3*patience)
-	must(t, 0, m.Net.Part(ctx, 0, apart...))
+	must(t, 0, m.Net.Partition(ctx, 0, apart...))
 	keeps(t, m, 15*time.Second)
 	must(t, 0, m.AwaitGuarded(ctx, len(apart)))
 	if log := m.EDS.Tail(50); !strings.Contains(log, "endpoints fail, but their processes are alive") {

@@ -62,20 +62,20 @@ func TestAFirewallThatRejectsAllByDefaultTakesNoEndpointOut(t *testing.T) {
 			ctx := within(t, 5*patience)
 			must(t, 0, m.Server(ctx, upstreams+1))
 			for _, apart := range [][]int{{1}, {2}, {3}, {1, 2, 3, 4}, {1, 2, 3, 4, 5, 6}} {
-				must(t, 0, m.Net.Wall(ctx, 0, "output", apart...))
+				must(t, 0, m.Net.RejectHosts(ctx, 0, "output", apart...))
 				keeps(t, m, 3*time.Second)
-				must(t, 0, m.Net.Wall(ctx, 0, "output"))
+				must(t, 0, m.Net.RejectHosts(ctx, 0, "output"))
 				must(t, 0, m.AwaitUnguarded(ctx))
 				for _, host := range apart {
-					must(t, 0, m.Net.Wall(ctx, host, "input", 0))
+					must(t, 0, m.Net.RejectHosts(ctx, host, "input", 0))
 				}
 				keeps(t, m, 3*time.Second)
 				for _, host := range apart {
-					must(t, 0, m.Net.Wall(ctx, host, "input"))
+					must(t, 0, m.Net.RejectHosts(ctx, host, "input"))
 				}
 				must(t, 0, m.AwaitUnguarded(ctx))
 			}
-			must(t, 0, m.Net.Wall(ctx, 0, "output", 1, 2, 3, 4, 5, 6))
+			must(t, 0, m.Net.RejectHosts(ctx, 0, "output", 1, 2, 3, 4, 5, 6))
 			must(t, 0, m.AwaitGuarded(ctx, upstreams))
 			must(t, 0, m.Kill(1))
 			must(t, 0, m.Kill(2))

@@ -299,7 +299,7 @@ func (m *Machines) Drop(ctx context.Context) error { return m.Net.Drop(ctx, 0, u
 func (m *Machines) SetPacketLoss(ctx context.Context, percent int) error {
 	var errs []error
 	for i := range m.upstreams + 1 {
-		errs = append(errs, m.Net.Lose(ctx, i, percent))
+		errs = append(errs, m.Net.SetPacketLoss(ctx, i, percent))
 	}
 	return errors.Join(errs...)
 }

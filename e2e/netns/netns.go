@@ -21,7 +21,7 @@ import (
 )
 
 // namespacePrefix starts the name of every namespace that this package creates. It is followed by the process ID.
-const prefix = "rollcall-"
+const namespacePrefix = "rollcall-"
 
 // Net is a set of connected hosts. It is safe for concurrent use.
 type Net struct {
@@ -30,7 +30,7 @@ type Net struct {
 	ipv6  bool
 }
 
-var made atomic.Int32 // Number of networks that this process has created, used to name them.
+var networkCount atomic.Int32 // Number of networks that this process has created, used to name them.
 
 // New creates n hosts, numbered from 0, with addresses starting at 10.77.0.1.
 func New(ctx context.Context, n int) (*Net, error) { return create(ctx, n, false) }
@@ -39,11 +39,11 @@ func New(ctx context.Context, n int) (*Net, error) { return create(ctx, n, false
 func NewIPv6(ctx context.Context, n int) (*Net, error) { return create(ctx, n, true) }
 
 func create(ctx context.Context, n int, ipv6 bool) (*Net, error) {
-	if err := check(); err != nil {
+	if err := checkPrerequisites(); err != nil {
 		return nil, err
 	}
-	sweep(ctx)
-	net := &Net{name: fmt.Sprintf("%s%d-%d", prefix, os.Getpid(), made.Add(1)), hosts: n, ipv6: ipv6}
+	removeStaleNamespaces(ctx)
+	net := &Net{name: fmt.Sprintf("%s%d-%d", namespacePrefix, os.Getpid(), networkCount.Add(1)), hosts: n, ipv6: ipv6}
 	if err := net.build(ctx); err != nil {
 		return nil, errors.Join(err, net.Close())
 	}
@@ -51,7 +51,7 @@ func create(ctx context.Context, n int, ipv6 bool) (*Net, error) {
 }
 
 // checkPrerequisites returns an error if the process is not root or a required tool is missing.
-func check() error {
+func checkPrerequisites() error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces want root: run the tests as root")
 	}
@@ -71,7 +71,7 @@ func (n *Net) build(ctx context.Context) error {
 		steps = append(steps, "netns add "+ns,
 			fmt.Sprintf("-n %s link add eth0 type veth peer name %s netns %s", ns, port, bridge),
 			fmt.Sprintf("-n %s link set %s master br0 up", bridge, port),
-			fmt.Sprintf("-n %s addr add %s dev eth0", ns, n.subnet(i)),
+			fmt.Sprintf("-n %s addr add %s dev eth0", ns, n.ipAddrArgs(i)),
 			fmt.Sprintf("-n %s link set lo up", ns), fmt.Sprintf("-n %s link set eth0 up", ns))
 	}
 	for _, step := range steps {
@@ -97,7 +97,7 @@ func (n *Net) Addr(i int) string {
 
 // ipAddrArgs returns host i's address as arguments for `ip addr add`. For IPv6, nodad skips duplicate address detection
 // so that the address is usable immediately.
-func (n *Net) subnet(i int) string {
+func (n *Net) ipAddrArgs(i int) string {
 	if n.ipv6 {
 		return n.Addr(i) + "/64 nodad"
 	}
@@ -119,7 +119,7 @@ func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
 }
 
 // SetPacketLoss randomly drops the given percentage of host i's incoming packets. Zero removes the rule.
-func (n *Net) Lose(ctx context.Context, i, percent int) error {
+func (n *Net) SetPacketLoss(ctx context.Context, i, percent int) error {
 	rules := "table inet loss\ndelete table inet loss\n"
 	if percent > 0 {
 		rules += fmt.Sprintf("table inet loss { chain in { type filter hook input priority 0; iifname \"eth0\" numgen random mod 100 < %d drop; }; }\n", percent)
@@ -133,15 +133,15 @@ func (n *Net) Reject(ctx context.Context, i int, with string, ports ...int) erro
 	if with != "" {
 		with = "reject with " + with
 	}
-	return n.filter(ctx, i, with, ports)
+	return n.filterPorts(ctx, i, with, ports)
 }
 
 // Drop is like Reject, but silently drops the packets.
 func (n *Net) Drop(ctx context.Context, i int, ports ...int) error {
-	return n.filter(ctx, i, "drop", ports)
+	return n.filterPorts(ctx, i, "drop", ports)
 }
 
-func (n *Net) filter(ctx context.Context, i int, verdict string, ports []int) error {
+func (n *Net) filterPorts(ctx context.Context, i int, verdict string, ports []int) error {
 	rules := "table inet refuse\ndelete table inet refuse\n"
 	if verdict != "" {
 		list := strings.Trim(strings.ReplaceAll(fmt.Sprint(ports), " ", ","), "[]")
@@ -155,9 +155,9 @@ func (n *Net) filter(ctx context.Context, i int, verdict string, ports []int) er
 }
 
 // DropUDP starts or stops dropping all UDP packets that host i sends. TCP is not affected.
-func (n *Net) Mute(ctx context.Context, i int, mute bool) error {
+func (n *Net) DropUDP(ctx context.Context, i int, drop bool) error {
 	rules := "table inet mute\ndelete table inet mute\n"
-	if mute {
+	if drop {
 		rules += "table inet mute { chain out { type filter hook output priority 0; oifname \"eth0\" meta l4proto udp drop; }; }\n"
 	}
 	return n.nft(ctx, i, rules)
@@ -165,18 +165,18 @@ func (n *Net) Mute(ctx context.Context, i int, mute bool) error {
 
 // Partition drops all packets between host i and the hosts in others, and leaves their other links intact. If others is
 // empty, it removes the rule.
-func (n *Net) Part(ctx context.Context, i int, others ...int) error {
-	return n.wall(ctx, i, "drop", []string{"input", "output"}, others)
+func (n *Net) Partition(ctx context.Context, i int, others ...int) error {
+	return n.filterHosts(ctx, i, "drop", []string{"input", "output"}, others)
 }
 
 // RejectHosts adds a firewall rule on host i that rejects TCP and UDP from the hosts in others (chain "input") or to
 // them (chain "output"). Like the default of nftables and iptables, it rejects with ICMP "port unreachable", which the
 // kernel rate-limits. If others is empty, it removes the rule.
-func (n *Net) Wall(ctx context.Context, i int, chain string, others ...int) error {
-	return n.wall(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, others)
+func (n *Net) RejectHosts(ctx context.Context, i int, chain string, others ...int) error {
+	return n.filterHosts(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, others)
 }
 
-func (n *Net) wall(ctx context.Context, i int, verdict string, chains []string, others []int) error {
+func (n *Net) filterHosts(ctx context.Context, i int, verdict string, chains []string, others []int) error {
 	var rules strings.Builder
 	rules.WriteString("table inet wall\ndelete table inet wall\n")
 	if len(others) > 0 {
@@ -214,7 +214,7 @@ func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (
 		go func() {
 			// Never unlock the thread: it stays in the host's namespace, so Go must discard it instead of reusing it.
 			runtime.LockOSThread()
-			if err := enter(n.Namespace(i)); err != nil {
+			if err := enterNamespace(n.Namespace(i)); err != nil {
 				done <- result{err: err}
 				return
 			}
@@ -227,7 +227,7 @@ func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (
 	}
 }
 
-func enter(namespace string) error {
+func enterNamespace(namespace string) error {
 	f, err := os.Open("/run/netns/" + namespace)
 	if err != nil {
 		return err
@@ -242,12 +242,12 @@ func (n *Net) Close() error {
 	defer cancel()
 	var errs []error
 	for i := range n.hosts {
-		errs = append(errs, remove(ctx, n.Namespace(i)))
+		errs = append(errs, removeNamespace(ctx, n.Namespace(i)))
 	}
-	return errors.Join(append(errs, remove(ctx, n.bridge()))...)
+	return errors.Join(append(errs, removeNamespace(ctx, n.bridge()))...)
 }
 
-func remove(ctx context.Context, namespace string) error {
+func removeNamespace(ctx context.Context, namespace string) error {
 	if _, err := os.Stat("/run/netns/" + namespace); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -255,16 +255,16 @@ func remove(ctx context.Context, namespace string) error {
 }
 
 // removeStaleNamespaces removes the namespaces left behind by processes that no longer exist.
-func sweep(ctx context.Context) {
+func removeStaleNamespaces(ctx context.Context) {
 	entries, err := os.ReadDir("/run/netns")
 	if err != nil {
 		return // There are no namespaces.
 	}
 	for _, e := range entries {
-		rest, ours := strings.CutPrefix(e.Name(), prefix)
+		rest, ours := strings.CutPrefix(e.Name(), namespacePrefix)
 		pid, err := strconv.Atoi(strings.SplitN(rest, "-", 2)[0])
 		if ours && err == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-			_ = remove(ctx, e.Name()) // Another process may be removing it concurrently.
+			_ = removeNamespace(ctx, e.Name()) // Another process may be removing it concurrently.
 		}
 	}
 }
