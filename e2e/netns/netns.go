@@ -53,11 +53,11 @@ func create(ctx context.Context, n int, ipv6 bool) (*Net, error) {
 // checkPrerequisites returns an error if the process is not root or a required tool is missing.
 func checkPrerequisites() error {
 	if os.Geteuid() != 0 {
-		return errors.New("network namespaces want root: run the tests as root")
+		return errors.New("network namespaces require root: run the tests as root")
 	}
 	for _, tool := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return fmt.Errorf("network namespaces want the program %s (Debian: iproute2, nftables): %w", tool, err)
+			return fmt.Errorf("network namespaces require the program %s (Debian: iproute2, nftables): %w", tool, err)
 		}
 	}
 	return nil
