@@ -1,5 +1,6 @@
-// Package systemdhost boots systemd with the files of this machine, in namespaces: units and packages
-// are installed as on any host, and nothing of that remains. It needs root and systemd.
+// Package systemdhost boots systemd in Linux namespaces, on top of this machine's files, for the end-to-end tests.
+// Tests can install units and packages as on a real host, and all changes are discarded afterwards. It requires root
+// and systemd.
 package systemdhost
 
 import (
@@ -23,22 +24,22 @@ import (
 //go:embed boot.sh
 var boot string
 
-// Machine is a running systemd. It shares the clock, the kernel and, unless Options say otherwise,
-// the network of this machine.
+// Machine is a running instance of systemd. It shares the clock and the kernel with the real machine, and also the
+// network unless Options.PrivateNetwork is set.
 type Machine struct {
 	init   *exec.Cmd
 	ended  chan struct{}
-	log    bytes.Buffer // of systemd; read once it has ended
+	log    bytes.Buffer // Output of systemd. Read it only after exited is closed.
 	cgroup string
 }
 
-// Options of Boot.
+// Options configures Boot.
 type Options struct {
-	Dir     string // an empty folder, over which it mounts what it writes, in memory
-	Network bool   // of its own, with a loopback device alone
+	Dir     string // An empty directory, on which the in-memory file system for the machine's writes is mounted.
+	Network bool   // If true, the machine gets its own network namespace, with only a loopback device.
 }
 
-// Boot returns once services can be started. The caller ends the machine with Kill.
+// Boot starts systemd and waits until services can be started. The caller must call Kill when it is done.
 func Boot(ctx context.Context, o Options) (*Machine, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("a machine with systemd wants root: run the tests as root")
@@ -65,7 +66,7 @@ func Boot(ctx context.Context, o Options) (*Machine, error) {
 
 func (m *Machine) start(o Options) error {
 	hierarchy := "/sys/fs/cgroup"
-	if _, err := os.Stat(hierarchy + "/unified"); err == nil { // beside cgroup 1
+	if _, err := os.Stat(hierarchy + "/unified"); err == nil { // Hybrid layout with cgroup v1 and v2.
 		hierarchy += "/unified"
 	}
 	var err error
@@ -83,7 +84,8 @@ func (m *Machine) start(o Options) error {
 	}
 	m.ended = make(chan struct{})
 	started := make(chan error, 1)
-	// The kernel kills the machine when the thread that has started it ends, not the process.
+	// Lock the thread, because the kernel sends the parent-death signal when the thread that started the child exits,
+	// even if this process is still running.
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
@@ -97,12 +99,12 @@ func (m *Machine) start(o Options) error {
 	return <-started
 }
 
-// Run runs a command on the machine, and returns what it has printed.
+// Run runs a command on the machine and returns its combined output.
 func (m *Machine) Run(ctx context.Context, command ...string) (string, error) {
 	return m.RunWith(ctx, nil, command...)
 }
 
-// RunWith is Run with an input.
+// RunWithInput is like Run, but passes input on stdin.
 func (m *Machine) RunWith(ctx context.Context, input []byte, command ...string) (string, error) {
 	args := append([]string{"--target", strconv.Itoa(m.init.Process.Pid), "--all", "--root", "--wd", "env", "-i",
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}, command...)
@@ -116,13 +118,13 @@ func (m *Machine) RunWith(ctx context.Context, input []byte, command ...string) 
 	return string(out), err
 }
 
-// Write writes a file of the machine.
+// Write writes a file on the machine, creating its directory if necessary.
 func (m *Machine) Write(ctx context.Context, path string, mode fs.FileMode, content []byte) error {
 	_, err := m.RunWith(ctx, content, "install", "-D", "-m", fmt.Sprintf("%o", mode), "/dev/stdin", path)
 	return err
 }
 
-// Pause stops all processes of the machine, systemd too, and lets them continue after d.
+// Pause freezes all processes of the machine, including systemd, for d.
 func (m *Machine) Pause(d time.Duration) error {
 	freeze := filepath.Join(m.cgroup, "cgroup.freeze")
 	if err := os.WriteFile(freeze, []byte("1"), 0o600); err != nil {
@@ -132,9 +134,9 @@ func (m *Machine) Pause(d time.Duration) error {
 	return os.WriteFile(freeze, []byte("0"), 0o600)
 }
 
-// Kill ends all processes of the machine, and returns what systemd has logged.
+// Kill kills all processes of the machine and returns systemd's output.
 func (m *Machine) Kill() string {
-	_ = m.init.Process.Kill() // it may have ended already
+	_ = m.init.Process.Kill() // It may have exited already.
 	<-m.ended
 	if err := m.removeCgroup(); err != nil {
 		return m.log.String() + "\n" + err.Error()
