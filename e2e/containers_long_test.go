@@ -41,7 +41,7 @@ func TestContainers(t *testing.T) {
 		must(t, 0, m.Write(within(t, patience), to, 0o755, must2(os.ReadFile(from))(t)))
 	}
 	files := must2(exec.CommandContext(t.Context(), "tar", "-C", "../examples/compose", "-c", ".").Output())(t)
-	must2(m.RunWith(within(t, patience), files, "tar", "-x", "--one-top-level=/root/compose"))(t)
+	must2(m.RunWithInput(within(t, patience), files, "tar", "-x", "--one-top-level=/root/compose"))(t)
 	// Podman's own groups want a capability that this machine may lack.
 	must(t, 0, m.Write(within(t, patience), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
 	sh("mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers; podman load -i /root/image.tar")

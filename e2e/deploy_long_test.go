@@ -17,7 +17,7 @@ func bare(t *testing.T) (m *systemdhost.Machine, sh func(line string) string) {
 	t.Helper()
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), Network: true})
+	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: true})
 	must(t, m, err)
 	t.Cleanup(func() { m.Kill() })
 	sh = func(line string) string {

@@ -42,7 +42,7 @@ func TestLongExampleForAnsibleWorks(t *testing.T) {
 	h.sh("ip link set lo up; for i in 5 7; do ip address add 10.0.0.$i/32 dev lo; done; install -d -m 2770 -g rollcall /etc/rollcall/machine")
 	h.write("/etc/systemd/system/rollcall@web.service.d/joined.conf", 0o644, []byte("[Service]\nEnvironment=ROLLCALL_JOINED=/etc/rollcall/machine-7\n"))
 	files := must2(exec.CommandContext(t.Context(), "tar", "-C", "../examples/ansible", "-c", ".").Output())(t)
-	must2(h.Machine.RunWith(within(t, patience), files, "tar", "-x", "--one-top-level=/root/play"))(t)
+	must2(h.Machine.RunWithInput(within(t, patience), files, "tar", "-x", "--one-top-level=/root/play"))(t)
 	h.sh("systemctl daemon-reload; mkdir /root/play/host_vars; echo 'rollcall_machine: /etc/rollcall/machine-7' >/root/play/host_vars/10.0.0.7.yaml")
 	play := "cd /root/play; ansible-playbook -i inventory.yaml -c local --limit 10.0.0.5,10.0.0.7 --skip-tags package site.yaml"
 	h.longer(play)

@@ -34,7 +34,7 @@ func newHost(t *testing.T, network bool) *host {
 	prereq.Root(t, "boot systemd in namespaces")
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), Network: network})
+	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: network})
 	h := &host{Machine: must(t, m, err), harness: newHarness(t)}
 	t.Cleanup(func() {
 		if t.Failed() {

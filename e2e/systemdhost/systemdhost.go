@@ -22,21 +22,21 @@ import (
 )
 
 //go:embed boot.sh
-var boot string
+var bootScript string
 
 // Machine is a running instance of systemd. It shares the clock and the kernel with the real machine, and also the
 // network unless Options.PrivateNetwork is set.
 type Machine struct {
 	init   *exec.Cmd
-	ended  chan struct{}
+	exited chan struct{}
 	log    bytes.Buffer // Output of systemd. Read it only after exited is closed.
 	cgroup string
 }
 
 // Options configures Boot.
 type Options struct {
-	Dir     string // An empty directory, on which the in-memory file system for the machine's writes is mounted.
-	Network bool   // If true, the machine gets its own network namespace, with only a loopback device.
+	Dir            string // An empty directory, on which the in-memory file system for the machine's writes is mounted.
+	PrivateNetwork bool   // If true, the machine gets its own network namespace, with only a loopback device.
 }
 
 // Boot starts systemd and waits until services can be started. The caller must call Kill when it is done.
@@ -73,23 +73,23 @@ func (m *Machine) start(o Options) error {
 	if m.cgroup, err = os.MkdirTemp(hierarchy, "rollcall-test-"); err != nil {
 		return err
 	}
-	m.init = exec.Command("/bin/sh", "-c", boot, boot, o.Dir, m.cgroup)
+	m.init = exec.Command("/bin/sh", "-c", bootScript, bootScript, o.Dir, m.cgroup)
 	m.init.Stdout, m.init.Stderr = &m.log, &m.log
 	m.init.SysProcAttr = &syscall.SysProcAttr{
 		Setsid: true, Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS,
 	}
-	if o.Network {
+	if o.PrivateNetwork {
 		m.init.SysProcAttr.Cloneflags |= syscall.CLONE_NEWNET
 	}
-	m.ended = make(chan struct{})
+	m.exited = make(chan struct{})
 	started := make(chan error, 1)
 	// Lock the thread, because the kernel sends the parent-death signal when the thread that started the child exits,
 	// even if this process is still running.
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		defer close(m.ended)
+		defer close(m.exited)
 		err := m.init.Start()
 		started <- err
 		if err == nil {
@@ -101,11 +101,11 @@ func (m *Machine) start(o Options) error {
 
 // Run runs a command on the machine and returns its combined output.
 func (m *Machine) Run(ctx context.Context, command ...string) (string, error) {
-	return m.RunWith(ctx, nil, command...)
+	return m.RunWithInput(ctx, nil, command...)
 }
 
 // RunWithInput is like Run, but passes input on stdin.
-func (m *Machine) RunWith(ctx context.Context, input []byte, command ...string) (string, error) {
+func (m *Machine) RunWithInput(ctx context.Context, input []byte, command ...string) (string, error) {
 	args := append([]string{"--target", strconv.Itoa(m.init.Process.Pid), "--all", "--root", "--wd", "env", "-i",
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}, command...)
 	cmd := exec.CommandContext(ctx, "nsenter", args...)
@@ -120,7 +120,7 @@ func (m *Machine) RunWith(ctx context.Context, input []byte, command ...string) 
 
 // Write writes a file on the machine, creating its directory if necessary.
 func (m *Machine) Write(ctx context.Context, path string, mode fs.FileMode, content []byte) error {
-	_, err := m.RunWith(ctx, content, "install", "-D", "-m", fmt.Sprintf("%o", mode), "/dev/stdin", path)
+	_, err := m.RunWithInput(ctx, content, "install", "-D", "-m", fmt.Sprintf("%o", mode), "/dev/stdin", path)
 	return err
 }
 
@@ -137,7 +137,7 @@ func (m *Machine) Pause(d time.Duration) error {
 // Kill kills all processes of the machine and returns systemd's output.
 func (m *Machine) Kill() string {
 	_ = m.init.Process.Kill() // It may have exited already.
-	<-m.ended
+	<-m.exited
 	if err := m.removeCgroup(); err != nil {
 		return m.log.String() + "\n" + err.Error()
 	}
