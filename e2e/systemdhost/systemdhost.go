@@ -42,10 +42,10 @@ type Options struct {
 // Boot starts systemd and waits until services can be started. The caller must call Kill when it is done.
 func Boot(ctx context.Context, o Options) (*Machine, error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("a machine with systemd wants root: run the tests as root")
+		return nil, errors.New("a machine with systemd requires root: run the tests as root")
 	}
 	if _, err := os.Stat("/lib/systemd/systemd"); err != nil {
-		return nil, fmt.Errorf("a machine with systemd wants its program here (Debian: systemd): %w", err)
+		return nil, fmt.Errorf("systemd must be installed on this machine (Debian: systemd): %w", err)
 	}
 	m := &Machine{}
 	if err := m.start(o); err != nil {
