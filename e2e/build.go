@@ -9,10 +9,11 @@ import (
 	"slices"
 )
 
-// Build compiles rollcall, and rollcall-eds beside it, into dir and returns the path of rollcall: the
-// binaries of `make build`, of which Go's cache has all packages then. The working directory must be
-// inside the module. ROLLCALL_E2E_BIN names a folder that has them already. With ROLLCALL_E2E_RACE set,
-// both have the race detector, which makes them several times slower.
+// Build compiles rollcall and rollcall-eds into dir and returns the path of rollcall. It uses the same flags as `make
+// build`, so that both share Go's build cache. The working directory must be inside the module.
+//
+// If ROLLCALL_E2E_RACE is set, the binaries are built with the race detector, which makes them several times slower.
+// Otherwise, if ROLLCALL_E2E_BIN is set, Build uses the prebuilt binaries in that directory.
 func Build(ctx context.Context, dir string) (string, error) {
 	made, race := os.Getenv("ROLLCALL_E2E_BIN"), os.Getenv("ROLLCALL_E2E_RACE") != ""
 	switch {
@@ -33,7 +34,7 @@ func build(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if slices.Contains(args, "-race") {
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=1") // the race detector needs it
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=1") // The race detector requires cgo.
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build rollcall: %w\n%s", err, out)

@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 )
 
-// ClockVariable names the file that says how many seconds the wall clock of a binary from
-// BuildWithClock is ahead: a number with a sign, such as +3600. The monotonic clock is not changed,
-// as when an administrator sets the time.
+// ClockVariable is the environment variable that shifts the wall clock of a binary from BuildWithClock. Its value is
+// the path of a file that contains a signed number of seconds, such as +3600. The monotonic clock is unaffected, just
+// as when an administrator sets the system time.
 const ClockVariable = "ROLLCALL_E2E_CLOCK"
 
-// clockSource is added to the standard library's package time. A goroutine reads the file, since
-// Now is also called where system calls are not allowed.
+// clockSource is added to the standard library's time package. A background goroutine reads the file, because time.Now
+// is also called in places where system calls are not allowed.
 const clockSource = `package time
 
 import (
@@ -62,8 +62,8 @@ func readAhead(file string) {
 }
 `
 
-// BuildWithClock is Build with a wall clock that tests can set. It recompiles the standard library
-// and everything that uses it, which takes a minute or more the first time.
+// BuildWithClock is like Build, but tests can shift the wall clock of the binaries. It recompiles the standard library
+// and everything that depends on it, which takes a minute or more the first time.
 func BuildWithClock(ctx context.Context, dir string) (string, error) {
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
