@@ -32,11 +32,11 @@ func newTwoEnvoys(t *testing.T) twoEnvoys {
 // childOf returns the process that another one has started.
 func childOf(t *testing.T, parent int) int {
 	t.Helper()
-	for _, path := range must2(filepath.Glob("/proc/[0-9]*/stat"))(t) {
+	for _, path := range mustFunc(filepath.Glob("/proc/[0-9]*/stat"))(t) {
 		stat, _ := os.ReadFile(path) // it may have ended
 		_, after, _ := strings.Cut(string(stat), ") ")
 		if fields := strings.Fields(after); len(fields) > 1 && fields[1] == strconv.Itoa(parent) {
-			return must2(strconv.Atoi(strings.Split(path, "/")[2]))(t)
+			return mustFunc(strconv.Atoi(strings.Split(path, "/")[2]))(t)
 		}
 	}
 	t.Fatalf("process %d has no child", parent)
@@ -69,7 +69,7 @@ func (e twoEnvoys) acked(port int, want client.Acked) {
 func (e twoEnvoys) behind() map[string]time.Time {
 	e.t.Helper()
 	var answer struct{ Clients []client.Follower }
-	must(e.t, 0, e.API.Get(within(e.t, patience), "/clients", &answer))
+	must(e.t, 0, e.API.Get(testContext(e.t, waitTimeout), "/clients", &answer))
 	behind := make(map[string]time.Time)
 	for _, c := range answer.Clients {
 		for _, s := range c.Services {
@@ -136,21 +136,21 @@ func TestChangesAreMeasuredUntilEverybodyHasThem(t *testing.T) {
 	e := newTwoEnvoys(t)
 	a, b := e.upstream(), e.upstream()
 	e.counted("serve", 2)
-	must(t, 0, a.Stop(within(t, patience)))
+	must(t, 0, a.Stop(testContext(t, waitTimeout)))
 	e.counted("drain", 1)
 	e.acked(b.Port, client.Acked{Have: 2, Of: 2})
 
 	e.signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	b.Kill()
-	e.letsGoOf(b) // the Envoy that is not suspended
-	if n, err := e.changes(within(t, patience), "lose"); err == nil {
+	e.awaitRemoval(b) // the Envoy that is not suspended
+	if n, err := e.changes(testContext(t, waitTimeout), "lose"); err == nil {
 		t.Errorf("%v are counted that one has not acknowledged", n)
 	}
 	time.Sleep(time.Second) // The metric must include this second, in which Envoy is suspended.
 	e.signal(syscall.SIGCONT)
 	e.counted("lose", 1)
-	sum := must2(e.metric(within(t, patience), `rollcall_change_acknowledged_seconds_sum{kind="lose"}`))(t)
+	sum := mustFunc(e.metric(testContext(t, waitTimeout), `rollcall_change_acknowledged_seconds_sum{kind="lose"}`))(t)
 	if sum < 0.9 || sum > time.Since(stopped).Seconds() {
 		t.Errorf("it is said to have taken %.3f s", sum)
 	}

@@ -35,10 +35,10 @@ func newEdge(t *testing.T) *host {
 	for from, to := range map[string]string{
 		envoyPath: "/usr/local/bin/envoy", "testdata/keeps.py": "/root/keeps.py", "../packaging/scripts/postinstall.sh": "/root/postinstall.sh",
 	} {
-		h.write(to, 0o755, must2(os.ReadFile(from))(t))
+		h.write(to, 0o755, mustFunc(os.ReadFile(from))(t))
 	}
-	h.write("/etc/systemd/system/rollcall-envoy.service", 0o644, must2(os.ReadFile("../packaging/systemd/rollcall-envoy.service"))(t))
-	h.write("/etc/rollcall/envoy.yaml", 0o644, must2(os.ReadFile("../packaging/config/envoy.yaml"))(t))
+	h.write("/etc/systemd/system/rollcall-envoy.service", 0o644, mustFunc(os.ReadFile("../packaging/systemd/rollcall-envoy.service"))(t))
+	h.write("/etc/rollcall/envoy.yaml", 0o644, mustFunc(os.ReadFile("../packaging/config/envoy.yaml"))(t))
 	h.write("/etc/rollcall/eds.yaml", 0o644, []byte("ip: 10.0.0.5\ndata-dir: /var/lib/rollcall\n"))
 	h.write("/usr/local/bin/set-txt", 0o755, []byte(setTXT))
 	h.longer(pebble)
@@ -112,11 +112,11 @@ func TestLongUnitsAndRootShareWhatTheMachineHas(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, true)
 	for _, name := range []string{"rollcall-renew.service", "rollcall-renew.timer"} {
-		h.write("/etc/systemd/system/"+name, 0o644, must2(os.ReadFile("../packaging/systemd/"+name))(t))
+		h.write("/etc/systemd/system/"+name, 0o644, mustFunc(os.ReadFile("../packaging/systemd/"+name))(t))
 	}
 	h.write("/etc/rollcall/eds.yaml", 0o644, []byte("ip: 10.0.0.6\ndata-dir: /var/lib/rollcall\n"))
-	h.write("/etc/rollcall/agent.yaml", 0o644, must2(os.ReadFile("../packaging/config/agent.yaml"))(t))
-	h.write("/root/postinstall.sh", 0o755, must2(os.ReadFile("../packaging/scripts/postinstall.sh"))(t))
+	h.write("/etc/rollcall/agent.yaml", 0o644, mustFunc(os.ReadFile("../packaging/config/agent.yaml"))(t))
+	h.write("/root/postinstall.sh", 0o755, mustFunc(os.ReadFile("../packaging/scripts/postinstall.sh"))(t))
 	h.sh(`ip link set lo up; for i in 5 6; do ip address add 10.0.0.$i/32 dev lo; done; /root/postinstall.sh
 systemd-run --quiet --unit first rollcall eds --ip 10.0.0.5 --joined /root/first --data-dir /root/data; until [ -e /root/first/machine.yaml ]; do sleep 0.1; done
 $(rollcall invite --joined /root/first --role eds --from 10.0.0.6 --yes) --address 10.0.0.6

@@ -20,7 +20,7 @@ import (
 func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 	s := newShops(t, "--no-retries")
 	stays := s.machines[1].runs(containerLine)
-	s.has(stays)
+	s.awaitContainers(stays)
 	var atOnce, later []time.Duration // until a program that listens has its first request
 	for _, tt := range []struct {
 		way, lines string
@@ -36,12 +36,12 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 		var until []time.Duration
 		for range 5 {
 			for starts, listened := range map[string]*[]time.Duration{"0s": &atOnce, "500ms": &later} {
-				load := localfleet.StartLoad(within(t, patience), s.client, 200)
+				load := localfleet.StartLoad(testContext(t, waitTimeout), s.client, 200)
 				c := s.machines[0].runs(containerLine + " " + starts)
-				s.has(stays, c)
+				s.awaitContainers(stays, c)
 				awaitDistinctUpstreams(t, 2, load)
 				began := c.does(tt.lines)
-				s.has(stays)
+				s.awaitContainers(stays)
 				// The load continues for a while, because a failure can follow its cause late.
 				time.Sleep(300 * time.Millisecond)
 				answers := load.Stop()
@@ -57,11 +57,11 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 		}
 		t.Logf("%s loses %v requests", tt.way, lost)
 		if tt.lines == killLines && len(until) > 0 {
-			limit(t, "kill -9 → last failed request", 10*50*time.Millisecond, until)
+			assertMaxDuration(t, "kill -9 → last failed request", 10*50*time.Millisecond, until)
 		}
 	}
-	limit(t, "program listens → first 200, where Podman says late that it has started", 10*300*time.Millisecond, atOnce)
-	limit(t, "program listens → first 200, where it takes a while to start", 10*300*time.Millisecond, later)
+	assertMaxDuration(t, "program listens → first 200, where Podman says late that it has started", 10*300*time.Millisecond, atOnce)
+	assertMaxDuration(t, "program listens → first 200, where it takes a while to start", 10*300*time.Millisecond, later)
 }
 
 // firstAnswer returns how long the program that has started last had listened when its first answer came.
@@ -72,7 +72,7 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (after time.Duration)
 		if a.Status != http.StatusOK {
 			continue
 		}
-		if since := must2(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
+		if since := mustFunc(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
 			last, after = since, a.Received.Sub(time.Unix(0, since))
 		}
 	}
@@ -89,12 +89,12 @@ done`
 func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	s := newShops(t, "")
 	m := s.machines[0]
-	s.has(m.runs(containerLine), m.runs(containerLine))
-	loads := faults.Loads{localfleet.StartLoad(within(t, 2*patience), s.client, 200)}
+	s.awaitContainers(m.runs(containerLine), m.runs(containerLine))
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 2*waitTimeout), s.client, 200)}
 	for range 5 {
 		m.sh(replaceLines)
 	}
-	noneLost(t, loads)
+	assertNoneLost(t, loads)
 }
 
 func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
@@ -103,7 +103,7 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 	for range containers / 10 {
 		s.machines[0].sh("for i in $(seq 10); do " + containerLine + "; done")
 	}
-	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 		usable, err := s.admin.HealthyCount(ctx, localfleet.Backend)
 		if err == nil && usable != containers {
 			err = fmt.Errorf("envoy has %d containers", usable)
@@ -113,9 +113,9 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	const long = 20 * time.Second
 	agent := childOf(t, s.agents[0].PID())
-	before := must2(faults.CPUTimeOfPID(agent))(t)
+	before := mustFunc(faults.CPUTimeOfPID(agent))(t)
 	time.Sleep(long) // CPU time is measured over this period.
-	used := (must2(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
+	used := (mustFunc(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
 	memory := resident(t, agent) / 1000
 	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
 	if memory > 60 || used > 200*time.Millisecond {
@@ -130,26 +130,26 @@ func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
 	var took []time.Duration
 	for range 20 {
 		gone := s.machines[0].runs(containerLine) // another one: who comes and goes has to wait
-		s.has(gone, stays)
+		s.awaitContainers(gone, stays)
 		// Each cut happens at a random point between two heartbeats.
 		time.Sleep(time.Duration(rand.N(1000)) * time.Millisecond)
 		began := time.Now()
 		must(t, 0, s.network.Cut(t.Context(), s.index[gone.host], true))
-		s.has(stays)
+		s.awaitContainers(stays)
 		took = append(took, time.Since(began))
 		must(t, 0, s.network.Cut(t.Context(), s.index[gone.host], false))
 		gone.does("docker rm -f $c >/dev/null")
 	}
-	limit(t, "a machine is cut off → no Envoy has its container", 10*1500*time.Millisecond, took)
+	assertMaxDuration(t, "a machine is cut off → no Envoy has its container", 10*1500*time.Millisecond, took)
 }
 
 // The machines share the processors of this one.
 func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	s := newShops(t, "")
 	m := s.machines[0]
-	s.has(m.runs(containerLine), s.machines[1].runs(containerLine))
+	s.awaitContainers(m.runs(containerLine), s.machines[1].runs(containerLine))
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
-	before := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
+	before := mustFunc(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 	var others []int
 	for host, i := range s.index {
 		if host != m.host {
@@ -175,7 +175,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	} {
 		trouble()
 		time.Sleep(3 * time.Second) // The endpoints must not change after the trouble either.
-		after := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
+		after := mustFunc(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 		if after != before {
 			t.Errorf("%s: the endpoints of envoy changed %d times", what, after-before)
 		}

@@ -36,31 +36,31 @@ func newShops(t *testing.T, flags string) *shops {
 	const proxy = "10.0.0.9"
 	s := &shops{readmeHosts: newReadmeHosts(t, "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8", proxy)}
 	for _, prefix := range []string{"(umask 077; rollcall keygen gossip", "rollcall certs init"} {
-		must(t, 0, terminal(t, s.home, "sh -c '"+s.line(prefix)+"'").Wait(within(t, patience)))
+		must(t, 0, terminal(t, s.home, "sh -c '"+s.line(prefix)+"'").Wait(testContext(t, waitTimeout)))
 	}
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
-		s.servers = append(s.servers, s.on(host, s.line("rollcall eds --gossip "+host)))
+		s.servers = append(s.servers, s.startOn(host, s.line("rollcall eds --gossip "+host)))
 	}
 	s.machines = s.engines("10.0.0.7", "10.0.0.8")
 	for _, m := range s.machines {
-		s.agents = append(s.agents, m.types(agentLine))
+		s.agents = append(s.agents, m.typeCommand(agentLine))
 	}
 	dial := s.network.Dialer(s.index[proxy])
 	s.admin, s.client = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 	t.Cleanup(s.client.Close)
-	must(t, 0, s.on(proxy, s.line("rollcall envoy run --eds")+" --service shop "+flags).Await(within(t, patience), s.admin.Ready))
+	must(t, 0, s.startOn(proxy, s.line("rollcall envoy run --eds")+" --service shop "+flags).Await(testContext(t, waitTimeout), s.admin.Ready))
 	return s
 }
 
-// has waits until Envoy uses these containers, and no other.
-func (s *shops) has(want ...container) {
+// awaitContainers waits until Envoy uses these containers, and no other.
+func (s *shops) awaitContainers(want ...container) {
 	s.t.Helper()
 	var addrs []string
 	for _, c := range want {
 		addrs = append(addrs, c.addr)
 	}
 	slices.Sort(addrs)
-	if err := localfleet.Eventually(within(s.t, patience), func(ctx context.Context) error {
+	if err := localfleet.Eventually(testContext(s.t, waitTimeout), func(ctx context.Context) error {
 		got, err := s.admin.Healthy(ctx, localfleet.Backend)
 		if err == nil && !slices.Equal(got, addrs) {
 			err = fmt.Errorf("envoy has %q, want %q", got, addrs)
@@ -76,34 +76,34 @@ func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	s := newShops(t, "")
 	a, b := s.machines[0], s.machines[1]
 	a1 := a.runs(containerLine)
-	s.has(a1)
-	loads := faults.Loads{localfleet.StartLoad(within(t, 2*patience), s.client, 100)}
+	s.awaitContainers(a1)
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 2*waitTimeout), s.client, 100)}
 	b1 := b.runs(containerLine)
-	s.has(a1, b1)
+	s.awaitContainers(a1, b1)
 
 	s.agents[0].Kill()
 	a2 := a.runs(containerLine)
 	a1.does(killLines)
-	s.has(b1)
-	s.agents[0] = a.types(agentLine)
-	s.has(a2, b1)
+	s.awaitContainers(b1)
+	s.agents[0] = a.typeCommand(agentLine)
+	s.awaitContainers(a2, b1)
 
 	s.servers[0].Kill()
 	b1.does(killLines)
-	s.has(a2)
+	s.awaitContainers(a2)
 	b2 := b.runs(containerLine)
-	s.has(a2, b2)
+	s.awaitContainers(a2, b2)
 
 	cut := time.Now()
 	must(t, 0, s.network.Cut(t.Context(), s.index[a.host], true))
-	s.has(b2)
+	s.awaitContainers(b2)
 	t.Log("a machine is cut off, and Envoy knows after", time.Since(cut).Round(time.Millisecond))
 	must(t, 0, s.network.Cut(t.Context(), s.index[a.host], false))
-	s.has(a2, b2)
+	s.awaitContainers(a2, b2)
 
 	const steps = 8 // in which one came or went; a live one that had gone for a moment would make more
-	if changes := must2(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t); changes != steps {
+	if changes := mustFunc(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t); changes != steps {
 		t.Errorf("the endpoints of envoy changed %d times, want %d", changes, steps)
 	}
-	noneLost(t, loads)
+	assertNoneLost(t, loads)
 }

@@ -31,15 +31,15 @@ type alarm struct {
 // last for minutes has to last for a second.
 func (h *harness) newAlarm(servers ...string) alarm {
 	h.t.Helper()
-	dir, port := h.t.TempDir(), must2(localfleet.FreePort())(h.t)
-	rules := must2(os.ReadFile("../packaging/prometheus/rules.yaml"))(h.t)
+	dir, port := h.t.TempDir(), mustFunc(localfleet.FreePort())(h.t)
+	rules := mustFunc(os.ReadFile("../packaging/prometheus/rules.yaml"))(h.t)
 	rules = regexp.MustCompile(`for: [1-9]\w+`).ReplaceAll(rules, []byte("for: 1s"))
 	config := fmt.Sprintf("global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\n"+
 		"rule_files: [rules.yaml]\nscrape_configs: [{job_name: rollcall, static_configs: [{targets: [%s]}]}]\n", strings.Join(servers, ", "))
 	for name, content := range map[string][]byte{"rules.yaml": rules, "prometheus.yml": []byte(config)} {
 		must(h.t, 0, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
-	p := must2(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
+	p := mustFunc(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
 		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port),
 	}}))(h.t)
 	h.t.Cleanup(p.Kill)
@@ -110,7 +110,7 @@ func TestLongAlertsOfEnvoys(t *testing.T) {
 	a := h.newAlarm(h.Addresses.HTTP)
 	proxy := childOf(t, h.envoy(envoy.GRPC).PID())
 	u := h.upstream()
-	h.serves(u)
+	h.awaitUpstreams(u)
 	a.scraped(1)
 	a.fires()
 
@@ -123,10 +123,10 @@ func TestLongAlertsOfEnvoys(t *testing.T) {
 	a.fires()
 
 	ctx, leave := context.WithCancel(t.Context())
-	stream := must2(subscriber(ctx, t, h.Addresses.XDS, nil))(t)
-	request := subscription(h.Service)
+	stream := mustFunc(openEDSStream(ctx, t, h.Addresses.XDS, nil))(t)
+	request := edsRequest(h.Service)
 	must(t, 0, stream.Send(request))
-	request.ResponseNonce, request.ErrorDetail = must2(stream.Recv())(t).GetNonce(), &statusv1.Status{Message: "bad port"}
+	request.ResponseNonce, request.ErrorDetail = mustFunc(stream.Recv())(t).GetNonce(), &statusv1.Status{Message: "bad port"}
 	must(t, 0, stream.Send(request))
 	a.fires("EnvoyBehind", "EnvoyRefuses")
 	leave()
@@ -156,8 +156,8 @@ func TestLongAlertsOfSilence(t *testing.T) {
 	a.fires("GuardActive")
 	signal(syscall.SIGSTOP, ups[0])
 	a.fires("GuardActive", "ServerIsolated")
-	must(t, 0, server.Stop(within(t, patience)))
-	must2(h.StartEDS())(t)
+	must(t, 0, server.Stop(testContext(t, waitTimeout)))
+	mustFunc(h.StartEDS())(t)
 	a.fires("ServerIsolated", "ServerNotSettled")
 	signal(syscall.SIGCONT, ups...)
 	a.fires()
@@ -173,12 +173,12 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 		defer func() { h.Binary = ordinary }()
 		return h.eds(args...)
 	}
-	other := must2(localfleet.FreeAddresses())(t)
+	other := mustFunc(localfleet.FreeAddresses())(t)
 	api := localfleet.NewAPI(other.HTTP)
 	a := h.newAlarm(h.Addresses.HTTP, other.HTTP)
 	drain := func(api *localfleet.API, host string) {
 		t.Helper()
-		must2(api.Expect(within(t, patience), http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/"+host, `{"state":"drain"}`))(t)
+		mustFunc(api.Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/"+host, `{"state":"drain"}`))(t)
 	}
 
 	set("-605000") // a little more than a week
@@ -189,51 +189,51 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 	set("+0")
 	a.fires("OverrideWithoutEnd")
 
-	second := must2(h.StartEDSAt(other, "--max-services", "1"))(t)
-	must(t, 0, second.Await(within(t, patience), api.Ready))
+	second := mustFunc(h.StartEDSAt(other, "--max-services", "1"))(t)
+	must(t, 0, second.Await(testContext(t, waitTimeout), api.Ready))
 	// Each server has the later override of one host, so that one comes too late whoever sends first.
 	drain(api, "10.1.2.3:80")
 	drain(api, "10.1.2.4:80")
 	drain(h.API, "10.1.2.4:80")
 	a.scraped(2)
-	must(t, 0, first.Stop(within(t, patience)))
+	must(t, 0, first.Stop(testContext(t, waitTimeout)))
 	start("--join", other.Gossip)
 	a.fires("OverrideOvertaken") // and the override of the first is replaced
 
 	h.upstream()
-	h.stranger()
+	h.unroutedUpstream()
 	a.fires("MembersRefused", "OverrideOvertaken", "ServersDisagree")
 	set("+3600")
 	a.fires("ClockOffset", "MembersRefused", "OverrideOvertaken", "ServersDisagree")
 	set("+0")
 	second.Kill()
 	a.fires("OverrideOvertaken", "ServerSilent") // what was overtaken is shown for an hour
-	must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
+	mustFunc(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
 	a.fires("OverrideOvertaken")
 }
 
 func TestLongAlertsOfDescriptorsAndPanics(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.Binary = wrapped(t, h.Binary, "ulimit -n 100")
+	h.Binary = wrapBinary(t, h.Binary, "ulimit -n 100")
 	h.eds()
 	a := h.newAlarm(h.Addresses.HTTP)
 	a.scraped(1)
 	ctx, leave := context.WithCancel(t.Context())
 	readers := &http.Client{Transport: &http.Transport{}}
 	for range 70 { // each has a connection of its own, until it leaves
-		req := must2(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", nil))(t)
-		defer must2(readers.Do(req))(t).Body.Close()
+		req := mustFunc(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", nil))(t)
+		defer mustFunc(readers.Do(req))(t).Body.Close()
 	}
 	a.fires("FewDescriptors")
 	leave()
 	a.fires()
 
 	h.request(http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/10.1.2.3:80", `{"state":"exclude"}`)
-	db := must2(os.OpenFile(databaseOf(h), os.O_WRONLY, 0))(t)
+	db := mustFunc(os.OpenFile(databaseOf(h), os.O_WRONLY, 0))(t)
 	defer db.Close()
-	for page := int64(2); page < must2(db.Stat())(t).Size()/4096; page++ { // bbolt panics where a page is another one
-		must2(db.WriteAt([]byte{99}, page*4096+7))(t)
+	for page := int64(2); page < mustFunc(db.Stat())(t).Size()/4096; page++ { // bbolt panics where a page is another one
+		mustFunc(db.WriteAt([]byte{99}, page*4096+7))(t)
 	}
 	h.request(http.StatusInternalServerError, http.MethodGet, "/audit", "")
 	a.fires("Panic")

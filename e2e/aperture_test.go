@@ -25,12 +25,12 @@ import (
 
 // furtherClients has n clients follow the service at an EDS server, and acknowledge all, until leave is called.
 func (h *harness) furtherClients(xds string, n int) (leave func()) {
-	conn := must2(grpc.NewClient(xds, grpc.WithTransportCredentials(insecure.NewCredentials())))(h.t)
+	conn := mustFunc(grpc.NewClient(xds, grpc.WithTransportCredentials(insecure.NewCredentials())))(h.t)
 	var following sync.WaitGroup
 	leave = func() { conn.Close(); following.Wait() }
 	h.t.Cleanup(leave)
 	for i := range n {
-		stream := must2(endpointservicev3.NewEndpointDiscoveryServiceClient(conn).DeltaEndpoints(h.t.Context()))(h.t)
+		stream := mustFunc(endpointservicev3.NewEndpointDiscoveryServiceClient(conn).DeltaEndpoints(h.t.Context()))(h.t)
 		following.Go(func() {
 			next := &discoveryv3.DeltaDiscoveryRequest{Node: &corev3.Node{Id: fmt.Sprint("further-", i)}, ResourceNamesSubscribe: []string{h.Service}}
 			for stream.Send(next) == nil {
@@ -59,14 +59,14 @@ func (h *harness) part(n int) (ports []int) {
 
 func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	var all []int
 	for range 13 { // with 12 the size of the service in versions is the same
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, uuid.Nil) }))
 		t.Cleanup(s.Close)
 		all = append(all, s.Listener.Addr().(*net.TCPAddr).Port)
 	}
-	p.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(all...))
+	p.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(all...))
 	p.envoy(envoy.ADS, "--no-retries")
 	p.rollcall("aperture", p.Service, "3", "--wait")
 	p.part(13) // it is the only client
@@ -89,9 +89,9 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 		t.Errorf("why says:\n%s", out)
 	}
 
-	updates := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t)
+	updates := mustFunc(p.Admin.Updates(t.Context(), localfleet.Backend))(t)
 	p.rollcall("drain", p.Service, localfleet.LoopbackAddr(other), "--wait")
-	if now := must2(p.Admin.Updates(t.Context(), localfleet.Backend))(t); now != updates {
+	if now := mustFunc(p.Admin.Updates(t.Context(), localfleet.Backend))(t); now != updates {
 		t.Errorf("envoy has received %d updates for an endpoint that it does not have", now-updates)
 	}
 	p.rollcall("drain", p.Service, localfleet.LoopbackAddr(had[0]), "--wait")
@@ -100,5 +100,5 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 	}
 	leave()
 	p.part(11)
-	p.noneFailed(load)
+	p.assertNoFailures(load)
 }

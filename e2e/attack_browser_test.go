@@ -15,7 +15,7 @@ import (
 // browses sends a request as a browser does for a hostile page, and returns the status.
 func (h *harness) browses(method, path, body, host string, headers map[string]string) int {
 	h.t.Helper()
-	req := must2(http.NewRequestWithContext(within(h.t, patience), method, "http://"+h.Addresses.HTTP+path, strings.NewReader(body)))(h.t)
+	req := mustFunc(http.NewRequestWithContext(testContext(h.t, waitTimeout), method, "http://"+h.Addresses.HTTP+path, strings.NewReader(body)))(h.t)
 	req.Header.Set("Content-Type", "application/json")
 	if host != "" {
 		req.Host = host
@@ -23,7 +23,7 @@ func (h *harness) browses(method, path, body, host string, headers map[string]st
 	for k, v := range headers {
 		req.Header.Set(k, v)
 	}
-	resp := must2(http.DefaultClient.Do(req))(h.t)
+	resp := mustFunc(http.DefaultClient.Do(req))(h.t)
 	_, _ = io.Copy(io.Discard, resp.Body)
 	_ = resp.Body.Close()
 	return resp.StatusCode
@@ -35,7 +35,7 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.REST, "--no-retries") // polls the same port, with the name of its cluster as Host
 	one := h.upstream()
-	h.serves(one)
+	h.awaitUpstreams(one)
 
 	load := h.load()
 	path, body := "/edsservice/"+h.Service, localfleet.HostList(9)
@@ -58,7 +58,7 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 			t.Errorf("%s %s at %q with %v: status %d, want %d", c.method, c.path, c.host, c.headers, got, c.want)
 		}
 	}
-	if s := must2(h.API.Service(within(t, patience), h.Service))(t); s.Mode != "auto" || len(s.Hosts) != 1 {
+	if s := mustFunc(h.API.Service(testContext(t, waitTimeout), h.Service))(t); s.Mode != "auto" || len(s.Hosts) != 1 {
 		t.Errorf("the service is changed: %+v", s)
 	}
 	for _, line := range []string{`rollcall_refused_total{reason="http_cross_origin"} 4`, `rollcall_refused_total{reason="http_host"} 4`} {
@@ -71,12 +71,12 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 		})
 	}
 	two := h.upstream()
-	h.serves(one, two) // Envoy still gets answers
-	h.noneFailed(load)
+	h.awaitUpstreams(one, two) // Envoy still gets answers
+	h.assertNoFailures(load)
 }
 
-// isUnderWay waits until l has made enough requests to show an effect.
-func (h *harness) isUnderWay(l *localfleet.Load) {
+// awaitEnoughRequests waits until l has made enough requests to show an effect.
+func (h *harness) awaitEnoughRequests(l *localfleet.Load) {
 	h.t.Helper()
 	h.eventually("the load", func(context.Context) error {
 		if n := len(l.Answers()); n < 100 {

@@ -22,36 +22,36 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// subscriber opens a stream to the xDS port as an Envoy does; nil: without TLS.
-func subscriber(ctx context.Context, t *testing.T, addr string, config *tls.Config) (endpointservicev3.EndpointDiscoveryService_StreamEndpointsClient, error) {
+// openEDSStream opens a stream to the xDS port as an Envoy does; nil: without TLS.
+func openEDSStream(ctx context.Context, t *testing.T, addr string, config *tls.Config) (endpointservicev3.EndpointDiscoveryService_StreamEndpointsClient, error) {
 	t.Helper()
 	transport := insecure.NewCredentials()
 	if config != nil {
 		transport = credentials.NewTLS(config)
 	}
-	conn := must2(grpc.NewClient(addr, grpc.WithTransportCredentials(transport)))(t)
+	conn := mustFunc(grpc.NewClient(addr, grpc.WithTransportCredentials(transport)))(t)
 	t.Cleanup(func() { _ = conn.Close() })
 	return endpointservicev3.NewEndpointDiscoveryServiceClient(conn).StreamEndpoints(ctx)
 }
 
-// subscription requests the endpoints of services.
-func subscription(names ...string) *discoveryv3.DiscoveryRequest {
+// edsRequest requests the endpoints of services.
+func edsRequest(names ...string) *discoveryv3.DiscoveryRequest {
 	return &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "attacker"}, TypeUrl: resource.EndpointType, ResourceNames: names}
 }
 
 // reads returns the errors of a client with this certificate at both ports: nil if it can read
 // endpoints.
-func (l *locked) reads(config *tls.Config) (httpStatus int, grpcErr, httpErr error) {
+func (l *securedFleet) reads(config *tls.Config) (httpStatus int, grpcErr, httpErr error) {
 	l.t.Helper()
-	ctx := within(l.t, patience)
-	stream, grpcErr := subscriber(ctx, l.t, l.Addresses.XDS, config)
+	ctx := testContext(l.t, waitTimeout)
+	stream, grpcErr := openEDSStream(ctx, l.t, l.Addresses.XDS, config)
 	if grpcErr == nil {
-		_ = stream.Send(subscription(l.Service)) // Recv returns the error
+		_ = stream.Send(edsRequest(l.Service)) // Recv returns the error
 		_, grpcErr = stream.Recv()
 	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	body := `{"node":{"id":"attacker"},"resource_names":["` + l.Service + `"],"type_url":"` + resource.EndpointType + `"}`
-	req := must2(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.Addresses.HTTP+"/v3/discovery:endpoints", strings.NewReader(body)))(l.t)
+	req := mustFunc(http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.Addresses.HTTP+"/v3/discovery:endpoints", strings.NewReader(body)))(l.t)
 	req.Header.Set("Content-Type", "application/json")
 	resp, httpErr := client.Do(req)
 	if httpErr == nil {
@@ -64,10 +64,10 @@ func (l *locked) reads(config *tls.Config) (httpStatus int, grpcErr, httpErr err
 
 func TestOnlyACertificateThatIsGoodGetsIn(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.start(envoy.GRPC)
 	one := l.upstream()
-	l.serves(one)
+	l.awaitUpstreams(one)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(l.ca.PEM)
 	with := func(ca *certs.CA, leaf certs.Leaf) *tls.Config {
@@ -79,7 +79,7 @@ func TestOnlyACertificateThatIsGoodGetsIn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pair := must2(tls.X509KeyPair(certPEM, keyPEM))(t)
+		pair := mustFunc(tls.X509KeyPair(certPEM, keyPEM))(t)
 		// The client sends its certificate even if the server does not list its issuer.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		return config
@@ -106,5 +106,5 @@ func TestOnlyACertificateThatIsGoodGetsIn(t *testing.T) {
 	if status, grpcErr, httpErr := l.reads(with(l.ca, envoyLeaf)); grpcErr != nil || httpErr != nil || status != http.StatusOK {
 		t.Errorf("a good certificate: gRPC error %v, HTTP error %v, status %d", grpcErr, httpErr, status)
 	}
-	l.noneFailed(load)
+	l.assertNoFailures(load)
 }

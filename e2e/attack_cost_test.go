@@ -42,9 +42,9 @@ func (h *harness) costs(eds *localfleet.Process, most int, attack func()) {
 // peak returns the most memory that a process had, in megabytes.
 func (h *harness) peak(p *localfleet.Process) (mb int) {
 	h.t.Helper()
-	status := string(must2(os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID())))(h.t))
+	status := string(mustFunc(os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID())))(h.t))
 	_, peak, _ := strings.Cut(status, "VmHWM:")
-	must2(fmt.Sscanf(peak, "%d", &mb))(h.t)
+	mustFunc(fmt.Sscanf(peak, "%d", &mb))(h.t)
 	return mb / 1000
 }
 
@@ -56,7 +56,7 @@ func TestAHundredHostileClientsCostLittle(t *testing.T) {
 	eds := h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream()
-	h.serves(one)
+	h.awaitUpstreams(one)
 	about := &corev3.Node{Id: "hostile", Metadata: &structpb.Struct{Fields: map[string]*structpb.Value{}}}
 	for i := range 900 {
 		about.Metadata.Fields[fmt.Sprint(i)] = structpb.NewStringValue(strings.Repeat("x", 1000))
@@ -64,17 +64,17 @@ func TestAHundredHostileClientsCostLittle(t *testing.T) {
 	load := h.load()
 	h.costs(eds, 100, func() {
 		for range 100 {
-			conn := must2(grpc.NewClient(h.Addresses.XDS, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+			conn := mustFunc(grpc.NewClient(h.Addresses.XDS, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 			t.Cleanup(func() { _ = conn.Close() })
-			stream := must2(discoveryv3.NewAggregatedDiscoveryServiceClient(conn).StreamAggregatedResources(t.Context()))(t)
+			stream := mustFunc(discoveryv3.NewAggregatedDiscoveryServiceClient(conn).StreamAggregatedResources(t.Context()))(t)
 			must(t, 0, stream.Send(&discoveryv3.DiscoveryRequest{Node: about, TypeUrl: resource.EndpointType, ResourceNames: []string{h.Service}, VersionInfo: strings.Repeat("v", 500_000)}))
-			must2(stream.Recv())(t)
+			mustFunc(stream.Recv())(t)
 			for i := range 5 {
 				must(t, 0, stream.Send(&discoveryv3.DiscoveryRequest{TypeUrl: fmt.Sprintf("%0256d", i), VersionInfo: strings.Repeat("v", 200_000)}))
 			}
 		}
 	})
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 // An empty message takes 2 bytes in a request, and each name that is unsubscribed under a wildcard
@@ -83,7 +83,7 @@ func TestRequestsOfManySmallPartsCostLittle(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds()
-	h.lists(h.upstream())
+	h.awaitListed(h.upstream())
 	details, names := make([]*anypb.Any, 1_000_000), make([]string, 400_000)
 	for i := range details {
 		details[i] = &anypb.Any{}
@@ -94,14 +94,14 @@ func TestRequestsOfManySmallPartsCostLittle(t *testing.T) {
 	node := &corev3.Node{Id: "hostile"}
 	h.costs(eds, 200, func() {
 		for range 3 { // each may cost 200 MB where such parts are kept decoded
-			conn := must2(grpc.NewClient(h.Addresses.XDS, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+			conn := mustFunc(grpc.NewClient(h.Addresses.XDS, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 			t.Cleanup(func() { _ = conn.Close() })
 			ads := discoveryv3.NewAggregatedDiscoveryServiceClient(conn)
-			sotw := must2(ads.StreamAggregatedResources(t.Context()))(t)
+			sotw := mustFunc(ads.StreamAggregatedResources(t.Context()))(t)
 			must(t, 0, sotw.Send(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: resource.EndpointType, ResourceNames: []string{h.Service}, ErrorDetail: &status.Status{Details: details}}))
-			delta := must2(ads.DeltaAggregatedResources(t.Context()))(t)
+			delta := mustFunc(ads.DeltaAggregatedResources(t.Context()))(t)
 			must(t, 0, delta.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: []string{"*"}}))
-			must2(delta.Recv())(t)
+			mustFunc(delta.Recv())(t)
 			must(t, 0, delta.Send(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResourceNamesUnsubscribe: names}))
 			if _, err := delta.Recv(); grpcstatus.Code(err) != codes.InvalidArgument {
 				t.Errorf("names that it never asked for are let go of: %v", err)
@@ -116,7 +116,7 @@ func TestLargePollsCostLittle(t *testing.T) {
 	h := newHarness(t)
 	eds := h.eds()
 	one := h.upstream()
-	h.lists(one)
+	h.awaitListed(one)
 	deep := strings.Repeat(`{"a":[`, 100) + strings.Repeat(`{},`, 300_000) + `{}` + strings.Repeat(`]}`, 100)
 	body := []byte(`{"node":{"id":"hostile","metadata":` + deep + `},"resource_names":["` + h.Service + `"]}`)
 	h.costs(eds, 200, func() {
@@ -133,7 +133,7 @@ func TestPollsWithLongNamesCostLittle(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds()
-	h.lists(h.upstream())
+	h.awaitListed(h.upstream())
 	h.costs(eds, 100, func() {
 		for i := range 1000 {
 			names := make([]string, 30)

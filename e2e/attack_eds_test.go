@@ -37,8 +37,8 @@ type secrets struct {
 func newSecrets(t *testing.T) secrets {
 	t.Helper()
 	s := secrets{dir: t.TempDir()}
-	key := must2(gossip.NewKey())(t)
-	s.raw = must2(base64.StdEncoding.DecodeString(key))(t)
+	key := mustFunc(gossip.NewKey())(t)
+	s.raw = mustFunc(base64.StdEncoding.DecodeString(key))(t)
 	private, public, err := keyfile.NewEDS()
 	must(t, 0, err)
 	for name, text := range map[string]string{"gossip.key": key, "eds.key": private, "eds.pub": public} {
@@ -74,7 +74,7 @@ func (h *harness) impostor(s secrets, id uuid.UUID, seeds ...string) *gossip.Poo
 // gossiping starts an upstream with a known gossip address.
 func (h *harness) gossiping(args ...string) (*localfleet.Upstream, words.Member) {
 	h.t.Helper()
-	at := localfleet.LoopbackAddr(must2(localfleet.FreePort())(h.t))
+	at := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(h.t))
 	u := h.upstream(append(args, "--gossip", at)...)
 	return u, words.Member{ID: uuid.MustParse(u.ID), Gossip: netip.MustParseAddrPort(at)}
 }
@@ -85,7 +85,7 @@ func serverAt(t *testing.T, api *localfleet.API, addr string) words.Member {
 	var got struct {
 		Members []struct{ ID, Gossip, Role string }
 	}
-	must(t, 0, api.Get(within(t, patience), "/members", &got))
+	must(t, 0, api.Get(testContext(t, waitTimeout), "/members", &got))
 	for _, m := range got.Members {
 		if m.Gossip == addr && m.Role == string(words.RoleEDS) {
 			return words.Member{ID: uuid.MustParse(m.ID), Gossip: netip.MustParseAddrPort(addr)}
@@ -119,15 +119,15 @@ func TestADrainWaitsForNoImpostor(t *testing.T) {
 			})
 			must(t, 0, fake.SendReceipt(&self, words.Receipt{Revision: 1, State: words.ReceiptServing, Clients: 77}))
 			if wary {
-				h.logs(u.Process, "member is quarantined", id)
-				h.logs(u.Process, "ignored a message", unsigned)
+				h.awaitLogLine(u.Process, "member is quarantined", id)
+				h.awaitLogLine(u.Process, "ignored a message", unsigned)
 			} else {
-				h.logs(u.Process, `msg="endpoint in service" envoys=77 `, id)
+				h.awaitLogLine(u.Process, `msg="endpoint in service" envoys=77 `, id)
 			}
 			h.envoy(envoy.GRPC)
-			h.serves(u)
+			h.awaitUpstreams(u)
 
-			must(t, 0, u.Stop(within(t, patience)))
+			must(t, 0, u.Stop(testContext(t, waitTimeout)))
 			log := u.Log()
 			waited := strings.Contains(log, "drain incomplete: stopping anyway")
 			drained := strings.Contains(log, "msg=drained")
@@ -156,16 +156,16 @@ func TestForgedReceiptDoesNotEndADrain(t *testing.T) {
 				args = append(s.wary(), "--drain-timeout", "2s")
 			}
 			u, self := h.gossiping(args...)
-			h.serves(u)
+			h.awaitUpstreams(u)
 			server := serverAt(t, h.API, h.Addresses.Gossip)
 			fake := h.impostor(s, server.ID)
 
 			must(t, 0, eds.Signal(syscall.SIGSTOP))
 			must(t, 0, fake.SendReceipt(&self, words.Receipt{Revision: 1 << 40, State: words.ReceiptGone}))
 			if wary {
-				h.logs(u.Process, "ignored a message", unsigned)
+				h.awaitLogLine(u.Process, "ignored a message", unsigned)
 			}
-			must(t, 0, u.Stop(within(t, patience)))
+			must(t, 0, u.Stop(testContext(t, waitTimeout)))
 			log := u.Log()
 			waited := strings.Contains(log, "drain incomplete: stopping anyway") // for its answer, or for its Envoys once gossip misses it
 			if drained := strings.Contains(log, "msg=drained"); waited != wary || drained == wary {
@@ -179,7 +179,7 @@ func TestForgedReceiptDoesNotEndADrain(t *testing.T) {
 func exclusion(t *testing.T, service, host string, by uuid.UUID) []byte {
 	t.Helper()
 	now := time.Now()
-	list := must2(json.Marshal([]map[string]any{{
+	list := mustFunc(json.Marshal([]map[string]any{{
 		"Service": service, "Host": host, "State": "exclude", "Since": now.UTC(), "Actor": "impostor", "Hosts": nil,
 		"Stamp": fmt.Sprintf("%012x-%08x-%s", now.UnixMilli(), 0, hex.EncodeToString(by[:])),
 	}}))(t)
@@ -200,14 +200,14 @@ func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
 			first := h.eds(args...)
 			h.envoy(envoy.GRPC, "--no-retries")
 			u := h.upstream(s.member()...)
-			h.serves(u)
+			h.awaitUpstreams(u)
 			at, second := h.another(args...)
 			_, third := h.another(s.member()...) // like an EDS server, but without the key
 
 			change(t, third, http.MethodPut, "/edsservice/"+h.Service, `{"hosts":[]}`)
 			if !locked {
 				h.overridden("list")
-				h.servesNone()
+				h.awaitNoUpstreams()
 			}
 			fake := h.impostor(s, serverAt(t, h.API, at.Gossip).ID) // sends in the name of the second one
 			must(t, 0, fake.Share(new(serverAt(t, h.API, h.Addresses.Gossip)), exclusion(t, h.Service, forged, fake.Self().ID)))
@@ -215,14 +215,14 @@ func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
 				h.overridden(forged, "list")
 				return
 			}
-			h.logs(first, "ignored a message", unsigned)
+			h.awaitLogLine(first, "ignored a message", unsigned)
 			// Sent after the forged ones, over the same paths.
 			change(t, second, http.MethodPatch, "/edsservice/"+h.Service+"/hosts/"+real, `{"state":"exclude"}`)
 			h.overridden(real)
 			load := h.load()
-			h.noneFailed(load)
+			h.assertNoFailures(load)
 			h.overridden(real)
-			h.serves(u)
+			h.awaitUpstreams(u)
 		})
 	}
 }
@@ -230,16 +230,16 @@ func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
 // another starts another EDS server, and waits until it is ready.
 func (h *harness) another(args ...string) (localfleet.Addresses, *localfleet.API) {
 	h.t.Helper()
-	at := must2(localfleet.FreeAddresses())(h.t)
-	p := must2(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.t)
+	at := mustFunc(localfleet.FreeAddresses())(h.t)
+	p := mustFunc(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.t)
 	api := localfleet.NewAPI(at.HTTP)
-	must(h.t, 0, p.Await(within(h.t, patience), api.Ready))
+	must(h.t, 0, p.Await(testContext(h.t, waitTimeout), api.Ready))
 	return at, api
 }
 
 func change(t *testing.T, api *localfleet.API, method, path, body string) {
 	t.Helper()
-	if status, answer, err := api.Do(within(t, patience), method, path, body); err != nil || status/100 != 2 {
+	if status, answer, err := api.Do(testContext(t, waitTimeout), method, path, body); err != nil || status/100 != 2 {
 		t.Fatalf("%s %s: status %d, %s, error %v", method, path, status, answer, err)
 	}
 }

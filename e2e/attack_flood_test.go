@@ -23,7 +23,7 @@ type crowd struct {
 
 func newCrowd(t *testing.T, service string) *crowd {
 	t.Helper()
-	return &crowd{meta: must2(words.Encode(words.Member{
+	return &crowd{meta: mustFunc(words.Encode(words.Member{
 		Role: words.RoleUpstream, Version: words.FormatVersion, Started: time.Now(), Service: service,
 		Endpoint: words.Endpoint{Addr: netip.MustParseAddrPort("127.0.0.1:9"), Weight: 1, Health: words.Healthy},
 		Probe:    words.Probe{Kind: words.ProbeHTTP, Path: words.DefaultHealthPath},
@@ -39,11 +39,11 @@ func (c *crowd) next() (string, netip.AddrPort) {
 // packets sends n of them to an address, each in its own packet.
 func (c *crowd) packets(t *testing.T, pool, to string, key []byte, n int) {
 	t.Helper()
-	conn := must2(net.Dial("udp", to))(t)
+	conn := mustFunc(net.Dial("udp", to))(t)
 	defer conn.Close()
 	for i := range n {
 		name, at := c.next()
-		_, _ = conn.Write(must2(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
+		_, _ = conn.Write(mustFunc(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
 		if i%100 == 0 {
 			time.Sleep(time.Millisecond) // Pacing the packets keeps the receive buffer from dropping most of them.
 		}
@@ -58,12 +58,12 @@ func (c *crowd) join(t *testing.T, pool, to string, key []byte, n int) {
 		name, at := c.next()
 		listed = append(listed, swimwire.Listed(name, at, 1, c.meta))
 	}
-	stream := must2(swimwire.PushPull(pool, key, listed...))(t)
-	conn := must2(net.Dial("tcp", to))(t)
+	stream := mustFunc(swimwire.PushPull(pool, key, listed...))(t)
+	conn := mustFunc(net.Dial("tcp", to))(t)
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 	_, _ = conn.Write(stream)
-	if got := must2(io.ReadAll(conn))(t); len(got) < 100 { // its own state, encrypted
+	if got := mustFunc(io.ReadAll(conn))(t); len(got) < 100 { // its own state, encrypted
 		t.Fatalf("the join is answered by %q", got)
 	}
 }
@@ -77,8 +77,8 @@ func TestFloodOfJoinsWithTheKeyRemovesNoMember(t *testing.T) {
 	h.eds(append(s.server(), "--max-members", fmt.Sprint(most))...)
 	h.envoy(envoy.GRPC, "--no-retries")
 	one, two := h.upstream(s.wary()...), h.upstream(s.member()...)
-	h.serves(one, two)
-	before := must2(h.metric(within(t, patience), "process_resident_memory_bytes"))(t)
+	h.awaitUpstreams(one, two)
+	before := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t)
 
 	load := h.load()
 	c := newCrowd(t, h.Service)
@@ -88,12 +88,12 @@ func TestFloodOfJoinsWithTheKeyRemovesNoMember(t *testing.T) {
 		c.join(t, h.Pool, h.Addresses.Gossip, s.raw, 1_000)
 		h.override(200, "PATCH", one.ID, fmt.Sprintf(`{"load_balancing_weight":%d}`, 2+weight))
 	}
-	h.weights(one, 11)
+	h.awaitWeight(one, 11)
 	h.refusedByGossip("members", 5_000)
 	h.alive(most)
-	h.noneFailed(load)
-	h.serves(one, two)
-	if after := must2(h.metric(within(t, patience), "process_resident_memory_bytes"))(t); after > before+200<<20 {
+	h.assertNoFailures(load)
+	h.awaitUpstreams(one, two)
+	if after := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t); after > before+200<<20 {
 		t.Errorf("memory went from %.0f to %.0f bytes", before, after)
 	}
 }
@@ -102,7 +102,7 @@ func TestFloodOfJoinsWithTheKeyRemovesNoMember(t *testing.T) {
 func (h *harness) alive(most int) {
 	h.t.Helper()
 	var got struct{ Members []struct{ Liveness string } }
-	must(h.t, 0, h.API.Get(within(h.t, patience), "/members", &got))
+	must(h.t, 0, h.API.Get(testContext(h.t, waitTimeout), "/members", &got))
 	n := 0
 	for _, m := range got.Members {
 		if m.Liveness == string(words.Alive) {

@@ -53,14 +53,14 @@ func TestFakeMembersAreRefusedAndReplaceNoMember(t *testing.T) {
 	h.eds("--max-members", "200")
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream()
-	h.serves(one)
-	before := must2(h.metric(within(t, patience), "process_resident_memory_bytes"))(t)
-	meta := must2(words.Encode(words.Member{
+	h.awaitUpstreams(one)
+	before := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t)
+	meta := mustFunc(words.Encode(words.Member{
 		Role: words.RoleUpstream, Version: words.FormatVersion, Started: time.Now(), Service: h.Service,
 		Endpoint: words.Endpoint{Addr: netip.MustParseAddrPort("127.0.0.1:9"), Weight: 1, Health: words.Healthy},
 		Probe:    words.Probe{Kind: words.ProbeHTTP, Path: words.DefaultHealthPath},
 	}))(t)
-	conn := must2(net.Dial("udp", h.Addresses.Gossip))(t)
+	conn := mustFunc(net.Dial("udp", h.Addresses.Gossip))(t)
 	defer conn.Close()
 
 	load := h.load()
@@ -80,9 +80,9 @@ func TestFakeMembersAreRefusedAndReplaceNoMember(t *testing.T) {
 		}
 		return err
 	})
-	h.noneFailed(load)
-	h.serves(one)
-	if after := must2(h.metric(within(t, patience), "process_resident_memory_bytes"))(t); after > before+200<<20 {
+	h.assertNoFailures(load)
+	h.awaitUpstreams(one)
+	if after := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t); after > before+200<<20 {
 		t.Errorf("memory went from %.0f to %.0f bytes", before, after)
 	}
 }

@@ -40,9 +40,9 @@ func TestOversizedRequestsAreRefused(t *testing.T) {
 // began opens a connection to the HTTP port, sends the beginning of a request, and then nothing.
 func (h *harness) began(say string) net.Conn {
 	h.t.Helper()
-	conn := must2(net.Dial("tcp", h.Addresses.HTTP))(h.t)
+	conn := mustFunc(net.Dial("tcp", h.Addresses.HTTP))(h.t)
 	h.t.Cleanup(func() { _ = conn.Close() })
-	must2(conn.Write([]byte(say)))(h.t)
+	mustFunc(conn.Write([]byte(say)))(h.t)
 	return conn
 }
 
@@ -65,13 +65,13 @@ func TestSlowHeadersAreCutOffBeforeASlowBody(t *testing.T) {
 	head := "PUT /edsservice/myservice HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
 	body := h.began(head + "Content-Length: 100\r\n\r\n{")
 	headers := h.began(head)
-	if !cutOff(headers, patience) {
+	if !cutOff(headers, waitTimeout) {
 		t.Fatal("headers are waited for")
 	}
 	if cutOff(body, time.Millisecond) {
 		t.Error("the headers took as long as a body may")
 	}
-	if !cutOff(body, patience) {
+	if !cutOff(body, waitTimeout) {
 		t.Error("a body is waited for")
 	}
 }
@@ -80,12 +80,12 @@ func TestOneAddressHasSoManyConnectionsAndOthersAreServed(t *testing.T) {
 	t.Parallel()
 	const most = 50
 	prereq.NetworkNamespaces(t)
-	network := must2(netns.New(within(t, patience), 3))(t)
+	network := mustFunc(netns.New(testContext(t, waitTimeout), 3))(t)
 	t.Cleanup(func() { must(t, 0, network.Close()) })
 	dir := t.TempDir()
 	http8080, xds := net.JoinHostPort(network.Addr(0), "8080"), net.JoinHostPort(network.Addr(0), "18000")
 	path, args := network.Command(0, binary, "eds", "--insecure", "--http", http8080, "--xds", xds, "--data-dir", dir, "--max-connections", fmt.Sprint(most))
-	eds := must2(localfleet.Start(localfleet.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")}))(t)
+	eds := mustFunc(localfleet.Start(localfleet.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(eds.Kill)
 	other := &http.Client{Transport: &http.Transport{DialContext: network.Dialer(2)}}
 	metrics := func(ctx context.Context) (string, error) {
@@ -101,7 +101,7 @@ func TestOneAddressHasSoManyConnectionsAndOthersAreServed(t *testing.T) {
 		body, err := io.ReadAll(resp.Body)
 		return string(body), err
 	}
-	must(t, 0, eds.Await(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, eds.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 		_, err := metrics(ctx)
 		return err
 	}))
@@ -114,25 +114,25 @@ func TestOneAddressHasSoManyConnectionsAndOthersAreServed(t *testing.T) {
 	for reason, addr := range map[string]string{"http_connections": http8080, "xds_connections": xds} {
 		var open []net.Conn
 		for i := range 2 * most {
-			conn := must2(from(within(t, patience), "tcp", addr))(t)
+			conn := mustFunc(from(testContext(t, waitTimeout), "tcp", addr))(t)
 			t.Cleanup(func() { _ = conn.Close() })
 			open = append(open, conn)
 			if i < most {
-				must2(io.WriteString(conn, hello[reason]))(t)
+				mustFunc(io.WriteString(conn, hello[reason]))(t)
 			}
 		}
 		for i, conn := range open[most:] {
-			if !cutOff(conn, patience) {
+			if !cutOff(conn, waitTimeout) {
 				t.Fatalf("%s: connection %d is let in", addr, most+i)
 			}
 		}
-		honest := must2(network.Dialer(2)(within(t, patience), "tcp", addr))(t)
+		honest := mustFunc(network.Dialer(2)(testContext(t, waitTimeout), "tcp", addr))(t)
 		t.Cleanup(func() { _ = honest.Close() })
 		if cutOff(honest, 300*time.Millisecond) {
 			t.Errorf("%s: another address is cut off", addr)
 		}
 		want := fmt.Sprintf("rollcall_refused_total{reason=%q} %d\n", reason, most)
-		must(t, 0, eds.Await(within(t, patience), func(ctx context.Context) error {
+		must(t, 0, eds.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 			body, err := metrics(ctx)
 			if err == nil && !strings.Contains(body, want) {
 				err = fmt.Errorf("the metrics lack %s: %s", want, regexp.MustCompile("rollcall_refused_total.*").FindAllString(body, -1))

@@ -22,17 +22,17 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 	m := machinesOf(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
 	must(t, 0, m.Upstream(3, "--join", m.Net.Addr(1)+":7946"))
-	must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="stranger"}`)
 		if err == nil && n < 2 { // directly, and through other members
 			err = fmt.Errorf("%v strangers are counted", n)
 		}
 		return err
 	}))
-	keeps(t, m, 2*time.Second)
-	must(t, 0, m.CheckEndpointCount(within(t, patience), 2)) // and no other network
+	assertKeepsEndpoints(t, m, 2*time.Second)
+	must(t, 0, m.CheckEndpointCount(testContext(t, waitTimeout), 2)) // and no other network
 	var got struct{ Members []struct{ Gossip string } }
-	must(t, 0, m.API.Get(within(t, patience), "/members", &got))
+	must(t, 0, m.API.Get(testContext(t, waitTimeout), "/members", &got))
 	if len(got.Members) != 3 {
 		t.Errorf("the members are %+v", got.Members)
 	}
@@ -48,7 +48,7 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 	t.Parallel()
 	prereq.NetworkNamespaces(t)
-	network := must2(netns.New(within(t, patience), 2))(t)
+	network := mustFunc(netns.New(testContext(t, waitTimeout), 2))(t)
 	t.Cleanup(func() { must(t, 0, network.Close()) })
 	here := network.Addr(0)
 	for flag, c := range map[string]struct{ port, lock string }{
@@ -61,19 +61,19 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 			t.Helper()
 			dir := t.TempDir()
 			path, all := network.Command(0, binary, append([]string{"eds", flag, at, "--data-dir", dir}, args...)...)
-			p := must2(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
+			p := mustFunc(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
 			t.Cleanup(p.Kill)
 			return p
 		}
 		refused := start()
-		_ = refused.Wait(within(t, patience))
+		_ = refused.Wait(testContext(t, waitTimeout))
 		want := fmt.Sprintf("%s %s can be reached from other machines without authentication: pass %s\nor pass a loopback address, or --insecure to allow access without authentication\n", flag, here, c.lock)
 		if log := refused.Log(); refused.ExitCode() != 2 || !strings.Contains(log, want) {
 			t.Errorf("%s: exit code %d, want 2 and %q:\n%s", flag, refused.ExitCode(), want, log)
 		}
 
 		opened := start("--insecure")
-		must(t, 0, opened.Await(within(t, patience), func(ctx context.Context) error {
+		must(t, 0, opened.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 			conn, err := network.Dialer(1)(ctx, "tcp", at) // from another machine
 			if err == nil {
 				err = conn.Close()
@@ -83,6 +83,6 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 		if log := opened.Log(); !strings.Contains(log, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock) {
 			t.Errorf("%s is opened without a warning:\n%s", flag, log)
 		}
-		must(t, 0, opened.Stop(within(t, patience)))
+		must(t, 0, opened.Stop(testContext(t, waitTimeout)))
 	}
 }

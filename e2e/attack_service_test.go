@@ -17,7 +17,7 @@ import (
 func (h *harness) serviceKey(service string) (private, public string) {
 	h.t.Helper()
 	var out, line bytes.Buffer
-	cmd := exec.CommandContext(within(h.t, patience), binary, "keygen", "service", service)
+	cmd := exec.CommandContext(testContext(h.t, waitTimeout), binary, "keygen", "service", service)
 	cmd.Stdout, cmd.Stderr = &out, &line
 	must(h.t, 0, cmd.Run())
 	private = filepath.Join(h.t.TempDir(), "private.key")
@@ -35,7 +35,7 @@ func TestAServiceIsServedOnlyByWhoHasItsKey(t *testing.T) {
 	h.eds("--service-keys", lines)
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream("--service-key", key)
-	h.serves(one)
+	h.awaitUpstreams(one)
 
 	load := h.load()
 	none, wrong := h.upstream(), h.upstream("--service-key", another)
@@ -55,8 +55,8 @@ func TestAServiceIsServedOnlyByWhoHasItsKey(t *testing.T) {
 			return fmt.Errorf("%s is not refused: %+v", u.ID, got)
 		})
 	}
-	h.serves(one)
-	if answers := h.noneFailed(load); len(answers) > 0 {
+	h.awaitUpstreams(one)
+	if answers := h.assertNoFailures(load); len(answers) > 0 {
 		for _, a := range answers {
 			if a.ID() != one.ID {
 				t.Fatalf("%s answered", a.ID())

@@ -31,11 +31,11 @@ const slowDrip = 500 * time.Millisecond
 // attack opens the connections. The returned function waits until the server has closed all of them.
 func (s slowloris) attack(t *testing.T) (cutOff func()) {
 	t.Helper()
-	ctx := within(t, patience)
+	ctx := testContext(t, waitTimeout)
 	var wg sync.WaitGroup
 	errs := make(chan error, s.count)
 	for range s.count {
-		conn := must2(net.Dial("tcp", s.addr))(t)
+		conn := mustFunc(net.Dial("tcp", s.addr))(t)
 		t.Cleanup(func() { _ = conn.Close() })
 		wg.Go(func() { errs <- s.hold(ctx, conn) })
 	}
@@ -96,7 +96,7 @@ func TestSlowConnectionsAreClosedAndDelayNoOtherClient(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream()
-	h.serves(one)
+	h.awaitUpstreams(one)
 
 	h.areCutOff(one,
 		slowloris{h.Addresses.HTTP, "GET /members HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Slow: ", "a", 200},
@@ -116,11 +116,11 @@ func (h *harness) areCutOff(one *localfleet.Upstream, attacks ...slowloris) {
 	}
 	h.request(http.StatusOK, http.MethodGet, "/members", "")
 	two := h.upstream()
-	h.serves(one, two)
+	h.awaitUpstreams(one, two)
 	for _, done := range cutOff {
 		done()
 	}
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 // pushPull is the beginning of the message with which a member joins: the pool's label, the kind of
@@ -131,10 +131,10 @@ func (h *harness) pushPull() string {
 
 func TestSlowHandshakesAreClosedAndDelayNoOtherClient(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.start(envoy.GRPC)
 	one := l.upstream()
-	l.serves(one)
+	l.awaitUpstreams(one)
 
 	l.areCutOff(one,
 		slowloris{l.Addresses.HTTP, clientHello, "\x00", 200},
@@ -145,17 +145,17 @@ func TestSlowHandshakesAreClosedAndDelayNoOtherClient(t *testing.T) {
 // The same after the TLS handshake, which needs a certificate.
 func TestClientThatStopsAfterTheHandshakeIsDisconnected(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.start(envoy.GRPC)
 	one := l.upstream()
-	l.serves(one)
-	cert := must2(tls.LoadX509KeyPair(l.at("envoy.pem"), l.at("envoy-key.pem")))(t)
-	conn := must2(tls.Dial("tcp", l.Addresses.XDS, &tls.Config{
+	l.awaitUpstreams(one)
+	cert := mustFunc(tls.LoadX509KeyPair(l.at("envoy.pem"), l.at("envoy-key.pem")))(t)
+	conn := mustFunc(tls.Dial("tcp", l.Addresses.XDS, &tls.Config{
 		InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2"}, // it attacks any port that accepts it
 	}))(t)
 	defer conn.Close()
-	if err := (slowloris{began: preface}).hold(within(t, patience), conn); err != nil {
+	if err := (slowloris{began: preface}).hold(testContext(t, waitTimeout), conn); err != nil {
 		t.Error(err)
 	}
-	l.serves(one)
+	l.awaitUpstreams(one)
 }

@@ -21,7 +21,7 @@ func TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream()
-	h.serves(one)
+	h.awaitUpstreams(one)
 
 	load := h.load()
 	names := make([]string, 100_000)
@@ -29,14 +29,14 @@ func TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn(t *testing.T) {
 		names[i] = fmt.Sprintf("service-%d", i)
 	}
 	for range 5 {
-		stream := must2(subscriber(within(t, patience), t, h.Addresses.XDS, nil))(t)
-		_ = stream.Send(subscription(names...)) // Recv returns the error
+		stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, h.Addresses.XDS, nil))(t)
+		_ = stream.Send(edsRequest(names...)) // Recv returns the error
 		if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("100,000 names: %v", err)
 		}
 	}
 	h.override(200, "PATCH", one.ID, `{"load_balancing_weight":7}`)
-	h.weights(one, 7)
+	h.awaitWeight(one, 7)
 	metrics := h.request(http.StatusOK, http.MethodGet, "/metrics", "")
 	if !strings.Contains(metrics, `rollcall_refused_total{reason="xds_names"} 5`+"\n") {
 		t.Error("the refusals are not counted")
@@ -46,7 +46,7 @@ func TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn(t *testing.T) {
 			t.Errorf("the metrics have no bound of %s", of)
 		}
 	}
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 func TestNACKStormDelaysNoOtherClient(t *testing.T) {
@@ -55,12 +55,12 @@ func TestNACKStormDelaysNoOtherClient(t *testing.T) {
 	eds := h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	one := h.upstream()
-	h.serves(one)
+	h.awaitUpstreams(one)
 
 	load := h.load()
-	stream := must2(subscriber(within(t, patience), t, h.Addresses.XDS, nil))(t)
-	must(t, 0, stream.Send(subscription(h.Service)))
-	first := must2(stream.Recv())(t)
+	stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, h.Addresses.XDS, nil))(t)
+	must(t, 0, stream.Send(edsRequest(h.Service)))
+	first := mustFunc(stream.Recv())(t)
 	nack := func(nonce string) {
 		t.Helper()
 		must(t, 0, stream.Send(&discoveryv3.DiscoveryRequest{
@@ -75,11 +75,11 @@ func TestNACKStormDelaysNoOtherClient(t *testing.T) {
 	for range 5_000 {
 		nack(first.GetNonce())
 	}
-	h.weights(one, 7)
+	h.awaitWeight(one, 7)
 	two := h.upstream()
-	h.serves(one, two)
+	h.awaitUpstreams(one, two)
 	if n := strings.Count(eds.Log(), "node=attacker"); n > 100 {
 		t.Errorf("the storm wrote %d lines to the log", n)
 	}
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }

@@ -17,7 +17,7 @@ func awaitAnswers(t *testing.T, n int, loads ...*localfleet.Load) {
 	began := time.Now()
 	for _, load := range loads {
 		answered := 0
-		_, err := load.First(within(t, patience), func(a localfleet.Answer) bool {
+		_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
 			if a.Sent.After(began) {
 				answered++
 			}
@@ -33,7 +33,7 @@ func awaitAnswers(t *testing.T, n int, loads ...*localfleet.Load) {
 func awaitDistinctUpstreams(t *testing.T, n int, load *localfleet.Load) {
 	t.Helper()
 	seen := make(map[string]bool)
-	_, err := load.First(within(t, patience), func(a localfleet.Answer) bool {
+	_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
 		if a.Failure() == nil {
 			seen[a.ID()] = true
 		}

@@ -27,7 +27,7 @@ func (h *harness) bootstrap(api envoy.API, args ...string) bootstrap {
 func (h *harness) bootstrapWith(args ...string) bootstrap {
 	h.t.Helper()
 	args = append([]string{"envoy", "bootstrap", "--listen", h.Addresses.Listener, "--admin", h.Addresses.Admin}, args...)
-	out := must2(exec.CommandContext(h.t.Context(), binary, args...).Output())(h.t)
+	out := mustFunc(exec.CommandContext(h.t.Context(), binary, args...).Output())(h.t)
 	var boot bootstrap
 	if err := yaml.Unmarshal(out, &boot); err != nil {
 		h.t.Fatal(err)
@@ -51,11 +51,11 @@ func (b bootstrap) cluster(name string) map[string]any {
 	return nil
 }
 
-// write writes v as YAML to a file of the fleet's and returns its path.
-func (h *harness) write(name string, v any) string {
+// writeYAML writes v as YAML to a file of the fleet's and returns its path.
+func (h *harness) writeYAML(name string, v any) string {
 	h.t.Helper()
 	file := filepath.Join(h.Dir, name)
-	if err := os.WriteFile(file, must2(yaml.Marshal(v))(h.t), 0o600); err != nil {
+	if err := os.WriteFile(file, mustFunc(yaml.Marshal(v))(h.t), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
 	return file

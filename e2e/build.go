@@ -15,12 +15,12 @@ import (
 // If ROLLCALL_E2E_RACE is set, the binaries are built with the race detector, which makes them several times slower.
 // Otherwise, if ROLLCALL_E2E_BIN is set, Build uses the prebuilt binaries in that directory.
 func Build(ctx context.Context, dir string) (string, error) {
-	made, race := os.Getenv("ROLLCALL_E2E_BIN"), os.Getenv("ROLLCALL_E2E_RACE") != ""
+	prebuiltDir, race := os.Getenv("ROLLCALL_E2E_BIN"), os.Getenv("ROLLCALL_E2E_RACE") != ""
 	switch {
 	case race:
 		return build(ctx, dir, "-race")
-	case made != "":
-		return filepath.Join(made, "rollcall"), nil
+	case prebuiltDir != "":
+		return filepath.Join(prebuiltDir, "rollcall"), nil
 	default:
 		return build(ctx, dir)
 	}

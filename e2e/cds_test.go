@@ -31,7 +31,7 @@ func TestClustersThatCDSChangesWarmAtOnce(t *testing.T) {
 			u := h.upstream()
 			cds := h.cds(api)
 			cds.serve("first", 1)
-			h.ownEnvoy(cds.bootstrap())
+			h.envoyWithBootstrap(cds.bootstrap())
 
 			cds.serve("first", 2)
 			h.warms("a cluster that CDS updated", u, "first", 2)
@@ -79,7 +79,7 @@ func (c cds) serve(nameAndTimeout ...any) {
 		cluster["name"], cluster["connect_timeout"] = nameAndTimeout[i], fmt.Sprintf("%ds", nameAndTimeout[i+1])
 		clusters = append(clusters, cluster)
 	}
-	next := c.h.write("cds.next.yaml", map[string]any{"version_info": fmt.Sprint(nameAndTimeout...), "resources": clusters})
+	next := c.h.writeYAML("cds.next.yaml", map[string]any{"version_info": fmt.Sprint(nameAndTimeout...), "resources": clusters})
 	if err := os.Rename(next, c.file); err != nil { // Envoy notices a rename
 		c.h.t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func (c cds) bootstrap() string {
 	dynamic["cds_config"] = map[string]any{"resource_api_version": "V3", "path_config_source": map[string]any{"path": c.file}}
 	c.boot["dynamic_resources"] = dynamic
 	c.boot["static_resources"] = map[string]any{"clusters": []any{c.boot.cluster("xds_cluster")}}
-	return c.h.write("cds-bootstrap.yaml", c.boot)
+	return c.h.writeYAML("cds-bootstrap.yaml", c.boot)
 }
 
 // warms waits until Envoy uses the latest version of a cluster, with u as its endpoint.

@@ -22,7 +22,7 @@ import (
 // rollcall runs the binary and returns its exit code and all output.
 func rollcall(t *testing.T, args ...string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.WaitDelay = time.Second
@@ -39,16 +39,16 @@ func rollcall(t *testing.T, args ...string) (int, string) {
 // occupy listens on a free address, TCP and UDP, until the test ends.
 func occupy(t *testing.T) string {
 	t.Helper()
-	addr := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
-	tcp := must2(net.Listen("tcp", addr))(t)
-	udp := must2(net.ListenPacket("udp", addr))(t)
+	addr := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
+	tcp := mustFunc(net.Listen("tcp", addr))(t)
+	udp := mustFunc(net.ListenPacket("udp", addr))(t)
 	t.Cleanup(func() { tcp.Close(); udp.Close() })
 	return addr
 }
 
 func TestTakenAddressEndsTheProcessAndIsNamed(t *testing.T) {
 	t.Parallel()
-	free := func() string { return localfleet.LoopbackAddr(must2(localfleet.FreePort())(t)) }
+	free := func() string { return localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t)) }
 	eds := func(flag, taken string) []string {
 		flags := map[string]string{"--http": free(), "--xds": free(), "--gossip": free(), "--data-dir": t.TempDir()}
 		flags[flag] = taken
@@ -138,13 +138,13 @@ func TestSignalsStopEveryVerbCleanly(t *testing.T) {
 			eds := h.eds()
 			proxy := h.envoy(envoy.DeltaADS)
 			u := h.upstream()
-			h.serves(u)
+			h.awaitUpstreams(u)
 			// The EDS server is stopped first: it must not wait for open streams.
 			for _, p := range []*localfleet.Process{eds, u.Process, proxy} {
 				if err := p.Signal(sig); err != nil {
 					t.Fatal(err)
 				}
-				if err := p.Wait(within(t, patience)); err != nil {
+				if err := p.Wait(testContext(t, waitTimeout)); err != nil {
 					t.Errorf("%v\n%s", err, p.Tail(10))
 				}
 			}
@@ -157,7 +157,7 @@ func TestJSONLogs(t *testing.T) {
 	h := newHarness(t)
 	eds := h.eds("--log-format", "json")
 	u := h.upstream("--log-format", "json")
-	h.lists(u)
+	h.awaitListed(u)
 	for _, p := range []*localfleet.Process{eds, u.Process} {
 		for line := range strings.Lines(p.Log()) {
 			if !strings.HasPrefix(line, `{"time":`) || !strings.Contains(line, `"level":`) {
@@ -169,7 +169,7 @@ func TestJSONLogs(t *testing.T) {
 
 func TestRegisterEndsWhenNothingAnswersInTime(t *testing.T) {
 	t.Parallel()
-	free := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	free := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	code, out := rollcall(t, "register", "--service", "s", "--address", free, "--health", "tcp", "--start-timeout", "1s")
 	if code != 1 || !strings.Contains(out, "has not passed within 1s") {
 		t.Errorf("exit code %d, want 1 and why:\n%s", code, out)
@@ -192,7 +192,7 @@ while :; do sleep 0.01; done
 		}
 	}
 	no(os.WriteFile(filepath.Join(dir, "envoy"), []byte(script), 0o700))
-	ctx := within(t, patience)
+	ctx := testContext(t, waitTimeout)
 	cmd := exec.CommandContext(ctx, binary, "envoy", "run", "--envoy", filepath.Join(dir, "envoy"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	no(cmd.Start())
@@ -204,7 +204,7 @@ while :; do sleep 0.01; done
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
-	if left := must2(os.ReadDir(tmp))(t); len(left) > 0 {
+	if left := mustFunc(os.ReadDir(tmp))(t); len(left) > 0 {
 		t.Errorf("left are %v", left)
 	}
 }

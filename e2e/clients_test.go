@@ -31,19 +31,19 @@ func TestClientsOfConsulInNodeRegister(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, file := range []string{"package.json", "package-lock.json"} {
-		must(t, 0, os.WriteFile(filepath.Join(dir, file), must2(os.ReadFile(filepath.Join("testdata", "consul", file)))(t), 0o600))
+		must(t, 0, os.WriteFile(filepath.Join(dir, file), mustFunc(os.ReadFile(filepath.Join("testdata", "consul", file)))(t), 0o600))
 	}
 	install := exec.CommandContext(t.Context(), "npm", "ci", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("npm ci: %v\n%s", err, out)
 	}
-	registersAtConsul(t, noRetries, "env", "NODE_PATH="+filepath.Join(dir, "node_modules"), "node", must2(filepath.Abs("testdata/consul/register.js"))(t))
+	registersAtConsul(t, noRetries, "env", "NODE_PATH="+filepath.Join(dir, "node_modules"), "node", mustFunc(filepath.Abs("testdata/consul/register.js"))(t))
 }
 
 // Spring Cloud Consul deregisters a program once that takes no connections, so that Envoy has to try another one.
 func TestClientsOfConsulInSpringRegister(t *testing.T) {
 	t.Parallel()
-	dir, source := t.TempDir(), must2(filepath.Abs("testdata/consul/spring"))(t)
+	dir, source := t.TempDir(), mustFunc(filepath.Abs("testdata/consul/spring"))(t)
 	jars := filepath.Join(dir, "jars")
 	for _, args := range [][]string{
 		{"mvn", "--quiet", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory=" + jars},
@@ -72,12 +72,12 @@ func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 	p := &payments{harness: newHarness(t), programs: programs(t, languages...), callers: make(map[string]caller)}
 	server := p.eds()
 	for _, weight := range []string{"1", "1", "8"} {
-		p.start(must2(localfleet.FreePort())(t), "--weight", weight)
+		p.start(mustFunc(localfleet.FreePort())(t), "--weight", weight)
 	}
 	p.served()
 	for _, language := range languages {
 		p.callers[language] = p.caller(p.callerOptions(p.programs.Callers[language]))
-		p.callers[language].settles(p.addresses()...)
+		p.callers[language].awaitBackends(p.addresses()...)
 	}
 	for _, c := range p.callers {
 		c.ask(500)
@@ -88,7 +88,7 @@ func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 
 	p.during("a rolling restart", 0, func() {
 		for _, b := range p.backends {
-			must(t, 0, b.Stop(within(t, patience)))
+			must(t, 0, b.Stop(testContext(t, waitTimeout)))
 			p.backends = p.backends[1:]
 			p.start(b.Port)
 			p.served()
@@ -104,15 +104,15 @@ func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 		p.backends = p.backends[1:]
 		p.served()
 	})
-	p.start(must2(localfleet.FreePort())(t))
+	p.start(mustFunc(localfleet.FreePort())(t))
 	for _, c := range p.callers {
-		c.settles(p.addresses()...)
+		c.awaitBackends(p.addresses()...)
 	}
 }
 
 func (p *payments) start(port int, flags ...string) {
 	p.t.Helper()
-	b := must2(p.programs.StartBackend(p.Fleet, "payments", port, flags...))(p.t)
+	b := mustFunc(p.programs.StartBackend(p.Fleet, "payments", port, flags...))(p.t)
 	p.t.Cleanup(b.Kill)
 	p.backends = append(p.backends, b)
 }
@@ -153,7 +153,7 @@ func (p *payments) during(what string, most int, happens func()) {
 	happens()
 	time.Sleep(time.Second) // The load continues for a while, because a failure can follow its cause late.
 	for language, l := range loads {
-		calls := must2(l.Stop())(p.t)
+		calls := mustFunc(l.Stop())(p.t)
 		failed, longest := 0, time.Duration(0)
 		for _, c := range calls {
 			if c.Failed() {

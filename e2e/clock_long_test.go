@@ -29,25 +29,25 @@ func setClock(t *testing.T) (binary string, set func(seconds string)) {
 	defer compiling.Unlock()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute) // for the compiler: ten times what it takes with an empty cache
 	defer cancel()
-	built, clock := must2(BuildWithClock(ctx, dir))(t), filepath.Join(dir, "clock")
+	built, clock := mustFunc(BuildWithClock(ctx, dir))(t), filepath.Join(dir, "clock")
 	set = func(seconds string) {
 		t.Helper()
 		must(t, 0, os.WriteFile(clock, []byte(seconds), 0o600))
 		time.Sleep(100 * time.Millisecond) // The binary rereads the file every 20 ms and does not report when it has.
 	}
 	set("+0")
-	return wrapped(t, built, "export "+ClockVariable+"="+clock), set
+	return wrapBinary(t, built, "export "+ClockVariable+"="+clock), set
 }
 
-// wrapped returns a program that runs a line of a shell and becomes the binary. t.Setenv would set a variable for all
+// wrapBinary returns a program that runs a line of a shell and becomes the binary. t.Setenv would set a variable for all
 // tests, which could not run side by side then.
-func wrapped(t *testing.T, binary, line string) string {
+func wrapBinary(t *testing.T, binary, line string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "rollcall")
 	// What this process has open for writing, a child that another test starts may have, too, and it cannot run then.
 	write := exec.CommandContext(t.Context(), "install", "-m", "700", "/dev/stdin", path)
 	write.Stdin = strings.NewReader(fmt.Sprintf("#!/bin/sh\n%s\nexec %s \"$@\"\n", line, binary))
-	must2(write.Output())(t)
+	mustFunc(write.Output())(t)
 	return path
 }
 
@@ -60,17 +60,17 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 	ordinary := h.Binary
 	withClock, set := setClock(t)
 	h.Binary = withClock
-	other := must2(localfleet.FreeAddresses())(t)
+	other := mustFunc(localfleet.FreeAddresses())(t)
 	h.eds("--join", other.Gossip)
 	h.Binary = ordinary
-	second := must2(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
+	second := mustFunc(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
 	apis := []*localfleet.API{h.API, localfleet.NewAPI(other.HTTP)}
-	if err := second.Await(within(t, patience), apis[1].Ready); err != nil {
+	if err := second.Await(testContext(t, waitTimeout), apis[1].Ready); err != nil {
 		t.Fatal(err)
 	}
 	change := func(api *localfleet.API, method, path, body string, want int) {
 		t.Helper()
-		must2(api.Expect(within(t, patience), want, method, path, body))(t)
+		mustFunc(api.Expect(testContext(t, waitTimeout), want, method, path, body))(t)
 	}
 	// inForce waits until the servers agree whether the override is in force, and returns how long
 	// it took.
@@ -78,7 +78,7 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		for _, api := range of {
-			if err := localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+			if err := localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 				body, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/overrides", "")
 				if err == nil && strings.Contains(body, `"`+service+`"`) != want {
 					err = fmt.Errorf("want %q in force: %v, got %s", service, want, body)

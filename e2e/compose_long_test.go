@@ -30,14 +30,14 @@ docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command 
 
 // The program ends at once at SIGTERM, and Envoy repeats no request.
 func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
-	compose := fetched(t, "docker-compose", "5.5.1")
+	compose := fetchCondaBinary(t, "docker-compose", "5.5.1")
 	s := newShops(t, "--no-retries")
 	m := s.machines[0]
 	must(t, 0, os.Symlink(compose, filepath.Join(s.home, "bin", "docker-compose")))
 	for name, text := range map[string]string{
 		"compose.yaml": twoReplicas,
 		"up.sh":        asDocker + "docker compose up --detach",
-		"replace.sh":   asDocker + fencedWith(t, containersPage, "sh", "docker compose"),
+		"replace.sh":   asDocker + codeBlockWith(t, containersPage, "sh", "docker compose"),
 	} {
 		must(t, 0, os.WriteFile(filepath.Join(s.home, name), []byte(text), 0o600))
 	}
@@ -55,10 +55,10 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		if len(replicas) != 2 {
 			t.Fatalf("%d containers of version %s, want two", len(replicas), version)
 		}
-		s.has(replicas...)
+		s.awaitContainers(replicas...)
 	}
 	deploys("1", "up.sh")
-	loads := faults.Loads{localfleet.StartLoad(within(t, 3*patience), s.client.WithPost(), 200)}
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 3*waitTimeout), s.client.WithPost(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
 	}
@@ -66,5 +66,5 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	if left := strings.Fields(m.sh("docker ps --quiet")); len(left) != 1 {
 		t.Errorf("an image that does not exist leaves the containers %q, want one", left)
 	}
-	noneLost(t, loads)
+	assertNoneLost(t, loads)
 }

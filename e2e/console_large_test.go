@@ -92,7 +92,7 @@ func TestLongConsoleOfALargeFleet(t *testing.T) {
 	began := time.Now()
 	c.open("")
 	c.shows("4909 of 4909")
-	paint := must2(browser.Eval[float64](c.page, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))(t)
+	paint := mustFunc(browser.Eval[float64](c.page, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))(t)
 	t.Logf("first paint after %.0f ms, all endpoints counted after %s", paint, time.Since(began))
 	if paint > 10_000 {
 		t.Errorf("the first paint took %.0f ms", paint)
@@ -102,9 +102,9 @@ func TestLongConsoleOfALargeFleet(t *testing.T) {
 	for _, at := range []string{"#/", "#/services", "#/services/" + big} {
 		c.open(at)
 		c.shows("Overview")
-		must2(browser.Eval[bool](c.page, watchBlocks))(t)
+		mustFunc(browser.Eval[bool](c.page, watchBlocks))(t)
 		l.change(events)
-		blocks := must2(browser.Eval[[]float64](c.page, "window.blocks"))(t)
+		blocks := mustFunc(browser.Eval[[]float64](c.page, "window.blocks"))(t)
 		slices.Sort(blocks)
 		long := len(blocks) - slices.IndexFunc(append(blocks, 1e9), func(ms float64) bool { return ms > 16 })
 		t.Logf("%s: %d of %d events kept the page busy for more than 16 ms, the longest for %.0f ms", at, max(long, 0), events, blocks[len(blocks)-1])
@@ -121,20 +121,20 @@ func TestLongConsoleOfALargeFleet(t *testing.T) {
 
 	c.open("#/")
 	l.change(10_000)
-	must2(chromedp.Call(c.page.Context(), heapprofiler.CollectGarbage, cdp.Empty{}))(t)
-	heap := must2(chromedp.Call(c.page.Context(), runtime.GetHeapUsage, cdp.Empty{}))(t)
+	mustFunc(chromedp.Call(c.page.Context(), heapprofiler.CollectGarbage, cdp.Empty{}))(t)
+	heap := mustFunc(chromedp.Call(c.page.Context(), runtime.GetHeapUsage, cdp.Empty{}))(t)
 	t.Logf("%.0f MB of memory after 10,000 events", heap.UsedSize/1e6)
 	if heap.UsedSize > 150e6 {
 		t.Errorf("the page has %.0f MB of memory", heap.UsedSize/1e6)
 	}
-	c.wellBehaved()
+	c.assertNoProblems()
 }
 
 // scrolls goes to the end of a table, which draws only the rows in sight.
 func (c console) scrolls(last string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.Until(within(c.t, patience), "(scrollTo(0, 1e9), says(document.body).includes('"+last+"'))"))
-	if rows := must2(browser.Eval[int](c.page, "document.querySelectorAll('tbody tr').length"))(c.t); rows > 300 {
+	must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), "(scrollTo(0, 1e9), says(document.body).includes('"+last+"'))"))
+	if rows := mustFunc(browser.Eval[int](c.page, "document.querySelectorAll('tbody tr').length"))(c.t); rows > 300 {
 		c.t.Errorf("%d rows are drawn", rows)
 	}
 }

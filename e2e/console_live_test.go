@@ -24,15 +24,15 @@ func (c console) showsDeaths(n int) []time.Duration {
 	for range n {
 		u := c.upstream()
 		c.shows(local(u.Port) + " ● up")
-		must2(browser.Eval[bool](c.page, fmt.Sprintf(`new MutationObserver((_, self) => {
+		mustFunc(browser.Eval[bool](c.page, fmt.Sprintf(`new MutationObserver((_, self) => {
 			if (!document.body.innerText.match(/%s\s+✕/)) return
 			self.disconnect()
 			window.died = Date.now()
 		}).observe(document.body, { subtree: true, childList: true, characterData: true }) ?? true`, local(u.Port))))(c.t)
 		since := time.Now()
 		u.Kill()
-		must(c.t, 0, c.page.Until(within(c.t, patience), fmt.Sprintf("window.died >= %d", since.UnixMilli())))
-		at := must2(browser.Eval[int64](c.page, "window.died"))(c.t)
+		must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), fmt.Sprintf("window.died >= %d", since.UnixMilli())))
+		at := mustFunc(browser.Eval[int64](c.page, "window.died"))(c.t)
 		took = append(took, time.UnixMilli(at).Sub(since))
 	}
 	slices.Sort(took)
@@ -50,7 +50,7 @@ func TestConsoleShowsADeathWithoutAReload(t *testing.T) { // alone, since it mea
 	if worst := took[len(took)-1]; worst > 2*time.Second {
 		t.Errorf("a death was on the screen after %s", worst)
 	}
-	c.wellBehaved()
+	c.assertNoProblems()
 }
 
 // While the EDS server is away, the console says how old it is. Then it catches up by itself.
@@ -69,7 +69,7 @@ func TestConsoleSurvivesItsServer(t *testing.T) {
 	h.eds()
 	c.shows("1 of ")
 	c.shows(local(a.Port) + " ● up")
-	must(t, 0, c.page.Until(within(t, patience), "!says(document.body).includes('Connection lost')"))
+	must(t, 0, c.page.Until(testContext(t, waitTimeout), "!says(document.body).includes('Connection lost')"))
 }
 
 func TestSecondOperatorAtTheConsoleLearnsOfTheFirst(t *testing.T) {
@@ -170,7 +170,7 @@ func TestConsoleShowsTheSettingsOfAService(t *testing.T) {
 	c.shows("An operator set: h2, random, by ann: gRPC; no end")
 	c.open("#/overrides")
 	c.shows("myservice settings h2, random never ann gRPC")
-	c.wellBehaved()
+	c.assertNoProblems()
 }
 
 // A viewer sees no actions, and is asked for a token again when the server no longer takes theirs.
@@ -214,7 +214,7 @@ func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	h.envoy(envoy.GRPC)
 	e := twoEnvoys{h, h.beside(envoy.DeltaADS, "--node-id", "edge-7")}
 	a, b := e.upstream(), e.upstream()
-	e.serves(a, b)
+	e.awaitUpstreams(a, b)
 	e.acked(a.Port, client.Acked{Have: 2, Of: 2})
 	c := e.console()
 	c.open("#/services/myservice")
@@ -225,5 +225,5 @@ func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	c.shows("1 of 2 Envoys acknowledged Behind: edge-7")
 	e.signal(syscall.SIGCONT)
 	c.shows("2 of 2 Envoys acknowledged ✓ No Envoy sends new requests there")
-	c.wellBehaved()
+	c.assertNoProblems()
 }

@@ -15,7 +15,7 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream("--az", "a", "--tag", "version=1"), h.upstream("--az", "b", "--tag", "version=2")
 	h.upstream("--service", "unasked", "--az", "a")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	c := h.console()
 
 	c.open("#/places")
@@ -26,11 +26,11 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 	c.asked("Less than half of the endpoints in service would be left: unasked 0 of 1")
 	c.shows("1 of 1 Envoy acknowledged ✓ No Envoy sends new requests there")
 	c.click("", "Close")
-	h.serves(b)
+	h.awaitUpstreams(b)
 	c.click("zone a", "Undrain")
 	c.shows("2 endpoints of 2 services. myservice: 2 of 2 in service, before 1")
 	c.done("Undrain")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 
 	c.open("#/services/myservice")
 	c.click("", "Split")
@@ -54,14 +54,14 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 		c.done(turn.name)
 		c.shows(turn.then)
 	}
-	h.serves(a)
-	c.wellBehaved()
+	h.awaitUpstreams(a)
+	c.assertNoProblems()
 }
 
 // The page that is open when something breaks says so, and leads on when its own server is what broke.
 func TestOpenConsoleNamesWhatIsWrongAndLeadsToTheOtherServer(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	p.envoy(envoy.GRPC)
 	p.upstream()
 	b := p.upstream()
@@ -71,7 +71,7 @@ func TestOpenConsoleNamesWhatIsWrongAndLeadsToTheOtherServer(t *testing.T) {
 	b.Kill()
 	c.shows("✕ 1 problem")
 	c.shows("myservice: 1 of 2 endpoints went down")
-	must(t, 0, c.page.Until(within(t, patience), "document.title.startsWith('✕ 1 problem · ')"))
+	must(t, 0, c.page.Until(testContext(t, waitTimeout), "document.title.startsWith('✕ 1 problem · ')"))
 
 	p.eds[0].Kill()
 	c.shows("Connection lost: this is what was known")

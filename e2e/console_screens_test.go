@@ -29,9 +29,9 @@ func marked(t *testing.T) (c console, screens []screen) {
 	h.eds()
 	h.envoy(envoy.GRPC, "--node-id", markup)
 	a, b := h.upstream("--tag", "note="+markup, "--az", markup), h.upstream()
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	h.override(200, "PATCH", local(b.Port), `{"state":"drain","reason":"`+markup+`","expires_in":"1h"}`, "X-Rollcall-Actor", markup)
-	h.serves(a)
+	h.awaitUpstreams(a)
 	h.send(200, "PUT", "/routes/shop.example.org?expires_in=1h&reason="+url.QueryEscape(markup), `{"service":"myservice"}`, "X-Rollcall-Actor", markup)
 	return h.console(), []screen{
 		{"#/", markup + " no zone"},
@@ -60,31 +60,31 @@ func marked(t *testing.T) (c console, screens []screen) {
 // than a telephone.
 func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 	t.Parallel()
-	axe := must2(browser.AxeSource("../scripts/fetch-axe.sh"))(t)
+	axe := mustFunc(browser.AxeSource("../scripts/fetch-axe.sh"))(t)
 	c, screens := marked(t)
 	const unknown = "/edsservice/nosuch" // one of the screens asks for it, maybe more than once
 	for _, s := range screens {
-		c.wellBehaved(unknown)
+		c.assertNoProblems(unknown)
 		c.open(s.at)
 		c.shows(s.shows)
-		must(t, 0, c.page.Until(within(t, patience), noImage))
+		must(t, 0, c.page.Until(testContext(t, waitTimeout), noImage))
 		for i, scheme := range []string{"light", "dark"} {
 			width, rules := []int64{390, 1440}[i], [][]string{nil, {"color-contrast"}}[i] // the scheme changes colors alone
 			media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}
-			must2(chromedp.Call(c.page.Context(), emulation.SetEmulatedMedia, media))(t)
+			mustFunc(chromedp.Call(c.page.Context(), emulation.SetEmulatedMedia, media))(t)
 			must(t, 0, c.page.Do(chromedp.EmulateViewport(width, 900)))
-			for _, barrier := range must2(c.page.AccessibilityViolations(axe, rules...))(t) {
+			for _, barrier := range mustFunc(c.page.AccessibilityViolations(axe, rules...))(t) {
 				t.Errorf("%s, %s, %d px wide: %s", s.at, scheme, width, barrier)
 			}
-			if got := must2(browser.Eval[int64](c.page, "document.documentElement.scrollWidth"))(t); got > width {
+			if got := mustFunc(browser.Eval[int64](c.page, "document.documentElement.scrollWidth"))(t); got > width {
 				t.Errorf("%s is %d px wide, and the screen %d", s.at, got, width)
 			}
 		}
 	}
 	c.open("api")
 	c.shows("openapi.yaml")
-	must(t, 0, c.page.Until(within(t, patience), noImage))
-	c.wellBehaved(unknown)
+	must(t, 0, c.page.Until(testContext(t, waitTimeout), noImage))
+	c.assertNoProblems(unknown)
 	c.open("")
 	const refused = `(() => { try { document.createElement('p').innerHTML = 'x'; return false } catch { return true } })()`
 	if ok, err := browser.Eval[bool](c.page, refused); !ok || err != nil {

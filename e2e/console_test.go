@@ -47,40 +47,40 @@ func (c console) open(screen string) {
 
 func (c console) shows(text string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.AwaitText(within(c.t, patience), text))
+	must(c.t, 0, c.page.AwaitText(testContext(c.t, waitTimeout), text))
 }
 
 func (c console) click(in, name string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.Click(within(c.t, patience), in, name))
+	must(c.t, 0, c.page.Click(testContext(c.t, waitTimeout), in, name))
 }
 
 func (c console) fill(label, value string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.Fill(within(c.t, patience), label, value))
+	must(c.t, 0, c.page.Fill(testContext(c.t, waitTimeout), label, value))
 }
 
 // answer has the page take its questions as answered, until another page is loaded.
 func (c console) answer(yes bool) {
 	c.t.Helper()
-	must2(browser.Eval[bool](c.page, fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)))(c.t)
+	mustFunc(browser.Eval[bool](c.page, fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)))(c.t)
 }
 
 // done makes the change of a dialog, and closes it once it is followed.
 func (c console) done(name string) {
 	c.t.Helper()
 	c.click("", name)
-	must(c.t, 0, c.page.Until(within(c.t, patience), "press('dialog .buttons [autofocus]')"))
+	must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), "press('dialog .buttons [autofocus]')"))
 }
 
 // asked waits for a question with this text, and forgets it.
 func (c console) asked(text string) {
 	c.t.Helper()
-	must(c.t, 0, c.page.Until(within(c.t, patience), fmt.Sprintf("window.asked.includes(%q) && ((window.asked = ''), true)", text)))
+	must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), fmt.Sprintf("window.asked.includes(%q) && ((window.asked = ''), true)", text)))
 }
 
-// wellBehaved fails the test if the page asked another server, or complained of anything but these requests.
-func (c console) wellBehaved(but ...string) {
+// assertNoProblems fails the test if the page asked another server, or complained of anything but these requests.
+func (c console) assertNoProblems(but ...string) {
 	c.t.Helper()
 	for _, complaint := range c.page.TakeProblems("http://" + c.Addresses.HTTP + "/") {
 		if !slices.ContainsFunc(but, func(path string) bool { return strings.HasSuffix(complaint, path) }) {
@@ -96,7 +96,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b, d := h.upstream(), h.upstream(), h.upstream()
-	h.serves(a, b, d)
+	h.awaitUpstreams(a, b, d)
 	c := h.console()
 	c.open("#/services/myservice")
 	c.shows("3 of 3 in service")
@@ -115,15 +115,15 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 		c.click("", "Close")
 	}
 	change(a, "Drain", "1 of 3 endpoints, 33 % of the traffic, 1 Envoy.")
-	h.serves(b, d)
+	h.awaitUpstreams(b, d)
 	change(a, "Undo", "3 of 3 endpoints in service afterwards")
-	h.serves(a, b, d)
+	h.awaitUpstreams(a, b, d)
 	change(a, "Weight", "3 of 3 endpoints in service afterwards")
-	h.weights(a, 3)
+	h.awaitWeight(a, 3)
 	change(a, "Exclude", "1 of 3 endpoints, 60 % of the traffic, 1 Envoy.")
-	h.serves(b, d)
+	h.awaitUpstreams(b, d)
 	change(a, "Force", "3 of 3 endpoints in service afterwards")
-	h.serves(a, b, d)
+	h.awaitUpstreams(a, b, d)
 
 	c.click("", "choose "+local(a.Port))
 	c.click("", "choose "+local(b.Port))
@@ -133,7 +133,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	c.click("", "Drain")
 	c.shows("No Envoy sends new requests there")
 	c.click("", "Close")
-	h.serves(d)
+	h.awaitUpstreams(d)
 
 	c.open("#/overrides")
 	for _, u := range []*localfleet.Upstream{a, b} {
@@ -142,7 +142,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 		c.done("End it")
 	}
 	c.shows("None in force")
-	h.serves(a, b, d)
+	h.awaitUpstreams(a, b, d)
 
 	c.open("#/services/myservice")
 	list := func(how, hosts string) {
@@ -153,17 +153,17 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 		c.done("Save")
 	}
 	list("Pin", local(a.Port)+"\n"+local(b.Port))
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	c.click("", "Unpin")
 	c.shows("3 of 3 endpoints in service afterwards")
 	c.done("Remove it")
-	h.serves(a, b, d)
-	other := h.stranger()
+	h.awaitUpstreams(a, b, d)
+	other := h.unroutedUpstream()
 	list("Add", local(other.Port))
-	h.serves(a, b, d, other)
+	h.awaitUpstreams(a, b, d, other)
 	c.click("", "Remove the manual list")
 	c.done("Remove it")
-	h.serves(a, b, d)
+	h.awaitUpstreams(a, b, d)
 
 	c.open("#/routes")
 	c.click("", "Set a route")
@@ -177,7 +177,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	c.shows("shop.example.org/api is answered by no service, before by myservice")
 	c.done("End it")
 	c.asked("No service would answer shop.example.org/api any more")
-	must(t, 0, c.page.Until(within(t, patience), "!document.querySelector('main').innerText.includes('shop.example.org')"))
+	must(t, 0, c.page.Until(testContext(t, waitTimeout), "!document.querySelector('main').innerText.includes('shop.example.org')"))
 
 	c.open("#/")
 	for _, u := range []*localfleet.Upstream{a, b} {
@@ -191,5 +191,5 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 		}
 		return err
 	})
-	c.wellBehaved()
+	c.assertNoProblems()
 }

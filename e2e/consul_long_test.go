@@ -22,11 +22,11 @@ import (
 // sample returns a file of examples/consul, for the EDS server of h.
 func (h *harness) sample(name string) string {
 	h.t.Helper()
-	return strings.ReplaceAll(string(must2(os.ReadFile("../examples/consul/"+name))(h.t)), "127.0.0.1:8080", h.Addresses.HTTP)
+	return strings.ReplaceAll(string(mustFunc(os.ReadFile("../examples/consul/"+name))(h.t)), "127.0.0.1:8080", h.Addresses.HTTP)
 }
 
-// fetched returns the path of a program from conda-forge.
-func fetched(t *testing.T, name, version string) string {
+// fetchCondaBinary returns the path of a program from conda-forge.
+func fetchCondaBinary(t *testing.T, name, version string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "../scripts/fetch-program.sh", name, version).Output()
 	if err != nil {
@@ -38,7 +38,7 @@ func fetched(t *testing.T, name, version string) string {
 // Debian's Prometheus is built without Consul.
 func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 	t.Parallel()
-	prometheus := fetched(t, "prometheus", "2.34.0")
+	prometheus := fetchCondaBinary(t, "prometheus", "2.34.0")
 	h := newHarness(t)
 	h.eds("--consul")
 	first, second := h.upstream(), h.upstream()
@@ -53,13 +53,13 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 
 func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 	t.Parallel()
-	traefik := fetched(t, "traefik", "3.7.1")
+	traefik := fetchCondaBinary(t, "traefik", "3.7.1")
 	h := newHarness(t)
 	h.eds("--consul")
 	claim := "traefik.http.routers.claim."
 	h.upstream("--service", "other", "--tag", claim+"rule=Host(`"+h.Service+"`)", "--tag", claim+"priority=1000")
 	first, second := h.upstream(), h.upstream()
-	address := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	address := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	h.program(traefik, strings.ReplaceAll(h.sample("traefik.yaml"), "127.0.0.1:8000", address), "--configFile=FILE")
 	client := localfleet.NewClient(address, true).WithHost(h.Service)
 	t.Cleanup(client.Close)
@@ -91,7 +91,7 @@ func TestLongAThousandQueriesWait(t *testing.T) {
 	})
 	before := resident(t, eds.PID())
 	answered := make(chan error, queries)
-	ctx := within(t, 3*time.Minute)
+	ctx := testContext(t, 3*time.Minute)
 	for range queries {
 		go func() {
 			body, has, err := "passing", index, error(nil)
@@ -139,7 +139,7 @@ func query(ctx context.Context, url string) (body, index string, err error) {
 // resident returns the memory of a process, in KB.
 func resident(t *testing.T, pid int) (kb int) {
 	t.Helper()
-	for line := range strings.Lines(string(must2(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))(t))) {
+	for line := range strings.Lines(string(mustFunc(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))(t))) {
 		if n, _ := fmt.Sscanf(line, "VmRSS: %d kB", &kb); n == 1 {
 			return kb
 		}

@@ -25,8 +25,8 @@ func TestConsulsClientRegisters(t *testing.T) {
 
 func TestConsulsClientInPythonRegisters(t *testing.T) {
 	t.Parallel()
-	folder := must2(exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/consul/requirements.txt").Output())(t)
-	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+strings.TrimSpace(string(folder)), "python3", must2(filepath.Abs("testdata/consul/register.py"))(t))
+	folder := mustFunc(exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/consul/requirements.txt").Output())(t)
+	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+strings.TrimSpace(string(folder)), "python3", mustFunc(filepath.Abs("testdata/consul/register.py"))(t))
 }
 
 var noRetries = []string{"--no-retries"} // of an Envoy
@@ -36,13 +36,13 @@ var noRetries = []string{"--no-retries"} // of an Envoy
 func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	t.Helper()
 	h := newHarness(t)
-	consul := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	consul := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	eds := h.eds("--consul-http", consul)
 	h.envoy("grpc", envoy...)
 	start := func() (*localfleet.Process, string) {
-		port, id, dir := strconv.Itoa(must2(localfleet.FreePort())(t)), uuid.NewString(), t.TempDir()
-		p := must2(localfleet.Start(localfleet.Command{
-			Name: "program", Path: must2(exec.LookPath(command[0]))(t), Dir: dir, LogFile: filepath.Join(dir, "log"),
+		port, id, dir := strconv.Itoa(mustFunc(localfleet.FreePort())(t)), uuid.NewString(), t.TempDir()
+		p := mustFunc(localfleet.Start(localfleet.Command{
+			Name: "program", Path: mustFunc(exec.LookPath(command[0]))(t), Dir: dir, LogFile: filepath.Join(dir, "log"),
 			Args: slices.Concat(command[1:], []string{consul, h.Service, port, id}),
 		}))(t)
 		t.Cleanup(func() {
@@ -67,7 +67,7 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	}
 	must(t, 0, first.Signal(syscall.SIGTERM))
 	<-first.Done()
-	h.logs(eds, "endpoint removed", "it is about to leave")
-	h.noneFailed(load)
+	h.awaitLogLine(eds, "endpoint removed", "it is about to leave")
+	h.assertNoFailures(load)
 	serves(two)
 }

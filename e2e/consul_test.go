@@ -39,7 +39,7 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		}
 		return err
 	})
-	reader := must2(localfleet.Start(localfleet.Command{
+	reader := mustFunc(localfleet.Start(localfleet.Command{
 		Name: "reader", Path: filepath.Join(dir, "consul"), Args: []string{h.Addresses.HTTP, h.Service}, LogFile: filepath.Join(dir, "log"),
 	}))(t)
 	t.Cleanup(func() {
@@ -64,8 +64,8 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		})
 	}
 	serving(first, second)
-	h.logs(reader, "datacenter "+h.Pool, "leader "+h.Addresses.HTTP, "known true", "tags [version=2]")
-	h.logs(reader, "endpoint "+first.ID, "127.0.0.1", fmt.Sprint(first.Port), "map[version:2]", " 5 eu-a")
+	h.awaitLogLine(reader, "datacenter "+h.Pool, "leader "+h.Addresses.HTTP, "known true", "tags [version=2]")
+	h.awaitLogLine(reader, "endpoint "+first.ID, "127.0.0.1", fmt.Sprint(first.Port), "map[version:2]", " 5 eu-a")
 	killed := time.Now()
 	first.Kill()
 	serving(second)

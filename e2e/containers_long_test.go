@@ -25,25 +25,25 @@ func TestContainers(t *testing.T) {
 	m, _ := bare(t)
 	sh := func(line string) string {
 		t.Helper()
-		out, err := m.Run(within(t, 3*patience), "sh", "-ec", "export ROLLCALL_VERSION=1.2.3 DOCKER_BUILDKIT=0\n"+line)
+		out, err := m.Run(testContext(t, 3*waitTimeout), "sh", "-ec", "export ROLLCALL_VERSION=1.2.3 DOCKER_BUILDKIT=0\n"+line)
 		return must(t, out, err)
 	}
 	server := filepath.Join(t.TempDir(), "server")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", server, "../examples/compose/go")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	must2(build.Output())(t)
+	mustFunc(build.Output())(t)
 	for to, from := range map[string]string{
-		"/usr/bin/docker-compose": fetched(t, "docker-compose", "5.5.1"),
+		"/usr/bin/docker-compose": fetchCondaBinary(t, "docker-compose", "5.5.1"),
 		"/usr/bin/envoy":          envoyPath,
 		"/root/go/server":         server,
 		"/root/image.tar":         "../dist/rollcall_1.2.3_image_amd64.tar",
 	} {
-		must(t, 0, m.Write(within(t, patience), to, 0o755, must2(os.ReadFile(from))(t)))
+		must(t, 0, m.Write(testContext(t, waitTimeout), to, 0o755, mustFunc(os.ReadFile(from))(t)))
 	}
-	files := must2(exec.CommandContext(t.Context(), "tar", "-C", "../examples/compose", "-c", ".").Output())(t)
-	must2(m.RunWithInput(within(t, patience), files, "tar", "-x", "--one-top-level=/root/compose"))(t)
+	files := mustFunc(exec.CommandContext(t.Context(), "tar", "-C", "../examples/compose", "-c", ".").Output())(t)
+	mustFunc(m.RunWithInput(testContext(t, waitTimeout), files, "tar", "-x", "--one-top-level=/root/compose"))(t)
 	// Podman's own groups want a capability that this machine may lack.
-	must(t, 0, m.Write(within(t, patience), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
 	sh("mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers; podman load -i /root/image.tar")
 	sh(bases)
 	sh("systemd-run --quiet podman system service --time 0 unix:///run/docker.sock; until [ -S /run/docker.sock ]; do sleep 0.1; done")

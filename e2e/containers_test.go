@@ -34,7 +34,7 @@ var containersCommands = map[string]string{
 
 func TestContainersCommandsAreCovered(t *testing.T) {
 	t.Parallel()
-	covered(t, containersPage, commandsOf(t, containersPage), containersCommands)
+	assertCommandsCovered(t, containersPage, commandsOf(t, containersPage), containersCommands)
 }
 
 // newEngine boots a machine at 10.0.0.5 that has an EDS server, and a container engine with the image my/shop: an HTTP server
@@ -45,9 +45,9 @@ func newEngine(t *testing.T) *host {
 	program := filepath.Join(t.TempDir(), "program")
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-w", "-o", program, "../cmd/internal/agent/containers/testdata/program")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	must2(build.Output())(t)
+	mustFunc(build.Output())(t)
 	h := newHost(t, true)
-	h.write("/root/shop/program", 0o755, must2(os.ReadFile(program))(t))
+	h.write("/root/shop/program", 0o755, mustFunc(os.ReadFile(program))(t))
 	// Podman's own groups want a capability that this machine may lack.
 	h.write("/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n"))
 	h.sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo
@@ -58,8 +58,8 @@ systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0
 	return h
 }
 
-// inService waits until a service has so many endpoints in service.
-func (h *host) inService(service string, endpoints int) {
+// awaitInService waits until a service has so many endpoints in service.
+func (h *host) awaitInService(service string, endpoints int) {
 	h.t.Helper()
 	h.sh(fmt.Sprintf(`until [ "$(rollcall hosts %s 2>/dev/null | grep -c ' up .* yes ')" = %d ]; do sleep 0.05; done`, service, endpoints))
 }
@@ -70,9 +70,9 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 --label rollcall.service=shop my/shop", "docker rm --force --time 0 "
 	h.sh(in + "systemd-run --quiet --same-dir --unit agent " + commandsStarting(t, containersPage, "rollcall agent")[0])
 	h.sh(in + commandsStarting(t, containersPage, "docker run")[0])
-	h.inService("shop", 1)
+	h.awaitInService("shop", 1)
 	h.sh(end + "--latest")
-	h.inService("shop", 0)
+	h.awaitInService("shop", 0)
 
 	h.sh(run + `
 docker run -d --name shop-2 --label rollcall.service=shop my/shop
@@ -86,10 +86,10 @@ docker run -d --name cart-2 -p 9003:8080 --label rollcall.sevice=cart my/shop`)
 	h.sh("systemctl stop agent; " + end + "--all")
 
 	// The unit of the packages.
-	config := must2(os.ReadFile("../packaging/config/agent.yaml"))(t)
+	config := mustFunc(os.ReadFile("../packaging/config/agent.yaml"))(t)
 	h.write("/etc/rollcall/agent.yaml", 0o644, append(config, "join: [10.0.0.5]\ngossip-key-file: /etc/rollcall/gossip.key\n"...))
 	h.sh("systemctl start rollcall-agent; " + run)
-	h.inService("shop", 1)
+	h.awaitInService("shop", 1)
 	if log := h.sh("journalctl -o cat -p warning -u rollcall-agent | grep level= | grep -v 127.0.0.1:8080 || true"); log != "" { // which the EDS server has
 		t.Errorf("it lacks a right:\n%s", log)
 	}

@@ -21,7 +21,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		t.Run(fmt.Sprintf("back after a second: %t", back), func(t *testing.T) {
 			t.Parallel()
-			p := newPair(t)
+			p := newServerPair(t)
 			p.args[0], p.args[1] = nil, nil
 			times := []time.Duration{1, 5} // in seconds after the crash
 			programs := make([]*localfleet.Process, len(times))
@@ -33,7 +33,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 			stays := p.upstream("--join", p.at[0].Gossip+","+p.at[1].Gossip)
 			p.envoyOfBoth(envoy.GRPC)
 			for _, program := range append(programs, stays.Process) {
-				logs(t, program, `msg="endpoint in service" envoys=1`)
+				awaitLog(t, program, `msg="endpoint in service" envoys=1`)
 			}
 			load := p.load()
 			at := p.fedBy()
@@ -49,7 +49,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 					// Each application is stopped at a set time after the crash.
 					time.Sleep(time.Until(crash.Add(after)))
 					_ = program.Signal(syscall.SIGTERM)
-					_ = program.Wait(within(t, patience)) // its code is the program's
+					_ = program.Wait(testContext(t, waitTimeout)) // its code is the program's
 					took := time.Since(crash) - after
 					t.Logf("stopped %s after the crash: took %s", after, took.Round(time.Millisecond))
 					if took > max(0, waits-after)+7*time.Second || !strings.Contains(program.Log(), "msg=drained") {

@@ -21,7 +21,7 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 			u.Kill()
 		}
 		// Each crash must be detected before the restart, or it would not count towards damping.
-		must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+		must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 			usable, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 			if err == nil && usable > 0 {
 				err = fmt.Errorf("envoy still uses %d endpoints", usable)
@@ -29,12 +29,12 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 			return err
 		}))
 		for i, u := range f.Upstreams {
-			again, err := f.Upstream(within(t, patience), u.Port)
+			again, err := f.Upstream(testContext(t, waitTimeout), u.Port)
 			f.Upstreams[i] = must(t, again, err)
 		}
 		answers := time.Now()
-		must(t, 0, localfleet.Eventually(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
+		must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
 		took = append(took, time.Since(answers))
 	}
-	limit(t, "upstreams answer → Envoy serves", most, took)
+	assertMaxDuration(t, "upstreams answer → Envoy serves", most, took)
 }

@@ -20,13 +20,13 @@ func fleet(t *testing.T, api string, n int) *faults.Fleet {
 // fleetAlone is fleet for a test that runs beside no other.
 func fleetAlone(t *testing.T, api string, n int) *faults.Fleet {
 	t.Helper()
-	f, err := faults.NewFleet(within(t, patience), newHarness(t).Fleet, api, n, "--no-retries")
+	f, err := faults.NewFleet(testContext(t, waitTimeout), newHarness(t).Fleet, api, n, "--no-retries")
 	return must(t, f, err)
 }
 
-// limit fails the test if the longest of took exceeds most, which is at least ten times the typical
+// assertMaxDuration fails the test if the longest of took exceeds most, which is at least ten times the typical
 // value.
-func limit(t *testing.T, what string, most time.Duration, took []time.Duration) {
+func assertMaxDuration(t *testing.T, what string, most time.Duration, took []time.Duration) {
 	t.Helper()
 	slices.Sort(took)
 	t.Logf("%s: median %s, worst %s", what, took[len(took)/2], took[len(took)-1])
@@ -42,21 +42,21 @@ func TestAKilledUpstreamGetsNoMoreRequests(t *testing.T) {
 			f := fleet(t, api, 10)
 			var took []time.Duration
 			for range 10 {
-				d, err := f.Kill(within(t, patience), 1)
+				d, err := f.Kill(testContext(t, waitTimeout), 1)
 				took = append(took, must(t, d, err))
-				must(t, 0, f.Fill(within(t, patience), 10))
+				must(t, 0, f.Fill(testContext(t, waitTimeout), 10))
 			}
-			limit(t, "kill -9 → last request", 2500*time.Millisecond, took)
+			assertMaxDuration(t, "kill -9 → last request", 2500*time.Millisecond, took)
 		})
 	}
 }
 
 func TestProvenDeathsPassTheGuard(t *testing.T) {
 	f := fleet(t, "grpc", 10)
-	d, err := f.Kill(within(t, patience), 8)
-	limit(t, "kill -9 of 8 of 10 → last request", 2500*time.Millisecond, []time.Duration{must(t, d, err)})
+	d, err := f.Kill(testContext(t, waitTimeout), 8)
+	assertMaxDuration(t, "kill -9 of 8 of 10 → last request", 2500*time.Millisecond, []time.Duration{must(t, d, err)})
 	var guards struct{ Guards map[string]any }
-	must(t, 0, f.API.Get(within(t, patience), "/guards", &guards))
+	must(t, 0, f.API.Get(testContext(t, waitTimeout), "/guards", &guards))
 	if len(guards.Guards) > 0 {
 		t.Errorf("guards hold %v", guards.Guards)
 	}
@@ -65,16 +65,16 @@ func TestProvenDeathsPassTheGuard(t *testing.T) {
 func TestRetriesHideKills(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	f, err := faults.NewFleet(within(t, patience), h.Fleet, "grpc", 5)
+	f, err := faults.NewFleet(testContext(t, waitTimeout), h.Fleet, "grpc", 5)
 	must(t, f, err)
 	load := h.load()
 	for range 10 {
 		awaitAnswers(t, 20, load) // Requests must be flowing when the upstream is killed.
 		f.Upstreams[0].Kill()
 		f.Upstreams = f.Upstreams[1:]
-		must(t, 0, f.Fill(within(t, patience), 5))
+		must(t, 0, f.Fill(testContext(t, waitTimeout), 5))
 	}
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 func TestAStoppedAHangingAndAnIllUpstreamGoAndComeBack(t *testing.T) {
@@ -91,23 +91,23 @@ func TestAStoppedAHangingAndAnIllUpstreamGoAndComeBack(t *testing.T) {
 			f := fleet(t, "grpc", 9)
 			var outs, backs []time.Duration
 			for range 3 { // a new upstream each time, since damping would delay a restarted one
-				p, err := f.StartFaulty(within(t, patience))
+				p, err := f.StartFaulty(testContext(t, waitTimeout))
 				must(t, p, err)
-				out, back, err := f.BreakAndHeal(within(t, patience), p, tt.harm, tt.heal)
+				out, back, err := f.BreakAndHeal(testContext(t, waitTimeout), p, tt.harm, tt.heal)
 				must(t, 0, err)
 				outs, backs = append(outs, out), append(backs, back)
 				p.Kill()
-				must(t, 0, f.Fill(within(t, patience), 9))
+				must(t, 0, f.Fill(testContext(t, waitTimeout), 9))
 			}
-			limit(t, "out", 25*time.Second, outs)
-			limit(t, "back", 15*time.Second, backs)
+			assertMaxDuration(t, "out", 25*time.Second, outs)
+			assertMaxDuration(t, "back", 15*time.Second, backs)
 		})
 	}
 }
 
 func TestAFlappingUpstreamChangesItsPlaceSeldom(t *testing.T) {
 	f := fleet(t, "grpc", 3)
-	n, err := f.Flap(within(t, 2*patience), 30*time.Second)
+	n, err := f.Flap(testContext(t, 2*waitTimeout), 30*time.Second)
 	if must(t, n, err); n < 2 || n > 12 {
 		t.Errorf("its place changed %d times", n)
 	}
@@ -119,8 +119,8 @@ func TestARestartIsRightAndStaysSo(t *testing.T) {
 		for _, pause := range []time.Duration{0, 5 * time.Second} {
 			t.Run(fmt.Sprintf("same port %v, after %s", same, pause), func(t *testing.T) {
 				f := fleet(t, "grpc", 3)
-				d, err := f.Restart(within(t, patience), same, pause, 10*time.Second)
-				limit(t, "restarted → first request", 30*time.Second, []time.Duration{must(t, d, err)})
+				d, err := f.Restart(testContext(t, waitTimeout), same, pause, 10*time.Second)
+				assertMaxDuration(t, "restarted → first request", 30*time.Second, []time.Duration{must(t, d, err)})
 			})
 		}
 	}
@@ -136,7 +136,7 @@ func busyMachineRemovesNone(t *testing.T, long time.Duration) {
 	stop, err := f.StartBusyLoops(16)
 	must(t, stop, err)
 	t.Cleanup(stop)
-	lost, err := f.WatchLosses(within(t, patience), long)
+	lost, err := f.WatchLosses(testContext(t, waitTimeout), long)
 	if must(t, lost, err) > 0 {
 		t.Errorf("envoy lost %d of 10 endpoints", lost)
 	}

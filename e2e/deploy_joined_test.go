@@ -14,10 +14,10 @@ import (
 )
 
 // startFirstServer runs a command that starts an EDS server with --ip, and waits until its own machine has joined.
-func (j joining) startFirstServer(host, line string) *localfleet.Process {
+func (j joinHosts) startFirstServer(host, line string) *localfleet.Process {
 	j.t.Helper()
-	server := j.on(host, line)
-	must(j.t, 0, server.Await(within(j.t, patience), func(context.Context) error {
+	server := j.startOn(host, line)
+	must(j.t, 0, server.Await(testContext(j.t, waitTimeout), func(context.Context) error {
 		_, err := os.Stat(filepath.Join(j.folder(host), "machine.yaml"))
 		return err
 	}))
@@ -26,13 +26,13 @@ func (j joining) startFirstServer(host, line string) *localfleet.Process {
 
 // tryScript runs shell commands of the manual on a host and returns their standard output. It replaces the manual's
 // addresses and machine directory with those of the test.
-func (j joining) tryScript(ctx context.Context, host, script string) (string, error) {
+func (j joinHosts) tryScript(ctx context.Context, host, script string) (string, error) {
 	j.t.Helper()
 	dir := j.t.TempDir()
 	file, stdout := filepath.Join(dir, "script"), filepath.Join(dir, "stdout")
 	script = strings.ReplaceAll(j.renames.Replace(script), "/etc/rollcall/machine", j.folder(host))
 	must(j.t, 0, os.WriteFile(file, []byte("exec >"+stdout+"\n"+script+"\n"), 0o600))
-	p := j.on(host, "sh -e "+file)
+	p := j.startOn(host, "sh -e "+file)
 	if err := p.Wait(ctx); err != nil {
 		return "", fmt.Errorf("run %s: %w\n%s", script, err, p.Tail(25))
 	}
@@ -41,15 +41,15 @@ func (j joining) tryScript(ctx context.Context, host, script string) (string, er
 }
 
 // script is like tryScript, but fails the test if a command fails.
-func (j joining) script(host, script string) string {
+func (j joinHosts) script(host, script string) string {
 	j.t.Helper()
-	return must2(j.tryScript(within(j.t, patience), host, script))(j.t)
+	return mustFunc(j.tryScript(testContext(j.t, waitTimeout), host, script))(j.t)
 }
 
 // awaitOutput repeats a script until its output contains want.
-func (j joining) awaitOutput(host, script, want string) {
+func (j joinHosts) awaitOutput(host, script, want string) {
 	j.t.Helper()
-	must(j.t, 0, localfleet.Eventually(within(j.t, patience), func(ctx context.Context) error {
+	must(j.t, 0, localfleet.Eventually(testContext(j.t, waitTimeout), func(ctx context.Context) error {
 		out, err := j.tryScript(ctx, host, script)
 		if err == nil && !strings.Contains(out, j.renames.Replace(want)) {
 			err = errors.New(script + " printed\n" + out + "\nwant " + want)
@@ -62,12 +62,12 @@ func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "curl", "curl")
 	const server, web = "10.0.0.5", "10.0.0.7"
-	j := joining{newReadmeHosts(t, server, web)}
+	j := joinHosts{newReadmeHosts(t, server, web)}
 	j.startFirstServer(server, "rollcall eds --ip "+server)
 	j.script(web, j.script(server, "rollcall invite"))
-	j.on(web, "rollcall upstream -p 8081")
+	j.startOn(web, "rollcall upstream -p 8081")
 
-	define := fencedWith(t, deployPage, "sh", "api()") + "\n"
+	define := codeBlockWith(t, deployPage, "sh", "api()") + "\n"
 	read := define + commandsStarting(t, deployPage, "api https")[0]
 	drain := define + commandsStarting(t, deployPage, "api -X PATCH")[0]
 	j.awaitOutput(web, read, `"served":true`)
@@ -79,9 +79,9 @@ func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 }
 
 // awaitPrinted repeats a command that changes nothing until its output matches what the page shows.
-func (j joining) awaitPrinted(host string, want printedOutput) {
+func (j joinHosts) awaitPrinted(host string, want printedOutput) {
 	j.t.Helper()
-	must(j.t, 0, localfleet.Eventually(within(j.t, patience), func(ctx context.Context) error {
+	must(j.t, 0, localfleet.Eventually(testContext(j.t, waitTimeout), func(ctx context.Context) error {
 		out, err := j.tryScript(ctx, host, want.command)
 		if err != nil {
 			return err

@@ -17,12 +17,12 @@ func bare(t *testing.T) (m *systemdhost.Machine, sh func(line string) string) {
 	t.Helper()
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: true})
+	m, err := systemdhost.Boot(testContext(t, waitTimeout), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: true})
 	must(t, m, err)
 	t.Cleanup(func() { m.Kill() })
 	sh = func(line string) string {
 		t.Helper()
-		out, err := m.Run(within(t, patience), "sh", "-ec", "cd /root\n"+line)
+		out, err := m.Run(testContext(t, waitTimeout), "sh", "-ec", "cd /root\n"+line)
 		return strings.TrimSpace(must(t, out, err))
 	}
 	sh("ip link set lo up")
@@ -34,25 +34,25 @@ func TestLongInstalledByHand(t *testing.T) {
 	t.Parallel()
 	m, sh := bare(t)
 	for _, name := range []string{"rollcall", "rollcall-eds"} {
-		must(t, 0, m.Write(within(t, patience), "/root/bin/"+name, 0o755, must2(os.ReadFile(filepath.Join(filepath.Dir(binary), name)))(t)))
+		must(t, 0, m.Write(testContext(t, waitTimeout), "/root/bin/"+name, 0o755, mustFunc(os.ReadFile(filepath.Join(filepath.Dir(binary), name)))(t)))
 	}
 	for _, name := range []string{"config/eds.yaml", "config/agent.yaml", "systemd/rollcall-agent.service", "systemd/rollcall-eds.service", "systemd/rollcall@.service"} {
-		must(t, 0, m.Write(within(t, patience), "/root/packaging/"+name, 0o644, must2(os.ReadFile("../packaging/"+name))(t)))
+		must(t, 0, m.Write(testContext(t, waitTimeout), "/root/packaging/"+name, 0o644, mustFunc(os.ReadFile("../packaging/"+name))(t)))
 	}
-	sh(fencedWith(t, deployPage, "sh", "useradd"))
+	sh(codeBlockWith(t, deployPage, "sh", "useradd"))
 	sh("systemctl start rollcall-eds rollcall-agent; rollcall ping")
 
 	sh("for i in 5 7; do ip address add 10.0.0.$i/32 dev lo; done")
 	sh("umask 027; rollcall keygen gossip >/etc/rollcall/gossip.key; chgrp rollcall /etc/rollcall/gossip.key")
-	must(t, 0, m.Write(within(t, patience), "/etc/rollcall/eds.yaml", 0o644, []byte(fencedWith(t, deployPage, "yaml", "near: zone"))))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/eds.yaml", 0o644, []byte(codeBlockWith(t, deployPage, "yaml", "near: zone"))))
 	sh("systemctl reload rollcall-eds")
 	check := commandsStarting(t, deployPage, "rollcall eds --config")[0]
 	printed(t, deployPage, check).check(t, sh(check))
 	sh(commandsStarting(t, deployPage, "systemctl restart")[0])
 	sh(commandsStarting(t, deployPage, "runuser")[0])
 
-	must(t, 0, m.Write(within(t, patience), "/etc/rollcall/web.yaml", 0o644, []byte(fencedWith(t, deployPage, "yaml", "service: web"))))
-	must(t, 0, m.Write(within(t, patience), "/srv/web/server", 0o755, []byte("#!/bin/sh\ncd /srv/web; exec python3 -m http.server $2\n")))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/web.yaml", 0o644, []byte(codeBlockWith(t, deployPage, "yaml", "service: web"))))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/srv/web/server", 0o755, []byte("#!/bin/sh\ncd /srv/web; exec python3 -m http.server $2\n")))
 	sh("touch /srv/web/healthz; systemctl start rollcall@web")
 	sh("for i in 1 2; do sed s/9000/900$i/ /etc/rollcall/web.yaml >/etc/rollcall/web$i.yaml; systemctl start rollcall@web$i; done")
 	sh(commandsStarting(t, deployPage, "rollcall rolling-restart")[0])

@@ -62,10 +62,10 @@ func TestDeployCommandsAreCovered(t *testing.T) {
 			by[line] = "TestCurlCallsTheAPIFromAJoinedMachine"
 		}
 	}
-	for _, found := range inline.FindAllStringSubmatch(string(must2(os.ReadFile("../"+deployPage))(t)), -1) {
+	for _, found := range inline.FindAllStringSubmatch(string(mustFunc(os.ReadFile("../"+deployPage))(t)), -1) {
 		if notRun[found[1]] == "" {
 			lines = append(lines, found[1])
 		}
 	}
-	covered(t, deployPage, lines, by)
+	assertCommandsCovered(t, deployPage, lines, by)
 }

@@ -29,27 +29,27 @@ func startReaders(t *testing.T, h *harness, port int) (r readers) {
 		t.Helper()
 		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.LoopbackAddr(port)), "payments", h.Service)
 		must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
-		p := must2(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
+		p := mustFunc(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
 		t.Cleanup(p.Kill)
 		return p
 	}
-	example := func(name string) string { return string(must2(os.ReadFile("../examples/proxies/" + name))(t)) }
+	example := func(name string) string { return string(mustFunc(os.ReadFile("../examples/proxies/" + name))(t)) }
 	coredns := filepath.Join(dir, "coredns")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "coredns", "-o", coredns).CombinedOutput(); err != nil {
 		t.Fatalf("build CoreDNS: %v\n%s", err, out)
 	}
-	r.coredns = must2(localfleet.FreePort())(t)
+	r.coredns = mustFunc(localfleet.FreePort())(t)
 	start("Corefile", coredns, strings.Replace(example("Corefile"), "rollcall {", fmt.Sprintf("rollcall:%d {\n    bind 127.0.0.1", r.coredns), 1), "-conf", "Corefile")
-	r.haproxy = localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	r.haproxy = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	r.log = start("haproxy.cfg", "haproxy", strings.Replace(example("haproxy.cfg"), "127.0.0.1:8002", r.haproxy, 1), "-f", "haproxy.cfg")
-	r.caddy = localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	r.caddy = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	start("Caddyfile", "caddy", "{\n\tadmin off\n}\n"+strings.Replace(example("Caddyfile"), "127.0.0.1:8003", r.caddy, 1), "run", "--config", "Caddyfile", "--adapter", "caddyfile")
 	return r
 }
 
 func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 	t.Parallel()
-	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
 	h.eds("--dns", localfleet.LoopbackAddr(port))
 	up := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
 	r := startReaders(t, h, port)
@@ -95,7 +95,7 @@ func load(t *testing.T, addr string) *localfleet.Load {
 	t.Helper()
 	client := localfleet.NewClient(addr, false)
 	t.Cleanup(client.Close)
-	return localfleet.StartLoad(within(t, patience), client, 100)
+	return localfleet.StartLoad(testContext(t, waitTimeout), client, 100)
 }
 
 // lastFailure stops l, and returns how long after since a request has failed; 0 if none has.
@@ -110,7 +110,7 @@ func lastFailure(l *localfleet.Load, since time.Time) time.Duration {
 // losesByDNS waits until the DNS server at port does not know u. It asks without a pause, to see how soon.
 func (h *harness) losesByDNS(port int, u *localfleet.Upstream) {
 	h.t.Helper()
-	for ctx := within(h.t, patience); ; {
+	for ctx := testContext(h.t, waitTimeout); ; {
 		got, err := dig(ctx, port, fmt.Sprintf("_%s._tcp.rollcall", h.Service), "SRV")
 		if err == nil && len(got) > 0 && !strings.Contains(strings.Join(got, ""), u.ID) {
 			return

@@ -25,7 +25,7 @@ func dig(ctx context.Context, port int, name, kind string, args ...string) ([]st
 func TestDigSeesWhoIsInService(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
 	h.eds("--dns", localfleet.LoopbackAddr(port))
 	first, second := h.upstream("--weight", "5"), h.upstream()
 	shows := func(kind, name string, args []string, want ...string) {
@@ -53,7 +53,7 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	h, port := newHarness(t), must2(localfleet.FreePort())(t)
+	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
 	eds := h.eds("--dns", localfleet.LoopbackAddr(port))
 	first := h.upstream()
 	keeps := func(when string) {
@@ -65,7 +65,7 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 			}
 			return err
 		})
-		h.says(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
+		h.awaitOutput(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
 	}
 	h.upstream("--service", "MyService")
 	h.upstream("--service", "MyService")

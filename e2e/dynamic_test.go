@@ -16,7 +16,7 @@ func (h *harness) dynamicEnvoy(api envoy.API, args ...string) *localfleet.Proces
 	h.t.Helper()
 	p, err := h.StartDynamicEnvoy(string(api), args...)
 	must(h.t, p, err)
-	if err := p.Await(within(h.t, patience), h.Admin.Ready); err != nil {
+	if err := p.Await(testContext(h.t, waitTimeout), h.Admin.Ready); err != nil {
 		h.t.Fatal(err)
 	}
 	return p
@@ -27,11 +27,11 @@ func (h *harness) loadOn(service string) *localfleet.Load {
 	h.t.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)
 	h.t.Cleanup(client.Close)
-	return localfleet.StartLoad(within(h.t, 3*time.Minute), client.WithHost(service), 100)
+	return localfleet.StartLoad(testContext(h.t, 3*time.Minute), client.WithHost(service), 100)
 }
 
-// reaches waits until exactly these upstreams answer requests for a service.
-func (h *harness) reaches(service string, us ...*localfleet.Upstream) {
+// awaitServiceUpstreams waits until exactly these upstreams answer requests for a service.
+func (h *harness) awaitServiceUpstreams(service string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {
@@ -42,8 +42,8 @@ func (h *harness) reaches(service string, us ...*localfleet.Upstream) {
 	})
 }
 
-// answersFor waits until requests for a service are answered with a status that is no upstream's.
-func (h *harness) answersFor(service string, status int, body string) {
+// awaitServiceStatus waits until requests for a service are answered with a status that is no upstream's.
+func (h *harness) awaitServiceStatus(service string, status int, body string) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("%s is answered with %d", service, status), func(ctx context.Context) error {
 		if a := h.Client.WithHost(service).Get(ctx); a.Status != status || a.Body != body {
@@ -61,28 +61,28 @@ func TestDynamicEnvoyReachesEachServiceThatJoins(t *testing.T) {
 			h := newHarness(t)
 			server := h.eds()
 			h.dynamicEnvoy(api)
-			h.answersFor("shop", http.StatusNotFound, "")
+			h.awaitServiceStatus("shop", http.StatusNotFound, "")
 
 			first := h.upstream("--service", "shop")
-			h.reaches("shop", first)
+			h.awaitServiceUpstreams("shop", first)
 			load := h.loadOn("shop")
 			cart := h.upstream("--service", "cart")
-			h.reaches("cart", cart)
+			h.awaitServiceUpstreams("cart", cart)
 			second := h.upstream("--service", "shop")
-			h.reaches("shop", first, second)
-			must(t, 0, first.Stop(within(t, patience)))
-			h.reaches("shop", second)
+			h.awaitServiceUpstreams("shop", first, second)
+			must(t, 0, first.Stop(testContext(t, waitTimeout)))
+			h.awaitServiceUpstreams("shop", second)
 
 			server.Kill()
 			h.eds()
 			late := h.upstream("--service", "late")
-			h.reaches("late", late)
-			h.reaches("cart", cart)
-			h.noneFailed(load)
+			h.awaitServiceUpstreams("late", late)
+			h.awaitServiceUpstreams("cart", cart)
+			h.assertNoFailures(load)
 
-			must(t, 0, cart.Stop(within(t, patience)))
-			h.answersFor("cart", http.StatusServiceUnavailable, "no healthy upstream")
-			h.reaches("SHOP:80", second)
+			must(t, 0, cart.Stop(testContext(t, waitTimeout)))
+			h.awaitServiceStatus("cart", http.StatusServiceUnavailable, "no healthy upstream")
+			h.awaitServiceUpstreams("SHOP:80", second)
 		})
 	}
 }

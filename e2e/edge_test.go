@@ -89,18 +89,18 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		{"", get + "inside", "421"},
 		{wiki, get + "inside:.apps.example.test", "4"},
 	} {
-		if got, err := c.balanced(within(t, patience), named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) || strings.Contains(got, "grpc-web") {
+		if got, err := c.balanced(testContext(t, waitTimeout), named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) || strings.Contains(got, "grpc-web") {
 			t.Errorf("%.80q at %q: %q, %v, want %q", tt.request, tt.name, got, err, tt.want)
 		}
 	}
 	for version, takes := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		config := named(shop)
 		config.MinVersion, config.MaxVersion = version, version
-		if _, err := c.balanced(within(t, patience), config, get+shop); (err == nil) != takes {
+		if _, err := c.balanced(testContext(t, waitTimeout), config, get+shop); (err == nil) != takes {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
 		}
 	}
-	h.logs(edge, "192.0.2.7 GET https://shop.example.test/private HTTP/1.1 403")
+	h.awaitLogLine(edge, "192.0.2.7 GET https://shop.example.test/private HTTP/1.1 403")
 }
 
 // problemsOfEnvoys waits until rollcall status has a line with each of these texts, and no other one about an Envoy.
@@ -132,7 +132,7 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 	h.problemsOfEnvoys(ended, broken, lacking)
 
 	prereq.Browser(t)
-	page, stop, err := browser.Open(within(t, 3*patience))
+	page, stop, err := browser.Open(testContext(t, 3*waitTimeout))
 	must(t, 0, err)
 	t.Cleanup(stop)
 	must(t, 0, page.Do(chromedp.Navigate("http://"+h.Addresses.HTTP+"/")))
@@ -146,7 +146,7 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 
 	c.issue("cart.example.test")
 	h.problemsOfEnvoys(ended, broken)
-	must(t, 0, edge.Stop(within(t, patience)))
+	must(t, 0, edge.Stop(testContext(t, waitTimeout)))
 	if _, said := rollcall(t, "status", "--server", h.Addresses.HTTP); strings.Contains(said, ended) {
 		t.Errorf("of an Envoy that was stopped: %s", said)
 	}
@@ -159,8 +159,8 @@ func TestPortThatIsTakenBeforeTheFirstCertificateIsNamed(t *testing.T) {
 	h.eds()
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--server", h.Addresses.HTTP)
 	h.problemsOfEnvoys("no such file or directory")
-	h.logs(edge, "once --tls-dir has a certificate")
-	other := must2(net.Listen("tcp", h.Addresses.Listener))(t)
+	h.awaitLogLine(edge, "once --tls-dir has a certificate")
+	other := mustFunc(net.Listen("tcp", h.Addresses.Listener))(t)
 	defer other.Close()
 	c.issue("shop.example.test")
 	h.problemsOfEnvoys("is in use by another process")
@@ -184,8 +184,8 @@ func TestRenewalArrivesAfterTemporaryFilesWereTidied(t *testing.T) {
 	h.eds()
 	terminal(t, t.TempDir(), fmt.Sprintf("env TMPDIR=%s ENVOY=%s rollcall envoy run --dynamic --eds %s --listen %s --admin %s --tls-dir %s",
 		temp, envoyPath, h.Addresses.XDS, h.Addresses.Listener, h.Addresses.Admin, c.live()))
-	before := c.shows("shop.example.test", "shop.example.test", nil)
+	before := c.awaitCertificate("shop.example.test", "shop.example.test", nil)
 	tidies(t, temp)
 	c.issue("shop.example.test")
-	c.shows("shop.example.test", "shop.example.test", before)
+	c.awaitCertificate("shop.example.test", "shop.example.test", before)
 }

@@ -57,27 +57,27 @@ func (m *readmeHosts) engines(hosts ...string) []*engineHost {
 	with := fmt.Sprintf("env --chdir=%[1]s PATH=%[1]s/bin:$PATH CONTAINERS_CONF=%[1]s/containers.conf CONTAINERS_STORAGE_CONF=%[1]s/storage.conf ", m.home)
 	var started []*localfleet.Process
 	for i, host := range hosts {
-		started = append(started, m.on(host, fmt.Sprintf("%sunshare --pid --mount --ipc --uts --fork --kill-child sh engine.sh machine-%d", with, i+1)))
+		started = append(started, m.startOn(host, fmt.Sprintf("%sunshare --pid --mount --ipc --uts --fork --kill-child sh engine.sh machine-%d", with, i+1)))
 	}
 	var engines []*engineHost
 	for i, p := range started {
-		logs(m.t, p, "sha256:") // of the image
+		awaitLog(m.t, p, "sha256:") // of the image
 		engines = append(engines, &engineHost{m, hosts[i], fmt.Sprintf("nsenter --target %d --pid --mount --ipc --uts %s", childOf(m.t, p.PID()), with)})
 	}
 	return engines
 }
 
-// types runs a command line on the host.
-func (e *engineHost) types(line string) *localfleet.Process {
+// typeCommand runs a command line on the host.
+func (e *engineHost) typeCommand(line string) *localfleet.Process {
 	e.t.Helper()
-	return e.on(e.host, e.inside+line)
+	return e.startOn(e.host, e.inside+line)
 }
 
 // sh runs lines of shell on the host, and returns what they print.
 func (e *engineHost) sh(lines string) string {
 	e.t.Helper()
-	p := e.types("sh -ec '" + lines + "'")
-	if err := p.Wait(within(e.t, patience)); err != nil {
+	p := e.typeCommand("sh -ec '" + lines + "'")
+	if err := p.Wait(testContext(e.t, waitTimeout)); err != nil {
 		e.t.Fatalf("%s: %v\n%s", lines, err, p.Log())
 	}
 	return strings.TrimSpace(p.Log())
@@ -103,5 +103,5 @@ func (c container) does(lines string) time.Time {
 	c.t.Helper()
 	last := strings.LastIndex(lines, "\n") + 1
 	said := strings.Fields(c.sh("c=" + c.id + "\n" + lines[:last] + "date +%s%N\n" + lines[last:]))
-	return time.Unix(0, must2(strconv.ParseInt(said[0], 10, 64))(c.t))
+	return time.Unix(0, mustFunc(strconv.ParseInt(said[0], 10, 64))(c.t))
 }

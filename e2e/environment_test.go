@@ -19,7 +19,7 @@ import (
 // variables empty.
 func TestVariablesOfAPodStopNoProcess(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "upstream", "--address", "127.0.0.9", "--insecure")
 	cmd.Env = append(os.Environ(), "ROLLCALL_PORT=tcp://10.96.0.7:8080", "ROLLCALL_SERVICE_HOST=10.96.0.7", "ROLLCALL_SERVICE_PORT=8080",
@@ -58,7 +58,7 @@ func TestAProgramUnderRunRegistersAnotherService(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	dir, port := h.pythonApp()
-	admin := must2(localfleet.FreePort())(t)
+	admin := mustFunc(localfleet.FreePort())(t)
 	config := fmt.Sprintf("service: admin\naddress: 127.0.0.1:%d\njoin: %s\nfleet: %s\n", admin, h.Addresses.Gossip, h.Pool)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "admin.yaml"), []byte(config), 0o600))
 	run := h.command(dir, "run", "--service", "main", "--port", port, "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "sh", "-c",
@@ -72,5 +72,5 @@ func TestAProgramUnderRunRegistersAnotherService(t *testing.T) {
 			return err
 		})
 	}
-	_ = run.Stop(within(t, patience)) // its exit code is the program's; it ends all that this has started
+	_ = run.Stop(testContext(t, waitTimeout)) // its exit code is the program's; it ends all that this has started
 }

@@ -22,7 +22,7 @@ type event struct{ ID, Name, Data string }
 func (e event) number(t *testing.T) (server string, n int) {
 	t.Helper()
 	server, last, _ := strings.Cut(e.ID, "-")
-	return server, must2(strconv.Atoi(last))(t)
+	return server, mustFunc(strconv.Atoi(last))(t)
 }
 
 // stream is a reader of GET /events.
@@ -31,16 +31,16 @@ type stream struct {
 	lines *bufio.Scanner
 }
 
-// listen reads events after the one with this id; "": new events only.
-func (h *harness) listen(lastID string) *stream {
+// subscribeEvents reads events after the one with this id; "": new events only.
+func (h *harness) subscribeEvents(lastID string) *stream {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(h.t.Context(), 2*waitTimeout)
 	h.t.Cleanup(cancel)
-	req := must2(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", http.NoBody))(h.t)
+	req := mustFunc(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", http.NoBody))(h.t)
 	if lastID != "" {
 		req.Header.Set("Last-Event-ID", lastID)
 	}
-	resp := must2((&http.Transport{DisableKeepAlives: true}).RoundTrip(req))(h.t)
+	resp := mustFunc((&http.Transport{DisableKeepAlives: true}).RoundTrip(req))(h.t)
 	if resp.StatusCode != http.StatusOK {
 		h.t.Fatalf("GET /events: status %d", resp.StatusCode)
 	}
@@ -97,7 +97,7 @@ func consecutive(t *testing.T, events []event) {
 
 // overrideHosts overrides n hosts that do not exist, on ports from first on.
 func (h *harness) overrideHosts(first, n int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for port := first; port < first+n; port++ {
 		path := "/edsservice/" + h.Service + "/hosts/10.0.0.1:" + strconv.Itoa(port)
@@ -114,9 +114,9 @@ func TestAReaderThatComesBackHasMissedNothing(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	const all, each = 70, 7 // each is synced to a disk that others may use
-	stays := h.listen("")
+	stays := h.subscribeEvents("")
 	must(t, 0, h.overrideHosts(all+1, 1))
-	drops := h.listen(stays.until(t, "override").ID) // both begin after what the server says of its own start
+	drops := h.subscribeEvents(stays.until(t, "override").ID) // both begin after what the server says of its own start
 	var deciding sync.WaitGroup
 	deciding.Go(func() {
 		if err := h.overrideHosts(1, all); err != nil {
@@ -133,7 +133,7 @@ func TestAReaderThatComesBackHasMissedNothing(t *testing.T) {
 			dropped = append(dropped, drops.next(t))
 		}
 		_ = drops.body.Close()
-		drops = h.listen(dropped[len(dropped)-1].ID)
+		drops = h.subscribeEvents(dropped[len(dropped)-1].ID)
 	}
 	consecutive(t, staid)
 	if !slices.Equal(staid, dropped) {
@@ -160,11 +160,11 @@ func TestReaderThatWasAwayTooLongGetsAReset(t *testing.T) {
 	h := newHarness(t)
 	server := h.eds()
 	must(t, 0, h.overrideHosts(1, 1))
-	first := h.listen("")
+	first := h.subscribeEvents("")
 	must(t, 0, h.overrideHosts(2, 3))
 	began := first.next(t)
 	h.request(http.StatusCreated, "POST", "/edsservice/large", listOf(4200)) // more events than are kept
-	late := h.listen(began.ID)
+	late := h.subscribeEvents(began.ID)
 	reset := late.next(t)
 	if reset.Name != "reset" || reset.Data != "{}" {
 		t.Fatalf("a reader that missed too much gets %+v", reset)
@@ -172,17 +172,17 @@ func TestReaderThatWasAwayTooLongGetsAReset(t *testing.T) {
 	must(t, 0, h.overrideHosts(5, 2))
 	after := []event{reset, late.next(t), late.next(t)}
 	consecutive(t, after)
-	again := h.listen(reset.ID) // it continues after the reset
+	again := h.subscribeEvents(reset.ID) // it continues after the reset
 	if got := []event{again.next(t), again.next(t)}; !slices.Equal(got, after[1:]) {
 		t.Errorf("after the reset come %v, then %v", after[1:], got)
 	}
 
 	h.request(http.StatusNoContent, "DELETE", "/edsservice/large", "") // or the next server has too many to know its first
-	must(t, 0, server.Stop(within(t, patience)))
+	must(t, 0, server.Stop(testContext(t, waitTimeout)))
 	h.eds()
 	before, _ := reset.number(t)
 	for _, id := range []string{before + "-1", reset.ID, reset.ID + "0", "x", "-"} {
-		if e := h.listen(id).next(t); e.Name != "reset" {
+		if e := h.subscribeEvents(id).next(t); e.Name != "reset" {
 			t.Errorf("a reader after %q gets %+v", id, e)
 		}
 	}

@@ -12,9 +12,9 @@ func TestExampleOfSeveralHostsWorks(t *testing.T) {
 	h := newHost(t, true)
 	h.sh("ip link set lo up; for i in 5 6 7; do ip address add 10.0.0.$i/32 dev lo; done; install -d -m 2770 -g rollcall /etc/rollcall/machine")
 	for from, to := range map[string]string{"eds-1.yaml": "eds.yaml", "eds-2.yaml": "second.yaml", "web.yaml": "web.yaml"} {
-		h.write("/etc/rollcall/"+to, 0o644, must2(os.ReadFile("../examples/hosts/"+from))(t))
+		h.write("/etc/rollcall/"+to, 0o644, mustFunc(os.ReadFile("../examples/hosts/"+from))(t))
 	}
-	readme := string(must2(os.ReadFile("../examples/hosts/README.md"))(t))
+	readme := string(mustFunc(os.ReadFile("../examples/hosts/README.md"))(t))
 	_, commands, _ := strings.Cut(readme, "```sh\n")
 	commands, _, _ = strings.Cut(commands, "\n```")
 	start, invitations, _ := strings.Cut(commands, "\n")

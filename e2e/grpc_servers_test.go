@@ -26,16 +26,16 @@ func followAfterADeath(t *testing.T, languages ...string) {
 	prereq.Root(t, "replace /etc/hosts in a mount namespace")
 	built, h := programs(t, languages...), newHarness(t)
 	_, port, _ := net.SplitHostPort(h.Addresses.XDS)
-	second := must2(localfleet.FreeAddresses())(t)
+	second := mustFunc(localfleet.FreeAddresses())(t)
 	second.XDS = "127.0.0.2:" + port
 	p := h.pairWith(second)
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	must(t, 0, os.WriteFile(hosts, []byte("127.0.0.1 localhost\n127.0.0.1 eds.example.org\n127.0.0.2 eds.example.org\n"), 0o600))
 
 	deploy := func() callers.Backend {
-		b := must2(built.StartBackend(h.Fleet, "payments", must2(localfleet.FreePort())(t), "--join", second.Gossip))(t)
+		b := mustFunc(built.StartBackend(h.Fleet, "payments", mustFunc(localfleet.FreePort())(t), "--join", second.Gossip))(t)
 		t.Cleanup(b.Kill)
-		must(t, 0, b.Await(within(t, patience), func(ctx context.Context) error {
+		must(t, 0, b.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 			s, err := p.api[1].Service(ctx, "payments")
 			if !slices.ContainsFunc(s.Hosts, func(h localfleet.Host) bool { return h.Served && fmt.Sprintf("%s:%d", h.IP, h.Port) == b.Addr }) {
 				return fmt.Errorf("%s is not in service: %v, %w", b.Addr, s.Hosts, err)
@@ -50,12 +50,12 @@ func followAfterADeath(t *testing.T, languages ...string) {
 		o := h.callerOptions(slices.Concat([]string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts}, built.Callers[language]))
 		o.Flags = []string{"--eds", "eds.example.org:" + port}
 		programs[language] = h.caller(o)
-		programs[language].settles(old.Addr)
+		programs[language].awaitBackends(old.Addr)
 	}
 
 	p.eds[0].Kill()
 	successor := deploy()
-	must(t, 0, old.Stop(within(t, 2*patience)))
+	must(t, 0, old.Stop(testContext(t, 2*waitTimeout)))
 	for language, c := range programs {
 		if seen := c.calls(20); seen[successor.Addr] != 20 {
 			t.Errorf("%s: 20 calls after the deployment ended as %v, want all at %s", language, seen, successor.Addr)

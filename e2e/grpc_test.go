@@ -36,9 +36,9 @@ func programs(t *testing.T, languages ...string) *callers.Programs {
 	grpcPrograms.Lock()
 	defer grpcPrograms.Unlock()
 	if grpcPrograms.built == nil {
-		grpcPrograms.built = must2(callers.Build(t.Context(), sharedDir))(t)
+		grpcPrograms.built = mustFunc(callers.Build(t.Context(), sharedDir))(t)
 	}
-	grpcPrograms.built = must2(grpcPrograms.built.WithLanguages(t.Context(), languages...))(t)
+	grpcPrograms.built = mustFunc(grpcPrograms.built.WithLanguages(t.Context(), languages...))(t)
 	return grpcPrograms.built
 }
 
@@ -57,7 +57,7 @@ func (h *harness) callerOptions(command []string, flags ...string) callers.Optio
 
 func (h *harness) caller(o callers.Options) caller {
 	h.t.Helper()
-	c := must2(callers.Start(h.t.Context(), o))(h.t)
+	c := mustFunc(callers.Start(h.t.Context(), o))(h.t)
 	h.t.Cleanup(c.Stop)
 	return caller{c, h}
 }
@@ -71,7 +71,7 @@ func (c caller) ask(n int) {
 // seen returns how many calls each backend has answered, and how many ended with each code.
 func (c caller) seen() map[string]int {
 	c.h.t.Helper()
-	return must2(c.ReadResults())(c.h.t)
+	return mustFunc(c.ReadResults())(c.h.t)
 }
 
 func (c caller) calls(n int) map[string]int {
@@ -80,8 +80,8 @@ func (c caller) calls(n int) map[string]int {
 	return c.seen()
 }
 
-// settles waits until exactly these backends answer.
-func (c caller) settles(backends ...string) {
+// awaitBackends waits until exactly these backends answer.
+func (c caller) awaitBackends(backends ...string) {
 	c.h.t.Helper()
 	c.h.eventually(fmt.Sprintf("calls to %s", backends), func(context.Context) error {
 		seen := c.calls(20 * len(backends))
@@ -109,7 +109,7 @@ func (c caller) spread(a, b, heavy string) {
 // backend serves gRPC, and says its address in each answer.
 func (h *harness) backend() string {
 	h.t.Helper()
-	lis := must2(net.Listen("tcp", "127.0.0.1:0"))(h.t)
+	lis := mustFunc(net.Listen("tcp", "127.0.0.1:0"))(h.t)
 	server := answering(lis.Addr().String(), grpc.ChainUnaryInterceptor(h.called.note))
 	go func() { _ = server.Serve(lis) }()
 	h.t.Cleanup(server.Stop)
@@ -190,10 +190,10 @@ func worksAsDocumented(h *harness, built *callers.Programs, language string) {
 // isAnswered has that program call the endpoint of payments.
 func isAnswered(h *harness, built *callers.Programs, language string) {
 	block := map[string]string{callers.Go: "go", callers.Python: "python", callers.Node: "js", callers.Java: "java"}[language]
-	source := fencedWith(h.t, grpcPage, block, "xds:///")
+	source := codeBlockWith(h.t, grpcPage, block, "xds:///")
 	file := filepath.Join(h.t.TempDir(), "client."+block)
 	must(h.t, 0, os.WriteFile(file, []byte(source), 0o600))
-	command := must2(built.Compile(h.t.Context(), language, file))(h.t)
+	command := mustFunc(built.Compile(h.t.Context(), language, file))(h.t)
 	h.eventually("an endpoint of payments", func(ctx context.Context) error {
 		if payments, err := h.API.Service(ctx, "payments"); err != nil || len(payments.Hosts) == 0 || !payments.Hosts[0].Served {
 			return fmt.Errorf("it has %v, %w", payments.Hosts, err)
@@ -202,7 +202,7 @@ func isAnswered(h *harness, built *callers.Programs, language string) {
 	})
 	o := h.callerOptions(command)
 	o.Target = ""
-	if out, err := callers.Shell(within(h.t, 2*patience), o).CombinedOutput(); err != nil || !strings.Contains(string(out), "SERVING") {
+	if out, err := callers.Shell(testContext(h.t, 2*waitTimeout), o).CombinedOutput(); err != nil || !strings.Contains(string(out), "SERVING") {
 		h.t.Errorf("%v, and the answer is %q", err, out)
 	}
 }
@@ -213,24 +213,24 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	built, h := programs(t, callers.Go), newHarness(t)
 	h.Pool = "" // the default, as in the program
 	dir := t.TempDir()
-	key := must2(exec.CommandContext(t.Context(), h.Binary, "keygen", "gossip").Output())(t)
+	key := mustFunc(exec.CommandContext(t.Context(), h.Binary, "keygen", "gossip").Output())(t)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "gossip.key"), key, 0o600))
 	h.eds("--gossip-key-file", filepath.Join(dir, "gossip.key"))
 
-	port := must2(localfleet.FreePort())(t)
-	source := strings.NewReplacer("127.0.0.1:7946", h.Addresses.Gossip, ":9002", fmt.Sprint(":", port)).Replace(string(must2(os.ReadFile("../examples/programs/payments.go"))(t)))
+	port := mustFunc(localfleet.FreePort())(t)
+	source := strings.NewReplacer("127.0.0.1:7946", h.Addresses.Gossip, ":9002", fmt.Sprint(":", port)).Replace(string(mustFunc(os.ReadFile("../examples/programs/payments.go"))(t)))
 	must(t, 0, os.WriteFile(filepath.Join(dir, "server.go"), []byte(source), 0o600))
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "grpcnotrace", "-o", filepath.Join(dir, "server"), filepath.Join(dir, "server.go"))
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as rollcall is built: most is in the cache
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	server := must2(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
+	server := mustFunc(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(server.Kill)
-	logs(t, server, "speaks HTTP/2 alone")
+	awaitLog(t, server, "speaks HTTP/2 alone")
 	time.Sleep(3 * time.Second) // The server must log no warning during several health checks.
 	isAnswered(h, built, callers.Go)
-	if err := server.Stop(within(t, patience)); err != nil || strings.Contains(server.Log(), "WARN") {
+	if err := server.Stop(testContext(t, waitTimeout)); err != nil || strings.Contains(server.Log(), "WARN") {
 		t.Errorf("%v, and it has logged\n%s", err, server.Log())
 	}
 }
@@ -240,7 +240,7 @@ func followsAService(h *harness, command []string) {
 	a, b, c := h.backend(), h.backend(), h.backend()
 	h.request(201, "POST", "/edsservice/payments", weighted(map[string]int{a: 1, b: 1, c: 8}))
 	client := h.caller(h.callerOptions(command))
-	client.settles(a, b, c)
+	client.awaitBackends(a, b, c)
 	client.ask(500)
 	client.spread(a, b, c)
 	connections := h.called.Len()
@@ -261,7 +261,7 @@ func followsAService(h *harness, command []string) {
 			break
 		}
 	}
-	client.settles(a, b)
+	client.awaitBackends(a, b)
 
 	server.Kill()
 	if seen := client.calls(100); seen[a]+seen[b] != 100 {
@@ -269,7 +269,7 @@ func followsAService(h *harness, command []string) {
 	}
 	h.eds()
 	h.request(200, "PUT", "/edsservice/payments", weighted(map[string]int{c: 1}))
-	client.settles(c)
+	client.awaitBackends(c)
 	h.request(200, "PUT", "/edsservice/payments", `{"hosts":[]}`)
 	h.eventually("calls to no endpoint", func(context.Context) error {
 		if seen := client.calls(1); seen[c] > 0 {
@@ -301,7 +301,7 @@ func showsItsCertificate(h *harness, command []string) {
 	h.eds("--xds-cert", file("eds.pem"), "--xds-key", file("eds-key.pem"), "--xds-client-ca", file("ca.pem"))
 	a := h.backend()
 	h.request(201, "POST", "/edsservice/payments", weighted(map[string]int{a: 1}))
-	h.caller(h.callerOptions(command, "--tls-ca", file("ca.pem"), "--tls-cert", file("envoy.pem"), "--tls-key", file("envoy-key.pem"))).settles(a)
+	h.caller(h.callerOptions(command, "--tls-ca", file("ca.pem"), "--tls-cert", file("envoy.pem"), "--tls-key", file("envoy-key.pem"))).awaitBackends(a)
 }
 
 // reportsItsRequests fails the test unless a program reports its calls, by locality.

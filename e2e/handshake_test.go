@@ -12,21 +12,21 @@ func TestLogSaysWhyAnEnvoyCannotConnect(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		api  envoy.API
-		args func(l *locked) []string
+		args func(l *securedFleet) []string
 		says string
 	}{
-		"certificate of another CA": {envoy.ADS, func(l *locked) []string {
+		"certificate of another CA": {envoy.ADS, func(l *securedFleet) []string {
 			return []string{"--tls-ca", l.files.PeerCA, "--tls-cert", l.at("stranger.pem"), "--tls-key", l.at("stranger-key.pem")}
 		}, "signed by another CA"},
-		"trusts another CA": {envoy.DeltaADS, func(l *locked) []string {
+		"trusts another CA": {envoy.DeltaADS, func(l *securedFleet) []string {
 			return []string{"--tls-ca", l.at("other-ca.pem"), "--tls-cert", l.at("envoy.pem"), "--tls-key", l.at("envoy-key.pem")}
 		}, "does not accept the certificate of this server"},
-		"no TLS":           {envoy.GRPC, func(*locked) []string { return nil }, "does not use TLS"},
-		"no TLS over REST": {envoy.REST, func(*locked) []string { return nil }, "does not use TLS"},
+		"no TLS":           {envoy.GRPC, func(*securedFleet) []string { return nil }, "does not use TLS"},
+		"no TLS over REST": {envoy.REST, func(*securedFleet) []string { return nil }, "does not use TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := newLocked(t)
+			l := newSecuredFleet(t)
 			other, err := certs.NewCA("other CA", 0)
 			l.write(l.at("other-ca.pem"), must(t, other, err).PEM)
 			ours := l.ca
@@ -39,12 +39,12 @@ func TestLogSaysWhyAnEnvoyCannotConnect(t *testing.T) {
 			if _, err := l.StartEnvoy(string(tt.api), tt.args(l)...); err != nil {
 				t.Fatal(err)
 			}
-			l.logs(eds, "level=WARN", "client cannot connect", tt.says)
+			l.awaitLogLine(eds, "level=WARN", "client cannot connect", tt.says)
 			reason := "xds_tls"
 			if tt.api == envoy.REST {
 				reason = "http_tls"
 			}
-			if n, err := l.metric(within(t, patience), fmt.Sprintf("rollcall_refused_total{reason=%q}", reason)); err != nil || n < 1 {
+			if n, err := l.metric(testContext(t, waitTimeout), fmt.Sprintf("rollcall_refused_total{reason=%q}", reason)); err != nil || n < 1 {
 				t.Errorf("%v are counted, error %v", n, err)
 			}
 		})

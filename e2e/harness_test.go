@@ -13,9 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// patience limits waiting for what takes a few seconds at most on an idle machine. A busy one took more than
+// waitTimeout limits waiting for what takes a few seconds at most on an idle machine. A busy one took more than
 // 40 s for the slowest steps.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // harness is a fleet that fails its test when it fails, and stops with it.
 type harness struct {
@@ -26,7 +26,7 @@ type harness struct {
 
 func newHarness(t *testing.T) *harness {
 	t.Helper()
-	turns.await(t)
+	startQueue.await(t)
 	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		t.Fatal(err)
@@ -52,10 +52,10 @@ func newHarnessAt(t *testing.T, addrs localfleet.Addresses) *harness {
 	return h
 }
 
-// within returns a context with a timeout, which does not count the wait for the test's turn.
-func within(t *testing.T, d time.Duration) context.Context {
+// testContext returns a context with a timeout, which does not count the wait for the test's turn.
+func testContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
-	turns.await(t)
+	startQueue.await(t)
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
@@ -70,10 +70,10 @@ func must[T any](t *testing.T, v T, err error) T {
 	return v
 }
 
-// logs waits until the process has logged what.
-func logs(t *testing.T, p *localfleet.Process, what string) {
+// awaitLog waits until the process has logged what.
+func awaitLog(t *testing.T, p *localfleet.Process, what string) {
 	t.Helper()
-	err := p.Await(within(t, patience), func(context.Context) error {
+	err := p.Await(testContext(t, waitTimeout), func(context.Context) error {
 		if !strings.Contains(p.Log(), what) {
 			return fmt.Errorf("%s has not logged %q", p.Name, what)
 		}
@@ -87,7 +87,7 @@ func logs(t *testing.T, p *localfleet.Process, what string) {
 // eds starts the EDS server and waits until it is ready.
 func (h *harness) eds(args ...string) *localfleet.Process {
 	h.t.Helper()
-	p, err := h.EDS(within(h.t, patience), args...)
+	p, err := h.EDS(testContext(h.t, waitTimeout), args...)
 	return must(h.t, p, err)
 }
 
@@ -97,16 +97,16 @@ func (h *harness) envoy(api envoy.API, args ...string) *localfleet.Process {
 	if api == envoy.REST {
 		args = append(args, "--refresh-delay", "100ms")
 	}
-	p, err := h.Envoy(within(h.t, patience), string(api), args...)
+	p, err := h.Envoy(testContext(h.t, waitTimeout), string(api), args...)
 	return must(h.t, p, err)
 }
 
-// ownEnvoy starts Envoy with a bootstrap file and waits until it serves.
-func (h *harness) ownEnvoy(bootstrap string) {
+// envoyWithBootstrap starts Envoy with a bootstrap file and waits until it serves.
+func (h *harness) envoyWithBootstrap(bootstrap string) {
 	h.t.Helper()
 	p, err := h.StartEnvoyWithBootstrap(bootstrap)
 	must(h.t, p, err)
-	if err := p.Await(within(h.t, patience), h.Admin.Ready); err != nil {
+	if err := p.Await(testContext(h.t, waitTimeout), h.Admin.Ready); err != nil {
 		h.t.Fatal(err)
 	}
 }
@@ -114,20 +114,20 @@ func (h *harness) ownEnvoy(bootstrap string) {
 // upstream starts an upstream on a free port and waits until it answers.
 func (h *harness) upstream(args ...string) *localfleet.Upstream {
 	h.t.Helper()
-	port := must2(localfleet.FreePort())(h.t)
-	u, err := h.Upstream(within(h.t, patience), port, args...)
+	port := mustFunc(localfleet.FreePort())(h.t)
+	u, err := h.Upstream(testContext(h.t, waitTimeout), port, args...)
 	return must(h.t, u, err)
 }
 
-// stranger starts an upstream of another service: no request is routed to it until an operator
+// unroutedUpstream starts an upstream of another service: no request is routed to it until an operator
 // lists it.
-func (h *harness) stranger() *localfleet.Upstream {
+func (h *harness) unroutedUpstream() *localfleet.Upstream {
 	h.t.Helper()
 	return h.upstream("--service", "other")
 }
 
-// must2 is must for two arguments of a function call.
-func must2[T any](v T, err error) func(*testing.T) T {
+// mustFunc is must for two arguments of a function call.
+func mustFunc[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()
 		return must(t, v, err)
@@ -137,13 +137,13 @@ func must2[T any](v T, err error) func(*testing.T) T {
 // eventually fails the test unless check returns nil in time.
 func (h *harness) eventually(what string, check func(context.Context) error) {
 	h.t.Helper()
-	if err := localfleet.Eventually(within(h.t, patience), check); err != nil {
+	if err := localfleet.Eventually(testContext(h.t, waitTimeout), check); err != nil {
 		h.t.Fatalf("%s: %v", what, err)
 	}
 }
 
-// serves waits until exactly these upstreams answer through Envoy.
-func (h *harness) serves(us ...*localfleet.Upstream) {
+// awaitUpstreams waits until exactly these upstreams answer through Envoy.
+func (h *harness) awaitUpstreams(us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {
@@ -154,8 +154,8 @@ func (h *harness) serves(us ...*localfleet.Upstream) {
 	})
 }
 
-// servesNone waits until Envoy answers that it has no host.
-func (h *harness) servesNone() {
+// awaitNoUpstreams waits until Envoy answers that it has no host.
+func (h *harness) awaitNoUpstreams() {
 	h.t.Helper()
 	h.eventually("no host behind envoy", func(ctx context.Context) error {
 		a := h.Client.Get(ctx)
@@ -166,8 +166,8 @@ func (h *harness) servesNone() {
 	})
 }
 
-// letsGoOf waits until Envoy has removed the host on u's port.
-func (h *harness) letsGoOf(u *localfleet.Upstream) {
+// awaitRemoval waits until Envoy has removed the host on u's port.
+func (h *harness) awaitRemoval(u *localfleet.Upstream) {
 	h.t.Helper()
 	h.eventually("envoy lets go of a host", func(ctx context.Context) error {
 		ports, err := h.Admin.Hosts(ctx, localfleet.Backend)
@@ -181,7 +181,7 @@ func (h *harness) letsGoOf(u *localfleet.Upstream) {
 // request sends a request to the API and fails the test unless its status is want.
 func (h *harness) request(want int, method, path, body string) string {
 	h.t.Helper()
-	got, err := h.API.Expect(within(h.t, patience), want, method, path, body)
+	got, err := h.API.Expect(testContext(h.t, waitTimeout), want, method, path, body)
 	return must(h.t, got, err)
 }
 
@@ -193,8 +193,8 @@ func (h *harness) rollcall(args ...string) {
 	}
 }
 
-// operate changes the fleet's service, as an operator does.
-func (h *harness) operate(want int, method, body string) string {
+// requestService changes the fleet's service, as an operator does.
+func (h *harness) requestService(want int, method, body string) string {
 	h.t.Helper()
 	return h.request(want, method, "/edsservice/"+h.Service, body)
 }
@@ -204,14 +204,14 @@ func (h *harness) load() *localfleet.Load {
 	h.t.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)
 	h.t.Cleanup(client.Close)
-	return localfleet.StartLoad(within(h.t, 3*time.Minute), client, 200)
+	return localfleet.StartLoad(testContext(h.t, 3*time.Minute), client, 200)
 }
 
-// noneFailed stops l and fails the test unless an upstream answered every request.
-func (h *harness) noneFailed(l *localfleet.Load) localfleet.Answers {
+// assertNoFailures stops l and fails the test unless an upstream answered every request.
+func (h *harness) assertNoFailures(l *localfleet.Load) localfleet.Answers {
 	h.t.Helper()
 	time.Sleep(600 * time.Millisecond) // The load continues for a while, because a failure can follow its cause late.
-	h.isUnderWay(l)
+	h.awaitEnoughRequests(l)
 	answers := l.Stop()
 	if failed := answers.Failed(); len(failed) > 0 {
 		h.t.Errorf("%d of %d requests failed, the first after %s: %v", len(failed), len(answers),
@@ -220,8 +220,8 @@ func (h *harness) noneFailed(l *localfleet.Load) localfleet.Answers {
 	return answers
 }
 
-// logs waits until p has logged a line that contains each of the parts.
-func (h *harness) logs(p *localfleet.Process, parts ...string) {
+// awaitLogLine waits until p has logged a line that contains each of the parts.
+func (h *harness) awaitLogLine(p *localfleet.Process, parts ...string) {
 	h.t.Helper()
 	h.eventually(p.Name+" logs", func(context.Context) error {
 		for line := range strings.Lines(p.Log()) {

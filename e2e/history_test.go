@@ -18,9 +18,9 @@ import (
 // history is that of the fleet's service, oldest first.
 func (h *harness) history() []client.StateChange {
 	h.t.Helper()
-	c := must2(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(h.t)
+	c := mustFunc(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(h.t)
 	defer c.Close()
-	got := must2(c.History(within(h.t, patience), client.HistoryQuery{Service: h.Service}))(h.t)
+	got := mustFunc(c.History(testContext(h.t, waitTimeout), client.HistoryQuery{Service: h.Service}))(h.t)
 	slices.Reverse(got.Value)
 	return got.Value
 }
@@ -86,7 +86,7 @@ func TestRemovalSaysForHowLongEnvoysCouldUseTheEndpoint(t *testing.T) {
 	h.eds()
 	stays, leaves := h.upstream(), h.upstream()
 	h.envoy("delta-ads")
-	h.serves(stays, leaves)
+	h.awaitUpstreams(stays, leaves)
 	asked := time.Now()
 	h.request(200, "PATCH", "/edsservice/"+h.Service+"/hosts/"+leaves.ID, `{"state":"drain","reason":"disk"}`)
 	h.eventually("exposure", func(context.Context) error {

@@ -41,7 +41,7 @@ func TestCommandsForHTTPSAreCovered(t *testing.T) {
 			by[line] = test
 		}
 	}
-	covered(t, httpsPage, commandsOf(t, httpsPage), by)
+	assertCommandsCovered(t, httpsPage, commandsOf(t, httpsPage), by)
 }
 
 // callersOfHTTPS are clients of a fleet over HTTPS, with an authority for tests that issues certificates as certbot does.
@@ -56,7 +56,7 @@ type callersOfHTTPS struct {
 
 func (h *harness) https() *callersOfHTTPS {
 	h.t.Helper()
-	ca := must2(certs.NewCA("authority for tests", 0))(h.t)
+	ca := mustFunc(certs.NewCA("authority for tests", 0))(h.t)
 	c := &callersOfHTTPS{harness: h, authority: ca, trusted: x509.NewCertPool(), dir: h.t.TempDir()}
 	c.trusted.AddCert(ca.Certificate())
 	return c
@@ -107,8 +107,8 @@ func (c *callersOfHTTPS) shown(ctx context.Context, name string) (*x509.Certific
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
 }
 
-// shows waits until Envoy shows a certificate for these hosts that differs from another one.
-func (c *callersOfHTTPS) shows(name, host string, other *x509.Certificate) (is *x509.Certificate) {
+// awaitCertificate waits until Envoy shows a certificate for these hosts that differs from another one.
+func (c *callersOfHTTPS) awaitCertificate(name, host string, other *x509.Certificate) (is *x509.Certificate) {
 	c.t.Helper()
 	c.eventually("the certificate for "+name, func(ctx context.Context) (err error) {
 		if is, err = c.shown(ctx, name); err == nil && (is.DNSNames[0] != host || other != nil && is.Equal(other)) {
@@ -141,7 +141,7 @@ func line(t *testing.T, conn io.Writer, answers *bufio.Reader, text string) {
 	t.Helper()
 	_, err := fmt.Fprintln(conn, text)
 	must(t, 0, err)
-	if got := must2(answers.ReadString('\n'))(t); got != text+"\n" {
+	if got := mustFunc(answers.ReadString('\n'))(t); got != text+"\n" {
 		t.Errorf("%q came back as %q", text, got)
 	}
 }
@@ -154,7 +154,7 @@ func TestHTTPSForEachHostLosesNothingAtARenewal(t *testing.T) {
 	must(t, 0, os.Mkdir(c.live(), 0o700))
 	h.eds()
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live())
-	h.logs(edge, "it has no certificate: want fullchain.pem with privkey.pem")
+	h.awaitLogLine(edge, "it has no certificate: want fullchain.pem with privkey.pem")
 
 	shop := h.upstream("--service", "shop", "--route", "shop.example.test")
 	h.upstream("--service", "cart", "--route", "cart.example.test")
@@ -165,7 +165,7 @@ func TestHTTPSForEachHostLosesNothingAtARenewal(t *testing.T) {
 	for host, name := range map[string]string{
 		"shop.example.test": "shop.example.test", "cart.example.test": "cart.example.test", "wiki.apps.example.test": "*.apps.example.test",
 	} {
-		c.shows(host, name, nil)
+		c.awaitCertificate(host, name, nil)
 		c.eventually(host, func(ctx context.Context) error { return c.asks(host).Get(ctx).Failure() })
 	}
 	c.isFineForCurl("shop.example.test", shop.ID)
@@ -173,31 +173,31 @@ func TestHTTPSForEachHostLosesNothingAtARenewal(t *testing.T) {
 	c.echo("echo.apps.example.test")
 	open := c.upgraded("echo.apps.example.test")
 	answers := bufio.NewReader(open)
-	before := c.shows("shop.example.test", "shop.example.test", nil)
+	before := c.awaitCertificate("shop.example.test", "shop.example.test", nil)
 	client := c.asks("shop.example.test")
-	must(t, 0, client.Get(within(t, patience)).Failure())
+	must(t, 0, client.Get(testContext(t, waitTimeout)).Failure())
 	connected := c.connected.Load()
-	load := localfleet.StartLoad(within(t, 3*patience), client, 100)
+	load := localfleet.StartLoad(testContext(t, 3*waitTimeout), client, 100)
 
 	c.issue("shop.example.test", "www.shop.example.test")
 	c.issue("*.apps.example.test")
 	c.issue("new.example.test")
-	c.shows("new.example.test", "new.example.test", nil)
-	c.shows("shop.example.test", "shop.example.test", before)
+	c.awaitCertificate("new.example.test", "new.example.test", nil)
+	c.awaitCertificate("shop.example.test", "shop.example.test", before)
 	line(t, open, answers, "after the renewal")
-	h.isUnderWay(load)
+	h.awaitEnoughRequests(load)
 	if n := c.connected.Load() - connected; n != 0 {
 		t.Errorf("%d new connections: the renewal ended one", n)
 	}
 
 	second := h.upstream("--service", "shop", "--route", "shop.example.test")
 	c.eventually("the second upstream", func(ctx context.Context) error { return client.ExpectIDs(ctx, shop.ID, second.ID) })
-	must(t, 0, shop.Stop(within(t, patience)))
+	must(t, 0, shop.Stop(testContext(t, waitTimeout)))
 	third := h.upstream("--service", "shop", "--route", "shop.example.test")
 	c.eventually("the third upstream", func(ctx context.Context) error { return client.ExpectIDs(ctx, second.ID, third.ID) })
 	second.Kill()
 	c.eventually("the third upstream alone", func(ctx context.Context) error { return client.ExpectIDs(ctx, third.ID) })
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 // isFineForCurl asks as people do who try it out.
@@ -207,7 +207,7 @@ func (c *callersOfHTTPS) isFineForCurl(host, id string) {
 	must(c.t, 0, os.WriteFile(authority, c.authority.PEM, 0o600))
 	_, port, _ := net.SplitHostPort(c.Addresses.Listener)
 	for _, version := range []string{"--http1.1", "--http2"} {
-		out, err := exec.CommandContext(within(c.t, patience), "curl", "-sS", "--fail", version, "--cacert", authority, "--resolve", host+":"+port+":127.0.0.1",
+		out, err := exec.CommandContext(testContext(c.t, waitTimeout), "curl", "-sS", "--fail", version, "--cacert", authority, "--resolve", host+":"+port+":127.0.0.1",
 			"https://"+host+":"+port+"/").CombinedOutput()
 		if err != nil || string(out) != id {
 			c.t.Errorf("curl %s: %v: %s", version, err, out)
@@ -245,28 +245,28 @@ func TestCallersByHTTPAreSentToHTTPS(t *testing.T) {
 	certbot := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "answer to "+r.URL.Path) }))
 	t.Cleanup(certbot.Close)
 	h.eds()
-	plain := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	plain := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--redirect", plain, "--acme", strings.TrimPrefix(certbot.URL, "http://"), "--hsts", "365d")
-	c.shows("shop.example.test", "shop.example.test", nil)
+	c.awaitCertificate("shop.example.test", "shop.example.test", nil)
 	_, port, _ := net.SplitHostPort(h.Addresses.Listener)
 	for host, want := range map[string]string{"shop.example.test": "https://shop.example.test/a?b=c", "shop.example.test:8080": "https://shop.example.test:" + port + "/a?b=c"} {
-		req := must2(http.NewRequestWithContext(within(t, patience), http.MethodPost, "http://"+plain+"/a?b=c", http.NoBody))(t)
+		req := mustFunc(http.NewRequestWithContext(testContext(t, waitTimeout), http.MethodPost, "http://"+plain+"/a?b=c", http.NoBody))(t)
 		req.Host = host
-		resp := must2(http.DefaultTransport.RoundTrip(req))(t)
+		resp := mustFunc(http.DefaultTransport.RoundTrip(req))(t)
 		_ = resp.Body.Close()
 		if got := resp.Header.Get("Location"); resp.StatusCode != http.StatusPermanentRedirect || got != want {
 			t.Errorf("%s: %d to %q, want %q", host, resp.StatusCode, got, want)
 		}
 	}
 	client := localfleet.NewClient(plain, false)
-	if a := client.WithPath("/.well-known/acme-challenge/x").Get(within(t, patience)); a.Body != "answer to /.well-known/acme-challenge/x" {
+	if a := client.WithPath("/.well-known/acme-challenge/x").Get(testContext(t, waitTimeout)); a.Body != "answer to /.well-known/acme-challenge/x" {
 		t.Errorf("the challenge is answered with %d %q, error %v", a.Status, a.Body, a.Err)
 	}
-	if a := c.asks("shop.example.test").Get(within(t, patience)); a.Header.Get("Strict-Transport-Security") != "max-age=31536000" || a.Header.Get("Server") != "" {
+	if a := c.asks("shop.example.test").Get(testContext(t, waitTimeout)); a.Header.Get("Strict-Transport-Security") != "max-age=31536000" || a.Header.Get("Server") != "" {
 		t.Errorf("headers %v, error %v", a.Header, a.Err)
 	}
 	h.upstream("--service", "cart", "--route", "cart.example.test")
-	h.logs(edge, "no certificate", "[cart.example.test]")
+	h.awaitLogLine(edge, "no certificate", "[cart.example.test]")
 }
 
 func TestBrowserTrustsHTTPS(t *testing.T) {
@@ -290,12 +290,12 @@ func TestBrowserTrustsHTTPS(t *testing.T) {
 			t.Fatalf("certutil, of Debian's package libnss3-tools: %v: %s", err, out)
 		}
 	}
-	page, stop, err := browser.Open(within(t, 3*patience), chromedp.Env("HOME="+home), chromedp.Flag("host-resolver-rules", "MAP *.example.test 127.0.0.1"))
+	page, stop, err := browser.Open(testContext(t, 3*waitTimeout), chromedp.Env("HOME="+home), chromedp.Flag("host-resolver-rules", "MAP *.example.test 127.0.0.1"))
 	must(t, 0, err)
 	t.Cleanup(stop)
 	_, port, _ := net.SplitHostPort(h.Addresses.Listener)
 	must(t, 0, page.Do(chromedp.Navigate("https://shop.example.test:"+port+"/")))
-	got := must2(browser.Eval[[]string](page, `[document.body.innerText.trim(), String(isSecureContext), performance.getEntriesByType('navigation')[0].nextHopProtocol]`))(t)
+	got := mustFunc(browser.Eval[[]string](page, `[document.body.innerText.trim(), String(isSecureContext), performance.getEntriesByType('navigation')[0].nextHopProtocol]`))(t)
 	if strings.Join(got, " ") != shop.ID+" true h2" {
 		t.Errorf("the page has %q", got)
 	}

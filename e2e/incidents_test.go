@@ -28,7 +28,7 @@ type incidents struct {
 // Who is paged asks any EDS server that lives, or looks at its page. With -v the test says how long that takes.
 func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 	t.Parallel()
-	f := incidents{paged: newPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
+	f := incidents{paged: newServerPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
 	f.cart = f.upstream("--service", "cart", "--az", "b")
 	f.starts("a", "b", "c")
 	f.envoy(envoy.GRPC)
@@ -109,11 +109,11 @@ func (f incidents) zoneFallsSilent() {
 }
 
 func (f incidents) envoyRefuses() {
-	at := must2(localfleet.FreeAddresses())(f.t)
+	at := mustFunc(localfleet.FreeAddresses())(f.t)
 	boot := f.bootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", f.at[0].XDS, "--listen", at.Listener, "--admin", at.Admin)
 	node, _ := boot["node"].(map[string]any)
 	node["id"], node["metadata"] = "edge-3", map[string]any{"rollcall": map[string]any{"listen": []any{"192.0.2.1:80"}}} // another machine's
-	refuses := f.command(f.t.TempDir(), "envoy", "run", "--envoy", envoyPath, "--bootstrap", f.write("refuses.yaml", boot))
+	refuses := f.command(f.t.TempDir(), "envoy", "run", "--envoy", envoyPath, "--bootstrap", f.writeYAML("refuses.yaml", boot))
 	f.names(bothServers, "Envoy edge-3 rejected an update", "192.0.2.1", "rollcall clients")
 	refuses.Kill()
 }
@@ -123,14 +123,14 @@ func (f incidents) pinnedAreGone() {
 	pinned := f.in["a"]
 	f.rollcall("pin", f.Service, localfleet.LoopbackAddr(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
 	f.starts("a")
-	must(f.t, 0, pinned.Stop(within(f.t, patience)))
+	must(f.t, 0, pinned.Stop(testContext(f.t, waitTimeout)))
 	f.names(bothServers, "every endpoint in the list that ann pinned", "(bad deploy) has been down", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
 	f.rollcall("unpin", f.Service)
 }
 
 func (f incidents) canaryDies() {
 	canary := f.upstream("--az", "c", "--tag", "version=2")
-	f.serves(f.in["a"], f.in["b"], f.in["c"], canary)
+	f.awaitUpstreams(f.in["a"], f.in["b"], f.in["c"], canary)
 	f.rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
 	canary.Kill()
 	takenBack := []string{"version=2 no longer gets traffic: its ramp was rolled back", localfleet.LoopbackAddr(canary.Port), "rollcall hosts " + f.Service}
@@ -189,7 +189,7 @@ func (f incidents) ownServerFallsSilent() {
 // leadsToTheOther waits until the page of the i-th server says that it is gone, is no longer green, and links to the other one.
 func (f incidents) leadsToTheOther(i int) {
 	f.t.Helper()
-	must(f.t, 0, f.pages[i].Until(within(f.t, patience), fmt.Sprintf(
+	must(f.t, 0, f.pages[i].Until(testContext(f.t, waitTimeout), fmt.Sprintf(
 		"%s && document.querySelector('.truth a').href === 'http://%s/' && document.title.startsWith('? no connection') && !document.querySelector('h1.good')",
 		hasAll(".truth", []string{"Connection lost", "the server does not answer"}), f.at[1-i].HTTP)))
 }

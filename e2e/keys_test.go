@@ -64,7 +64,7 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	h.eds("--gossip-key-file", edsFile)
 	u := h.upstream("--gossip-key-file", upstreamFile)
 	h.envoy(envoy.GRPC, "--no-retries")
-	h.serves(u)
+	h.awaitUpstreams(u)
 	load := h.load()
 
 	keys := func(ok bool, args ...string) string {
@@ -77,14 +77,14 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	}
 	fingerprint := func(out string, row int) string { return strings.Fields(strings.Split(out, "\n")[1+row])[0] }
 	first := fingerprint(h.keys(func(string) bool { return true }), 0)
-	added := must2(os.ReadFile(next))(t)
-	if out := keys(false, "use", gossip.FingerprintOf(must2(gossip.ReadKeyFile(next))(t)[0]).String()); !strings.Contains(out, "no key has a fingerprint") {
+	added := mustFunc(os.ReadFile(next))(t)
+	if out := keys(false, "use", gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(next))(t)[0]).String()); !strings.Contains(out, "no key has a fingerprint") {
 		t.Errorf("using a key that no member has says %s", out)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {
 		must(t, 0, os.WriteFile(path, append(slices.Clone(old), added...), 0o600))
 	}
-	second := gossip.FingerprintOf(must2(gossip.ReadKeyFile(next))(t)[0]).String()
+	second := gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(next))(t)[0]).String()
 	h.keys(func(list string) bool { return strings.Count(list, second) == 3 }) // and which member has it
 	if out := keys(false, "remove", first); !strings.Contains(out, "2 of 2 members encrypt with key") {
 		t.Errorf("removing a key in use says %s", out)
@@ -96,11 +96,11 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	if out := keys(true, "remove", first); strings.Contains(out, first) {
 		t.Errorf("the old key is still there: %s", out)
 	}
-	h.lists(u)
+	h.awaitListed(u)
 	after := h.upstream("--gossip-key-file", upstreamFile) // in the order of the file
-	h.serves(u, after)
-	h.noneFailed(load)
-	if n := must2(h.Admin.MembershipChanges(within(t, patience), localfleet.Backend))(t); n != 2 {
+	h.awaitUpstreams(u, after)
+	h.assertNoFailures(load)
+	if n := mustFunc(h.Admin.MembershipChanges(testContext(t, waitTimeout), localfleet.Backend))(t); n != 2 {
 		t.Errorf("the hosts of envoy changed %d times, want 2: a member was lost meanwhile", n)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {
@@ -115,14 +115,14 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	s, next := newSecrets(t), must2(gossip.NewKey())(t)
+	s, next := newSecrets(t), mustFunc(gossip.NewKey())(t)
 	file := filepath.Join(s.dir, "gossip.key")
 	h.eds(s.member()...)
 	own := uuid.New()
 	answers := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set(words.IDHeader, own.String()) }))
 	t.Cleanup(answers.Close)
 	endpoint := netip.MustParseAddrPort(answers.Listener.Addr().String())
-	thief := must2(gossip.Start(gossip.Options{
+	thief := mustFunc(gossip.Start(gossip.Options{
 		Member: words.Member{
 			ID: own, Role: words.RoleUpstream, Started: time.Now(), Version: words.FormatVersion, Service: h.Service, Probe: words.Probe{Kind: words.ProbeHTTP, Path: "/"},
 			Endpoint: words.Endpoint{Addr: endpoint, Weight: 1, Health: words.Healthy},
@@ -169,8 +169,8 @@ func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
 	slices.Sort(both)
 	served(both...)
 	leaked := gossip.FingerprintOf(s.raw).String()
-	must(t, 0, os.WriteFile(file, append(must2(os.ReadFile(file))(t), next+"\n"...), 0o600))
-	second := gossip.FingerprintOf(must2(gossip.ReadKeyFile(file))(t)[1]).String()
+	must(t, 0, os.WriteFile(file, append(mustFunc(os.ReadFile(file))(t), next+"\n"...), 0o600))
+	second := gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(file))(t)[1]).String()
 	h.keys(func(list string) bool { return strings.Count(list, second) == 3 }) // now two members have it
 	if out := keys(4, "use", second); !strings.Contains(out, id) {
 		t.Errorf("who stops the rotation is not named: %s", out)

@@ -64,7 +64,7 @@ func run(m *testing.M) (int, error) {
 	}
 	defer os.RemoveAll(dir)
 	sharedDir = dir
-	if err := quickPython(dir); err != nil {
+	if err := bypassPythonShim(dir); err != nil {
 		return 0, err
 	}
 	binary, err = buildBinaries(dir)
@@ -117,9 +117,9 @@ func TestEnvoyAndPythonAreInstalled(t *testing.T) {
 	}
 }
 
-// quickPython puts a python3 first on PATH that starts the interpreter straight away, where the one of this machine is a
+// bypassPythonShim puts a python3 first on PATH that starts the interpreter straight away, where the one of this machine is a
 // script that looks for it: those of pyenv and asdf take longer than Python itself, for each program that a test starts.
-func quickPython(dir string) error {
+func bypassPythonShim(dir string) error {
 	found, err := exec.LookPath("python3")
 	if err != nil {
 		return fmt.Errorf("the tests want Python: %w", err)

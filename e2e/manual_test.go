@@ -43,7 +43,7 @@ var manualCommands = map[string]map[string]string{
 // typedOf returns the commands in a page's console blocks.
 func typedOf(t *testing.T, page string) (lines []string) {
 	t.Helper()
-	for _, block := range fenced(t, page, "console") {
+	for _, block := range codeBlocks(t, page, "console") {
 		for line := range strings.Lines(block) {
 			if command, ok := strings.CutPrefix(line, "$ "); ok {
 				command, _, _ = strings.Cut(command, " # ")
@@ -57,13 +57,13 @@ func typedOf(t *testing.T, page string) (lines []string) {
 func TestManualCommandsAreCovered(t *testing.T) {
 	t.Parallel()
 	for page, by := range manualCommands {
-		covered(t, page, append(commandsOf(t, page), typedOf(t, page)...), by)
+		assertCommandsCovered(t, page, append(commandsOf(t, page), typedOf(t, page)...), by)
 	}
 }
 
 // The commands on the pages for operators do what the pages say, in order.
 func TestOperatorsPages(t *testing.T) {
-	wellKnown(t)
+	acquireDefaultPorts(t)
 	home := t.TempDir()
 	hosts := map[string]int{"myservice": 2, "payments": 2, "shop": 1, "shop-next": 1}
 	for _, flags := range []string{
@@ -73,7 +73,7 @@ func TestOperatorsPages(t *testing.T) {
 		terminal(t, home, "rollcall upstream "+flags)
 	}
 	eds := terminal(t, home, "rollcall eds")
-	err := eds.Await(within(t, patience), func(ctx context.Context) error {
+	err := eds.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 		for name, want := range hosts {
 			if s, err := localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
 				return fmt.Errorf("want %d hosts of %s, got %+v, %w", want, name, s.Hosts, err)
@@ -107,8 +107,8 @@ func runStep(t *testing.T, home string, step pageStep) {
 		terminal(t, home, line)
 		return
 	case strings.HasPrefix(line, "curl -N"): // It runs until it is interrupted.
-		req := must2(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+strings.Fields(line)[2], nil))(t)
-		resp := must2(http.DefaultClient.Do(req))(t)
+		req := mustFunc(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+strings.Fields(line)[2], nil))(t)
+		resp := mustFunc(http.DefaultClient.Do(req))(t)
 		defer resp.Body.Close()
 		if kind := resp.Header.Get("Content-Type"); !strings.HasPrefix(kind, "text/event-stream") {
 			t.Errorf("%s\nstatus %d, type %q", line, resp.StatusCode, kind)
@@ -133,7 +133,7 @@ func runStep(t *testing.T, home string, step pageStep) {
 			want = 5
 		}
 		p := terminal(t, home, asAlice+line)
-		_ = p.Wait(within(t, patience))
+		_ = p.Wait(testContext(t, waitTimeout))
 		if output = p.Log(); p.ExitCode() != want {
 			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, output)
 		}
@@ -146,7 +146,7 @@ func runStep(t *testing.T, home string, step pageStep) {
 // declareFile writes the first file of the page about overrides in a file, with addresses of this machine.
 func declareFile(t *testing.T, home string) {
 	t.Helper()
-	text := strings.ReplaceAll(fenced(t, declaredPage, "yaml")[0], "10.0.0.", "127.0.0.")
+	text := strings.ReplaceAll(codeBlocks(t, declaredPage, "yaml")[0], "10.0.0.", "127.0.0.")
 	must(t, 0, os.WriteFile(filepath.Join(home, "fleet.yaml"), []byte(text), 0o600))
 }
 
@@ -155,7 +155,7 @@ func (m *readmeHosts) get(client *http.Client, host, url, token string) (status 
 	transport := &http.Transport{DialContext: m.network.Dialer(m.index[host])}
 	defer transport.CloseIdleConnections()
 	client.Transport = transport
-	req := must2(http.NewRequestWithContext(m.t.Context(), http.MethodGet, url, nil))(m.t)
+	req := mustFunc(http.NewRequestWithContext(m.t.Context(), http.MethodGet, url, nil))(m.t)
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -171,15 +171,15 @@ func (m *readmeHosts) get(client *http.Client, host, url, token string) (status 
 func TestConsoleOpensFromAnotherMachine(t *testing.T) {
 	t.Parallel()
 	const server, desk = "10.0.0.5", "10.0.0.9"
-	j := joining{newReadmeHosts(t, server, desk)}
-	eds, joined := j.on(server, "rollcall eds --ip "+server), filepath.Join(j.folder(server), "machine.yaml")
-	if err := eds.Await(within(t, patience), func(context.Context) error { _, err := os.Stat(joined); return err }); err != nil {
+	j := joinHosts{newReadmeHosts(t, server, desk)}
+	eds, joined := j.startOn(server, "rollcall eds --ip "+server), filepath.Join(j.folder(server), "machine.yaml")
+	if err := eds.Await(testContext(t, waitTimeout), func(context.Context) error { _, err := os.Stat(joined); return err }); err != nil {
 		t.Fatal(err)
 	}
 	j.joins(desk, server, commandsStarting(t, consolePage, "rollcall invite")[0])
-	console := j.on(desk, commandsStarting(t, consolePage, "rollcall console")[0]+" --no-browser")
-	browser := &http.Client{Jar: must2(cookiejar.New(nil))(t)}
-	err := console.Await(within(t, patience), func(context.Context) error {
+	console := j.startOn(desk, commandsStarting(t, consolePage, "rollcall console")[0]+" --no-browser")
+	browser := &http.Client{Jar: mustFunc(cookiejar.New(nil))(t)}
+	err := console.Await(testContext(t, waitTimeout), func(context.Context) error {
 		at := strings.TrimSpace(console.Log())
 		if !strings.HasPrefix(at, "http://127.0.0.1:") {
 			return fmt.Errorf("it has printed %q", at)
@@ -207,37 +207,37 @@ func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
 		"rollcall certs init --dir . --host " + server, lines[0],
 		"rollcall keygen token --role operator --name ci > ci.token 2>> tokens", "rollcall keygen token --name viewer > viewer.token 2>> tokens",
 	} {
-		if err := m.on(server, "sh -c '"+line+"'").Wait(within(t, patience)); err != nil {
+		if err := m.startOn(server, "sh -c '"+line+"'").Wait(testContext(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eds := m.on(server, lines[1])
-	if err := eds.Await(within(t, patience), func(context.Context) error {
-		return m.on(server, "rollcall ping --server "+server+" --ca ca.pem").Wait(within(t, patience))
+	eds := m.startOn(server, lines[1])
+	if err := eds.Await(testContext(t, waitTimeout), func(context.Context) error {
+		return m.startOn(server, "rollcall ping --server "+server+" --ca ca.pem").Wait(testContext(t, waitTimeout))
 	}); err != nil {
 		t.Fatal(err)
 	}
 	declareFile(t, m.home)
 	pipeline := typedOf(t, declaredPage)
-	p := m.on(server, "sh -c '"+strings.Join(slices.Insert(pipeline, 2, "test $? = 5 || exit 1"), "\n")+"'")
-	if err := p.Wait(within(t, patience)); err != nil || !strings.Contains(p.Log(), "4 created") {
+	p := m.startOn(server, "sh -c '"+strings.Join(slices.Insert(pipeline, 2, "test $? = 5 || exit 1"), "\n")+"'")
+	if err := p.Wait(testContext(t, waitTimeout)); err != nil || !strings.Contains(p.Log(), "4 created") {
 		t.Errorf("%v:\n%s", err, p.Log())
 	}
 }
 
 func TestNotifyPage(t *testing.T) {
-	wellKnown(t)
+	acquireDefaultPorts(t)
 	home, hook := t.TempDir(), newWebhook(t)
 	lines := commandsOf(t, notifyPage)
 	last := len(lines) - 1
 	for _, line := range lines[:last] {
 		line = strings.Replace(line, "https://hooks.slack.com/services/T000/B000/XXXX", hook.url, 1)
-		if err := terminal(t, home, line).Wait(within(t, patience)); err != nil {
+		if err := terminal(t, home, line).Wait(testContext(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	printed(t, notifyPage, "rollcall eds --notify notify.yaml --check").await(t, home)
-	if err := terminal(t, home, lines[last]).Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
+	if err := terminal(t, home, lines[last]).Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
 		t.Error(err)
 	}
 }

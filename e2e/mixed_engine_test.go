@@ -32,9 +32,9 @@ type fakeEngine struct {
 func startFakeEngine(t *testing.T) *fakeEngine {
 	t.Helper()
 	// The path of t.TempDir can exceed the length limit of a Unix socket's address.
-	dir := must2(os.MkdirTemp(sharedDir, "engine"))(t)
+	dir := mustFunc(os.MkdirTemp(sharedDir, "engine"))(t)
 	e := &fakeEngine{
-		socket:     filepath.Join(must2(filepath.EvalSymlinks(dir))(t), "socket"),
+		socket:     filepath.Join(mustFunc(filepath.EvalSymlinks(dir))(t), "socket"),
 		events:     make(chan map[string]any, 64),
 		containers: make(map[string]map[string]any),
 	}
@@ -43,8 +43,8 @@ func startFakeEngine(t *testing.T) *fakeEngine {
 	mux.HandleFunc("GET /containers/{id}/json", e.inspect)
 	mux.HandleFunc("GET /events", e.streamEvents)
 	server := &httptest.Server{
-		Listener: must2(net.Listen("unix", e.socket))(t),
-		Config:   &http.Server{Handler: mux, ReadHeaderTimeout: patience},
+		Listener: mustFunc(net.Listen("unix", e.socket))(t),
+		Config:   &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout},
 	}
 	server.Start()
 	t.Cleanup(func() {

@@ -19,14 +19,14 @@ import (
 // mixedFleet has two EDS servers of different versions. Each server has an Envoy that is connected only to it
 // and does not retry, so whatever an Envoy serves is known to that server.
 type mixedFleet struct {
-	*pair
+	*serverPair
 	envoys []*harness
 }
 
 // inBothOrders runs a test twice, with the previous release and the current build in either order.
 func inBothOrders(t *testing.T, test func(t *testing.T, first, second string)) {
 	t.Helper()
-	release := must2(previousRelease())(t)
+	release := mustFunc(previousRelease())(t)
 	t.Run("released server first", func(t *testing.T) {
 		t.Parallel()
 		test(t, release, binary)
@@ -41,7 +41,7 @@ func inBothOrders(t *testing.T, test func(t *testing.T, first, second string)) {
 func newMixedFleet(t *testing.T, rollcall string) *mixedFleet {
 	t.Helper()
 	h := newHarness(t)
-	f := &mixedFleet{pair: &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses, must2(localfleet.FreeAddresses())(t)}}}
+	f := &mixedFleet{serverPair: &serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses, mustFunc(localfleet.FreeAddresses())(t)}}}
 	f.startServer(0, rollcall)
 	return f
 }
@@ -101,7 +101,7 @@ func (f *mixedFleet) allServe(endpoints ...mixedEndpoint) {
 		apps = append(apps, e.Upstream)
 	}
 	for _, proxy := range f.envoys {
-		proxy.serves(apps...)
+		proxy.awaitUpstreams(apps...)
 	}
 }
 
@@ -111,25 +111,25 @@ func (f *mixedFleet) withoutFailedRequests(change func()) {
 	var loads []*localfleet.Load
 	for _, proxy := range f.envoys {
 		load := proxy.load()
-		proxy.isUnderWay(load)
+		proxy.awaitEnoughRequests(load)
 		loads = append(loads, load)
 	}
 	change()
 	for i, proxy := range f.envoys {
-		proxy.noneFailed(loads[i])
+		proxy.assertNoFailures(loads[i])
 	}
 }
 
 // call sends a request that must succeed, and returns the body of the response.
 func (f *mixedFleet) call(api *localfleet.API, method, path, body string) string {
 	f.t.Helper()
-	return must2(api.Expect(within(f.t, patience), http.StatusOK, method, path, body))(f.t)
+	return mustFunc(api.Expect(testContext(f.t, waitTimeout), http.StatusOK, method, path, body))(f.t)
 }
 
 // startApplication starts an HTTP server that does not register itself.
 func (f *mixedFleet) startApplication() *localfleet.Upstream {
 	f.t.Helper()
-	app, err := faults.StartProgram(within(f.t, patience), f.Fleet, must2(localfleet.FreePort())(f.t))
+	app, err := faults.StartProgram(testContext(f.t, waitTimeout), f.Fleet, mustFunc(localfleet.FreePort())(f.t))
 	if app != nil {
 		f.t.Cleanup(app.Kill)
 	}
@@ -142,8 +142,8 @@ func (f *mixedFleet) joinByGossip(rollcall string) mixedEndpoint {
 	f.Binary = rollcall
 	u := f.upstream()
 	return mixedEndpoint{u, func() {
-		must(f.t, 0, u.Stop(within(f.t, patience)))
-		logs(f.t, u.Process, "msg=drained")
+		must(f.t, 0, u.Stop(testContext(f.t, waitTimeout)))
+		awaitLog(f.t, u.Process, "msg=drained")
 	}}
 }
 
@@ -186,7 +186,7 @@ type mixedAgent struct {
 // startAgent starts an agent of the given version and waits until it is connected to an EDS server.
 func (f *mixedFleet) startAgent(rollcall string) mixedAgent {
 	f.t.Helper()
-	engine, port := startFakeEngine(f.t), must2(localfleet.FreePort())(f.t)
+	engine, port := startFakeEngine(f.t), mustFunc(localfleet.FreePort())(f.t)
 	f.Binary = rollcall
 	f.command(f.t.TempDir(), "agent", "--joined", "none", "--join", f.Addresses.Gossip, "--fleet", f.Pool,
 		"--gossip", "127.0.0.1:0", "--name", fmt.Sprint("machine-", port), "--containers", engine.socket,

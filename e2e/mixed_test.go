@@ -20,7 +20,7 @@ import (
 // wrapped starts a program with rollcall run, as an upstream whose process answers.
 func (h *harness) wrapped() *localfleet.Upstream {
 	h.t.Helper()
-	dir, port := h.t.TempDir(), must2(localfleet.FreePort())(h.t)
+	dir, port := h.t.TempDir(), mustFunc(localfleet.FreePort())(h.t)
 	id := uuid.NewString()
 	app := strings.ReplaceAll(pythonServer, `b"python"`, "sys.argv[2].encode()")
 	must(h.t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(app), 0o600))
@@ -31,7 +31,7 @@ func (h *harness) wrapped() *localfleet.Upstream {
 
 func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
 	t.Parallel()
-	old, release := must2(older())(t), must2(previousRelease())(t)
+	old, release := mustFunc(older())(t), mustFunc(previousRelease())(t)
 	for name, tt := range map[string]struct{ servers, others string }{
 		"older upstreams and Envoys of a newer EDS server":  {binary, old},
 		"newer upstreams and Envoys of an older EDS server": {old, binary},
@@ -48,23 +48,23 @@ func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
 			stopped, killed, stays := h.upstream("--weight", "2"), h.upstream("--weight", "2"), h.upstream("--weight", "2", "--tag", "a=b")
 			wrapped := h.wrapped()
 			h.envoy(envoy.DeltaADS, "--no-retries")
-			h.serves(stopped, killed, stays, wrapped)
+			h.awaitUpstreams(stopped, killed, stays, wrapped)
 
 			load := h.load()
-			must(t, 0, stopped.Stop(within(t, patience)))
+			must(t, 0, stopped.Stop(testContext(t, waitTimeout)))
 			must(t, 0, wrapped.Signal(syscall.SIGTERM))
 			<-wrapped.Done()
-			h.noneFailed(load)
+			h.assertNoFailures(load)
 			for _, p := range []*localfleet.Process{stopped.Process, wrapped.Process} {
-				logs(t, p, "msg=drained")
+				awaitLog(t, p, "msg=drained")
 			}
-			h.serves(killed, stays)
+			h.awaitUpstreams(killed, stays)
 
 			killed.Kill()
-			h.letsGoOf(killed)
-			h.serves(stays)
+			h.awaitRemoval(killed)
+			h.awaitUpstreams(stays)
 			again := h.upstream()
-			h.serves(stays, again)
+			h.awaitUpstreams(stays, again)
 		})
 	}
 }
@@ -76,19 +76,19 @@ func TestMemberWithUnknownFieldsIsServed(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	h.envoy(envoy.GRPC)
-	u := must2(faults.NewFutureUpstream(h.Pool, h.Addresses.Gossip, h.Service))(t)
+	u := mustFunc(faults.NewFutureUpstream(h.Pool, h.Addresses.Gossip, h.Service))(t)
 	t.Cleanup(u.Close)
-	h.serves(&localfleet.Upstream{ID: u.ID.String()})
+	h.awaitUpstreams(&localfleet.Upstream{ID: u.ID.String()})
 	var got struct {
 		Members []struct{ Quarantine string }
 	}
-	must(t, 0, h.API.Get(within(t, patience), "/members", &got))
+	must(t, 0, h.API.Get(testContext(t, waitTimeout), "/members", &got))
 	for _, m := range got.Members {
 		if m.Quarantine != "" {
 			t.Errorf("a member is quarantined: %s", m.Quarantine)
 		}
 	}
-	must(t, 0, u.Leave(within(t, patience)))
+	must(t, 0, u.Leave(testContext(t, waitTimeout)))
 	h.eventually("it has left", func(ctx context.Context) error {
 		svc, err := h.API.Service(ctx, h.Service)
 		if err == nil && len(svc.Hosts) > 0 {

@@ -24,12 +24,12 @@ func TestNoServiceHasTheNameOfAReservedStaticCluster(t *testing.T) {
 	boot = h.bootstrapWith("--dynamic", "--eds", h.Addresses.XDS)
 	collector["name"] = "collector"
 	boot.static()["clusters"] = append(clusters, boot.cluster("xds_cluster"))
-	h.ownEnvoy(h.write("static.yaml", boot))
+	h.envoyWithBootstrap(h.writeYAML("static.yaml", boot))
 	refused, shop := h.upstream("--service", "collector"), h.upstream("--service", "shop")
-	h.reaches("shop", shop)
-	h.logs(server, "member refused", "collector", "--reserved-names")
-	h.logs(refused.Process, "--reserved-names")
-	h.answersFor("collector", http.StatusNotFound, "")
+	h.awaitServiceUpstreams("shop", shop)
+	h.awaitLogLine(server, "member refused", "collector", "--reserved-names")
+	h.awaitLogLine(refused.Process, "--reserved-names")
+	h.awaitServiceStatus("collector", http.StatusNotFound, "")
 	for _, answer := range []string{
 		h.request(http.StatusBadRequest, http.MethodPost, "/edsservice/collector", localfleet.HostList(shop.Port)),
 		h.request(http.StatusBadRequest, http.MethodPut, "/routes/shop.example.org?ahead=true", `{"service":"other"}`),
@@ -43,11 +43,11 @@ func TestNoServiceHasTheNameOfAReservedStaticCluster(t *testing.T) {
 // Envoy compares the addresses in certificates as text.
 func TestEnvoyConnectsWithTLSToAnAddressInALongForm(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.issue("eds", certs.Leaf{Name: "first", Hosts: []string{"127.0.0.1", "::1"}})
 	l.Addresses.XDS = strings.Replace(l.Addresses.XDS, "127.0.0.1", "[0:0:0:0:0:0:0:1]", 1)
 	l.start(envoy.GRPC)
-	l.serves(l.upstream())
+	l.awaitUpstreams(l.upstream())
 }
 
 // Envoy makes all clusters before it reads the endpoints of the first one. It has 16 s for that, and no other
@@ -60,7 +60,7 @@ func TestEnvoyStartsWith1000ServicesWithoutATimeout(t *testing.T) {
 	for i := range n {
 		services[fmt.Sprintf("s%d", i)] = map[string]any{"pin": map[string]any{"hosts": []string{"127.0.0.1:1"}}}
 	}
-	h.rollcall("apply", "--yes", "-f", h.write("fleet.yaml", map[string]any{"services": services}))
+	h.rollcall("apply", "--yes", "-f", h.writeYAML("fleet.yaml", map[string]any{"services": services}))
 	for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
 		p := h.dynamicEnvoy(api)
 		h.eventually("each cluster has its endpoint", func(ctx context.Context) error {

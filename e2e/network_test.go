@@ -27,7 +27,7 @@ func machinesAlone(t *testing.T, opts faults.Options, n int) *faults.Machines {
 	t.Helper()
 	prereq.NetworkNamespaces(t)
 	opts.Binary, opts.Envoy, opts.Dir = binary, envoyPath, t.TempDir()
-	m, err := faults.NewMachines(within(t, patience), opts, n)
+	m, err := faults.NewMachines(testContext(t, waitTimeout), opts, n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,10 +42,10 @@ func machinesAlone(t *testing.T, opts faults.Options, n int) *faults.Machines {
 	return m
 }
 
-// keeps fails the test if Envoy loses an endpoint within d.
-func keeps(t *testing.T, m *faults.Machines, d time.Duration) {
+// assertKeepsEndpoints fails the test if Envoy loses an endpoint within d.
+func assertKeepsEndpoints(t *testing.T, m *faults.Machines, d time.Duration) {
 	t.Helper()
-	lost, err := m.WatchLosses(within(t, d+patience), d)
+	lost, err := m.WatchLosses(testContext(t, d+waitTimeout), d)
 	if must(t, lost, err) > 0 {
 		t.Errorf("envoy lost %d endpoints", lost)
 	}
@@ -55,7 +55,7 @@ func TestSilentHostIsRemovedAndRestored(t *testing.T) {
 	m := machines(t, 10)
 	var outs, backs []time.Duration
 	for i := range 10 {
-		out, back, err := m.DisconnectAndReconnect(within(t, patience), 1+i)
+		out, back, err := m.DisconnectAndReconnect(testContext(t, waitTimeout), 1+i)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,40 +72,40 @@ func TestSilentHostIsRemovedAndRestored(t *testing.T) {
 func TestAMajorityThatFallsSilentIsKept(t *testing.T) {
 	m := machines(t, 10)
 	silent := []int{1, 2, 3, 4, 5, 6}
-	ctx := within(t, 2*patience)
+	ctx := testContext(t, 2*waitTimeout)
 	must(t, 0, m.Cut(ctx, true, silent...))
-	keeps(t, m, 10*time.Second)
+	assertKeepsEndpoints(t, m, 10*time.Second)
 	must(t, 0, m.AwaitGuarded(ctx, len(silent)))
 	must(t, 0, m.Cut(ctx, false, silent...))
 	must(t, 0, m.AwaitUnguarded(ctx))
-	keeps(t, m, 2*time.Second)
+	assertKeepsEndpoints(t, m, 2*time.Second)
 }
 
 func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 	m := machines(t, 10)
-	ctx := within(t, 2*patience)
+	ctx := testContext(t, 2*waitTimeout)
 	must(t, 0, m.Cut(ctx, true, 0))
-	keeps(t, m, 10*time.Second)
+	assertKeepsEndpoints(t, m, 10*time.Second)
 	must(t, 0, m.Cut(ctx, false, 0))
 	healed := time.Now()
 	must(t, 0, m.AwaitAllAlive(ctx))
 	t.Logf("gossip saw the whole pool %s after the link was up", time.Since(healed))
-	keeps(t, m, 3*time.Second)
+	assertKeepsEndpoints(t, m, 3*time.Second)
 }
 
 func TestLossyNetworkRemovesNoEndpoint(t *testing.T) {
 	m := machines(t, 20)
-	ctx := within(t, 2*patience)
+	ctx := testContext(t, 2*waitTimeout)
 	must(t, 0, m.SetPacketLoss(ctx, 20))
-	keeps(t, m, 20*time.Second)
+	assertKeepsEndpoints(t, m, 20*time.Second)
 	must(t, 0, m.SetPacketLoss(ctx, 0))
-	keeps(t, m, 2*time.Second)
+	assertKeepsEndpoints(t, m, 2*time.Second)
 }
 
 func TestSuspendedServerKeepsAllEndpoints(t *testing.T) {
 	m := machines(t, 10)
 	must(t, 0, m.EDS.Signal(syscall.SIGSTOP))
-	keeps(t, m, 5*time.Second)
+	assertKeepsEndpoints(t, m, 5*time.Second)
 	must(t, 0, m.EDS.Signal(syscall.SIGCONT))
-	keeps(t, m, 6*time.Second)
+	assertKeepsEndpoints(t, m, 6*time.Second)
 }

@@ -22,15 +22,15 @@ type notifier struct {
 // notifiers starts two EDS servers that notify so, each with a client, and one upstream.
 func (h *harness) notifiers(yaml string) (servers [2]notifier, u *localfleet.Upstream) {
 	h.t.Helper()
-	file, at := notifying(h.t, yaml), must2(localfleet.FreeAddresses())(h.t)
+	file, at := notifying(h.t, yaml), mustFunc(localfleet.FreeAddresses())(h.t)
 	servers[0] = notifier{h.eds("--notify", file), h.Addresses.Gossip}
-	servers[1] = notifier{must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip, "--notify", file))(h.t), at.Gossip}
+	servers[1] = notifier{mustFunc(h.StartEDSAt(at, "--join", h.Addresses.Gossip, "--notify", file))(h.t), at.Gossip}
 	u = h.upstream()
 	h.eventually("both EDS servers serve the service", func(ctx context.Context) error {
-		if err := servesOne(ctx, localfleet.NewAPI(at.HTTP)); err != nil {
+		if err := checkServesOne(ctx, localfleet.NewAPI(at.HTTP)); err != nil {
 			return err
 		}
-		return servesOne(ctx, h.API)
+		return checkServesOne(ctx, h.API)
 	})
 	h.asks(h.Addresses.XDS)
 	h.asks(at.XDS)
@@ -61,12 +61,12 @@ func TestLongOneOfTwoServersNotifies(t *testing.T) {
 func TestLongAlertmanagerFollowsTwoServers(t *testing.T) {
 	t.Parallel()
 	h, hook := newHarness(t), newWebhook(t)
-	dir, port := t.TempDir(), must2(localfleet.FreePort())(t)
+	dir, port := t.TempDir(), mustFunc(localfleet.FreePort())(t)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "alertmanager.yml"), []byte(`
 route: {receiver: test, group_by: [alertname], group_wait: 0s, group_interval: 1s}
 receivers: [{name: test, webhook_configs: [{url: "`+hook.url+`"}]}]
 `), 0o600))
-	am := must2(localfleet.Start(localfleet.Command{Name: "alertmanager", Path: "prometheus-alertmanager", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
+	am := mustFunc(localfleet.Start(localfleet.Command{Name: "alertmanager", Path: "prometheus-alertmanager", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
 		"--config.file", "alertmanager.yml", "--storage.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port), "--cluster.listen-address=",
 	}}))(t)
 	t.Cleanup(am.Kill)

@@ -38,7 +38,7 @@ func newWebhook(t *testing.T) *webhook {
 // told waits for a message with all parts.
 func (w *webhook) told(parts ...string) (body string) {
 	w.t.Helper()
-	for late := time.After(patience); ; {
+	for late := time.After(waitTimeout); ; {
 		select {
 		case body = <-w.bodies:
 			if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(body, part) }) {
@@ -62,7 +62,7 @@ func notifying(t *testing.T, yaml string) (path string) {
 // asks subscribes a client at an EDS server to the service, and acknowledges what it is sent.
 func (h *harness) asks(xds string) {
 	h.t.Helper()
-	stream, request := must2(subscriber(h.t.Context(), h.t, xds, nil))(h.t), subscription(h.Service)
+	stream, request := mustFunc(openEDSStream(h.t.Context(), h.t, xds, nil))(h.t), edsRequest(h.Service)
 	must(h.t, 0, stream.Send(request))
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -84,7 +84,7 @@ func TestWebhookIsToldOfAServiceWithoutEndpoints(t *testing.T) {
 	h.eds("--notify", notifying(t, "webhook: "+hook.url+"\nfor: 1s"))
 	h.asks(h.Addresses.XDS)
 	u := h.upstream()
-	h.eventually("it is served", func(ctx context.Context) error { return servesOne(ctx, h.API) })
+	h.eventually("it is served", func(ctx context.Context) error { return checkServesOne(ctx, h.API) })
 	u.Kill()
 	hook.told(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service; the last endpoint, 127.0.0.1:%d, has been down for ", h.Service, u.Port))
 }

@@ -20,14 +20,14 @@ import (
 // test fails unless the status is want.
 func (h *harness) send(want int, method, path, body string, headers ...string) (etag, answer string) {
 	h.t.Helper()
-	req := must2(http.NewRequestWithContext(within(h.t, patience), method, "http://"+h.Addresses.HTTP+path, strings.NewReader(body)))(h.t)
+	req := mustFunc(http.NewRequestWithContext(testContext(h.t, waitTimeout), method, "http://"+h.Addresses.HTTP+path, strings.NewReader(body)))(h.t)
 	req.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	resp := must2(http.DefaultClient.Do(req))(h.t)
+	resp := mustFunc(http.DefaultClient.Do(req))(h.t)
 	defer resp.Body.Close()
-	got := must2(io.ReadAll(resp.Body))(h.t)
+	got := mustFunc(io.ReadAll(resp.Body))(h.t)
 	if resp.StatusCode != want {
 		h.t.Fatalf("%s %s %s: status %d, want %d: %s", method, path, body, resp.StatusCode, want, got)
 	}
@@ -45,8 +45,8 @@ func (h *harness) override(want int, method, host, body string, headers ...strin
 
 func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
-// weights waits until Envoy has the host on u's port with this weight.
-func (h *harness) weights(u *localfleet.Upstream, weight int) {
+// awaitWeight waits until Envoy has the host on u's port with this weight.
+func (h *harness) awaitWeight(u *localfleet.Upstream, weight int) {
 	h.t.Helper()
 	h.eventually("the weight in envoy", func(ctx context.Context) error {
 		var dump struct {
@@ -77,30 +77,30 @@ func (h *harness) weights(u *localfleet.Upstream, weight int) {
 }
 
 func TestOperatorsOverrideOneHost(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		h.eds()
 		h.envoy(api, "--no-retries")
 		a, b := h.upstream(), h.upstream()
-		h.serves(a, b)
+		h.awaitUpstreams(a, b)
 
 		load := h.load()
 		h.override(200, "PATCH", a.ID, `{"state":"drain","reason":"disk errors"}`)
-		h.serves(b)
-		h.letsGoOf(a)
+		h.awaitUpstreams(b)
+		h.awaitRemoval(a)
 		h.override(200, "PATCH", a.ID, `{"state":"exclude"}`)
 		h.override(200, "PATCH", a.ID, `{"load_balancing_weight":7}`)
-		h.serves(b)
+		h.awaitUpstreams(b)
 		h.override(200, "PATCH", a.ID, `{"state":null}`)
-		h.serves(a, b)
-		h.weights(a, 7)
+		h.awaitUpstreams(a, b)
+		h.awaitWeight(a, 7)
 		h.override(204, "DELETE", local(a.Port), "") // by its other name
-		h.weights(a, 1)
+		h.awaitWeight(a, 1)
 
 		h.override(200, "PATCH", local(b.Port), `{"state":"exclude"}`)
-		h.serves(a)
+		h.awaitUpstreams(a)
 		h.override(204, "DELETE", local(b.Port), "")
-		h.serves(a, b)
-		h.noneFailed(load)
+		h.awaitUpstreams(a, b)
+		h.assertNoFailures(load)
 	})
 }
 
@@ -110,16 +110,16 @@ func TestForcedHostIsAlwaysServed(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	h.serves(a, b)
-	h.operate(http.StatusOK, http.MethodPut, `{"hosts":[]}`)
-	h.servesNone()
+	h.awaitUpstreams(a, b)
+	h.requestService(http.StatusOK, http.MethodPut, `{"hosts":[]}`)
+	h.awaitNoUpstreams()
 	h.override(200, "PATCH", a.ID, `{"state":"force"}`) // overrides the pin
-	h.serves(a)
-	h.operate(http.StatusNoContent, http.MethodDelete, "")
-	h.serves(a, b)
+	h.awaitUpstreams(a)
+	h.requestService(http.StatusNoContent, http.MethodDelete, "")
+	h.awaitUpstreams(a, b)
 
 	a.Kill() // overrides the proof that it is dead
-	h.serves(b)
+	h.awaitUpstreams(b)
 	has := func(want bool) {
 		h.eventually("the dead host in envoy", func(ctx context.Context) error {
 			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
@@ -149,7 +149,7 @@ func TestRequestsInFlightFinishOnADrainedHost(t *testing.T) {
 		}))
 		t.Cleanup(slow.Close)
 		addr := netip.MustParseAddrPort(slow.Listener.Addr().String())
-		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(int(addr.Port())))
+		h.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(int(addr.Port())))
 		h.eventually("envoy has the host", func(ctx context.Context) error {
 			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
 			if err == nil && len(healthy) != 1 {
@@ -161,7 +161,7 @@ func TestRequestsInFlightFinishOnADrainedHost(t *testing.T) {
 		go func() { answers <- h.Client.Get(t.Context()) }()
 		<-arrived
 		h.override(200, "PATCH", addr.String(), fmt.Sprintf(`{"state":%q}`, state))
-		h.letsGoOf(&localfleet.Upstream{Port: int(addr.Port())})
+		h.awaitRemoval(&localfleet.Upstream{Port: int(addr.Port())})
 		close(finish)
 		if a := <-answers; a.Status != http.StatusOK || a.Body != "done" {
 			t.Errorf("%s: the request in flight got %d %q, %v", state, a.Status, a.Body, a.Err)
@@ -175,11 +175,11 @@ func TestOverrideExpires(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	began := time.Now()
 	h.override(200, "PATCH", a.ID, `{"state":"exclude","expires_in":"8s"}`)
-	h.serves(b)
-	h.serves(a, b)
+	h.awaitUpstreams(b)
+	h.awaitUpstreams(a, b)
 	if took := time.Since(began); took < 8*time.Second {
 		t.Errorf("it ended after %s", took)
 	}
@@ -195,14 +195,14 @@ func TestOverrideWaitsForItsAddress(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	b := h.upstream()
-	h.serves(b)
-	port := must2(localfleet.FreePort())(t)
+	h.awaitUpstreams(b)
+	port := mustFunc(localfleet.FreePort())(t)
 	h.override(200, "PATCH", local(port), `{"state":"drain","reason":"not yet"}`)
-	c := must2(h.Upstream(within(t, patience), port))(t)
-	h.lists(b, c)
-	h.serves(b)
+	c := mustFunc(h.Upstream(testContext(t, waitTimeout), port))(t)
+	h.awaitListed(b, c)
+	h.awaitUpstreams(b)
 	h.override(204, "DELETE", local(port), "")
-	h.serves(b, c)
+	h.awaitUpstreams(b, c)
 }
 
 func TestSecondOfTwoOperatorsLearnsOfTheFirst(t *testing.T) {
@@ -211,14 +211,14 @@ func TestSecondOfTwoOperatorsLearnsOfTheFirst(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	read := h.override(200, "GET", a.ID, "")
 	h.override(200, "PATCH", a.ID, `{"state":"drain"}`, "If-Match", read, "X-Rollcall-Actor", "ann")
 	h.override(412, "PATCH", a.ID, `{"state":"force"}`, "If-Match", read, "X-Rollcall-Actor", "bob")
-	h.serves(b)
+	h.awaitUpstreams(b)
 	if body := h.request(200, "GET", "/overrides?service="+h.Service, ""); !strings.Contains(body, `"actor":"ann"`) {
 		t.Errorf("in force: %s", body)
 	}
 	h.override(204, "DELETE", a.ID, "", "If-Match", "*")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 }

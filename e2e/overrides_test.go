@@ -80,7 +80,7 @@ func (h *harness) holds(ctx context.Context, port int) (received, error) {
 }
 
 func TestTagsAndWeightOfAnOverrideReachEnvoy(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		h.eds()
 		h.editedEnvoy(api)
 		u := h.upstream("--az", "us-1a", "--region", "us", "--weight", "3", "--tag", "rack=r1")
@@ -104,7 +104,7 @@ func (h *harness) editedEnvoy(api envoy.API) {
 	if api == envoy.REST {
 		flags = append(flags[:4], "--eds", h.Addresses.HTTP, "--refresh-delay", "100ms")
 	}
-	h.ownEnvoy(h.write("edited.yaml", h.bootstrapWith(flags...)))
+	h.envoyWithBootstrap(h.writeYAML("edited.yaml", h.bootstrapWith(flags...)))
 }
 
 func TestLeanEndpointsHaveTheTagsByWhichRequestsChoose(t *testing.T) {
@@ -143,9 +143,9 @@ func TestAListEndsByItself(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	other := h.stranger()
-	h.serves(a, b)
-	heard := h.listen("")
+	other := h.unroutedUpstream()
+	h.awaitUpstreams(a, b)
+	heard := h.subscribeEvents("")
 	for _, list := range []struct {
 		method, mode string
 		status       int
@@ -156,7 +156,7 @@ func TestAListEndsByItself(t *testing.T) {
 		{http.MethodPost, "merge", http.StatusCreated, localfleet.HostList(other.Port), []*localfleet.Upstream{a, b, other}},
 	} {
 		h.request(list.status, list.method, "/edsservice/"+h.Service+"?expires_in=6s&reason=a+"+list.mode, list.hosts)
-		h.serves(list.meanwhile...)
+		h.awaitUpstreams(list.meanwhile...)
 		added := heard.until(t, "override", `"change":"added"`, `"reason":"a `+list.mode+`"`)
 		var said struct{ Until time.Time }
 		must(t, 0, json.Unmarshal([]byte(added.Data), &said))
@@ -166,7 +166,7 @@ func TestAListEndsByItself(t *testing.T) {
 
 		heard.until(t, "override", `"change":"expired"`, `"reason":"a `+list.mode+`"`)
 		late("the end of a "+list.mode, said.Until, time.Now())(t)
-		h.serves(a, b)
+		h.awaitUpstreams(a, b)
 		late("envoy is back from a "+list.mode, said.Until, time.Now())(t)
 		var audit struct {
 			Audit []struct {
@@ -175,13 +175,13 @@ func TestAListEndsByItself(t *testing.T) {
 				Override inForce
 			}
 		}
-		must(t, 0, h.API.Get(within(t, patience), "/audit?limit=1", &audit))
+		must(t, 0, h.API.Get(testContext(t, waitTimeout), "/audit?limit=1", &audit))
 		e := audit.Audit[0]
 		if e.Action != "expired" || e.Override.Mode != list.mode || !e.Override.Until.Equal(said.Until) {
 			t.Errorf("the audit ends with %+v", e)
 		}
 		late("in the audit a "+list.mode, said.Until, e.At)(t)
-		h.operate(http.StatusNotFound, http.MethodDelete, "") // there is nothing to revoke
+		h.requestService(http.StatusNotFound, http.MethodDelete, "") // there is nothing to revoke
 	}
 }
 
@@ -199,7 +199,7 @@ func late(what string, due, happened time.Time) func(*testing.T) {
 func (h *harness) overrides(query string) map[string]inForce {
 	h.t.Helper()
 	var answer struct{ Overrides []inForce }
-	must(h.t, 0, h.API.Get(within(h.t, patience), "/overrides"+query, &answer))
+	must(h.t, 0, h.API.Get(testContext(h.t, waitTimeout), "/overrides"+query, &answer))
 	all := make(map[string]inForce)
 	for _, o := range answer.Overrides {
 		all[o.Host] = o
@@ -213,11 +213,11 @@ func TestOverridesAreListedShownAndRevokedByID(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	began := time.Now()
 	h.override(200, "PATCH", a.ID, `{"state":"drain","load_balancing_weight":9,"tags":{"canary":true},"reason":"disk","expires_in":"1h"}`, "X-Rollcall-Actor", "ann")
 	h.send(201, "POST", "/edsservice/"+h.Service+"?reason=more", localfleet.HostList(b.Port), "X-Rollcall-Actor", "bob")
-	h.serves(b)
+	h.awaitUpstreams(b)
 
 	all := h.overrides("")
 	host, list := all[a.ID], all[""]
@@ -226,7 +226,7 @@ func TestOverridesAreListedShownAndRevokedByID(t *testing.T) {
 			t.Errorf("in force: %+v", o)
 		}
 		var one inForce
-		must(t, 0, h.API.Get(within(t, patience), "/overrides/"+o.ID, &one))
+		must(t, 0, h.API.Get(testContext(t, waitTimeout), "/overrides/"+o.ID, &one))
 		if !reflect.DeepEqual(one, o) {
 			t.Errorf("in the list: %+v, alone: %+v", o, one)
 		}
@@ -246,13 +246,13 @@ func TestOverridesAreListedShownAndRevokedByID(t *testing.T) {
 		h.request(http.StatusNotFound, method, "/overrides/"+wrong, "")
 	}
 	h.request(http.StatusNoContent, "DELETE", "/overrides/"+host.ID, "")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	h.request(http.StatusNotFound, "DELETE", "/overrides/"+host.ID, "")
 	h.request(http.StatusNoContent, "DELETE", "/overrides/"+list.ID+"?reason=enough", "")
 	if left := h.overrides(""); len(left) > 0 {
 		t.Errorf("in force is still %+v", left)
 	}
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 }
 
 // loads are what Envoys report of requests, each second something else. No object begins with them,
@@ -283,7 +283,7 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	a, b := h.upstream(), h.upstream()
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	path, onlyA, onlyB := "/edsservice/"+h.Service, localfleet.HostList(a.Port), localfleet.HostList(b.Port)
 	lists := func(want int, method, body, match string) string {
 		t.Helper()
@@ -292,7 +292,7 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	}
 	nothing, _ := h.send(200, "GET", path, "")
 	pinned := lists(200, "PUT", onlyA, nothing)
-	h.serves(a)
+	h.awaitUpstreams(a)
 	same := h.unchanged()
 	for _, match := range []string{nothing, "W/" + nothing, `"x"`, `"x", "y"`, `"` + strings.Trim(pinned, `"`) + `x"`} {
 		lists(412, "PUT", onlyB, match)
@@ -305,7 +305,7 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	}
 	lists(409, "POST", onlyB, pinned) // the client has seen the list, which exists
 	h.send(412, "POST", "/edsservice/unknown-service", onlyB, "If-Match", "*")
-	h.serves(a)
+	h.awaitUpstreams(a)
 	same()
 
 	h.override(200, "PATCH", a.ID, `{"load_balancing_weight":2}`) // the service's ETag covers it, too
@@ -314,11 +314,11 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	if lists(200, "PUT", onlyB, `"x", `+again) == again {
 		t.Error("a changed list has the tag that it had")
 	}
-	h.serves(b)
+	h.awaitUpstreams(b)
 	lists(200, "PUT", onlyA, "*")
-	h.serves(a)
+	h.awaitUpstreams(a)
 	lists(204, "DELETE", "", "*")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	lists(404, "DELETE", "", "*")
 }
 
@@ -329,13 +329,13 @@ func TestOneOfManyOperatorsIsFirst(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	us := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
-	h.serves(us...)
+	h.awaitUpstreams(us...)
 	seen, _ := h.send(200, "GET", "/edsservice/"+h.Service, "")
 	won := make([]int, len(us))
 	var mu sync.Mutex
 	var operators sync.WaitGroup
 	for i := range 4 * len(us) {
-		req := must2(http.NewRequestWithContext(within(t, patience), "PUT", "http://"+h.Addresses.HTTP+"/edsservice/"+h.Service, strings.NewReader(localfleet.HostList(us[i%len(us)].Port))))(t)
+		req := mustFunc(http.NewRequestWithContext(testContext(t, waitTimeout), "PUT", "http://"+h.Addresses.HTTP+"/edsservice/"+h.Service, strings.NewReader(localfleet.HostList(us[i%len(us)].Port))))(t)
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("If-Match", seen)
 		operators.Go(func() {
@@ -369,5 +369,5 @@ func TestOneOfManyOperatorsIsFirst(t *testing.T) {
 	if first < 0 {
 		t.Fatal("no operator succeeded")
 	}
-	h.serves(us[first])
+	h.awaitUpstreams(us[first])
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // counted waits until both servers know of the same requests to the fleet's service, and of so many at least.
-func (p *pair) counted(least uint32) (n uint32) {
+func (p *serverPair) counted(least uint32) (n uint32) {
 	p.t.Helper()
 	p.eventually("requests", func(ctx context.Context) error {
 		var sums [2]uint32
@@ -35,12 +35,12 @@ func (p *pair) counted(least uint32) (n uint32) {
 // An Envoy reports its requests to one server alone.
 func TestEachServerKnowsTheRequestsOfThePoolAfterARestartToo(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	p.envoyOfBoth(envoy.GRPC)
-	p.serves(p.upstream())
+	p.awaitUpstreams(p.upstream())
 	const requests = 50
 	for range requests {
-		p.Client.Get(within(t, patience))
+		p.Client.Get(testContext(t, waitTimeout))
 	}
 	before := p.counted(requests)
 	p.restart(p.fedBy(), syscall.SIGKILL)

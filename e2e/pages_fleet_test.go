@@ -26,16 +26,16 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 			}
 			const host = "10.0.0.5"
 			m := newReadmeHosts(t, host)
-			must(t, 0, terminal(t, m.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(within(t, patience)))
+			must(t, 0, terminal(t, m.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(testContext(t, waitTimeout)))
 			running := make(map[string]*localfleet.Process)
 			for _, line := range before {
-				m.types(host, line, running)
+				m.typeCommand(host, line, running)
 			}
 			for _, step := range steps {
 				if step.output != nil {
 					m.awaitStep(host, step)
 				} else {
-					m.types(host, step.command, running)
+					m.typeCommand(host, step.command, running)
 				}
 			}
 		})
@@ -56,27 +56,27 @@ func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
 	}
 }
 
-// types runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
-func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Process) {
+// typeCommand runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
+func (m *readmeHosts) typeCommand(host, line string, running map[string]*localfleet.Process) {
 	m.t.Helper()
 	for _, program := range []string{"rollcall eds", "rollcall envoy run"} {
 		if !strings.HasPrefix(line, program) {
 			continue
 		}
 		if p := running[program]; p != nil {
-			must(m.t, 0, p.Stop(within(m.t, patience)))
+			must(m.t, 0, p.Stop(testContext(m.t, waitTimeout)))
 		}
 		ready := m.api(host).Ready
 		if program == "rollcall envoy run" {
 			ready = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.network.Dialer(m.index[host])).Ready
 		}
-		running[program] = m.on(host, line)
-		must(m.t, 0, running[program].Await(within(m.t, patience), ready))
+		running[program] = m.startOn(host, line)
+		must(m.t, 0, running[program].Await(testContext(m.t, waitTimeout), ready))
 		return
 	}
 	switch program, args, _ := strings.Cut(line, " "); {
 	case strings.HasPrefix(line, "rollcall upstream"):
-		m.on(host, line)
+		m.startOn(host, line)
 		return
 	case strings.HasPrefix(line, "rollcall agent"):
 		line += " --check"
@@ -85,8 +85,8 @@ func (m *readmeHosts) types(host, line string, running map[string]*localfleet.Pr
 	case program == "dig":
 		line = `sh -c "` + line + ` | grep 'ANSWER SECTION'"`
 	}
-	err := localfleet.Eventually(within(m.t, patience), func(ctx context.Context) error { // what it is about may have started just before
-		p := m.on(host, line)
+	err := localfleet.Eventually(testContext(m.t, waitTimeout), func(ctx context.Context) error { // what it is about may have started just before
+		p := m.startOn(host, line)
 		if err := p.Wait(ctx); err != nil {
 			return fmt.Errorf("%w: %s", err, p.Log())
 		}

@@ -13,14 +13,14 @@ func TestLongAlertsPageHasCommandsThatRun(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, true)
 	for _, name := range []string{"examples/prometheus/prometheus.yaml", "packaging/prometheus/rules.yaml"} {
-		h.write("/root/"+name, 0o644, must2(os.ReadFile("../"+name))(t))
+		h.write("/root/"+name, 0o644, mustFunc(os.ReadFile("../"+name))(t))
 	}
 	h.write("/etc/rollcall/eds.yaml", 0o644, []byte("data-dir: /var/lib/rollcall\nhttp: 0.0.0.0:8080\nhttp-host: '*'\nallow-address: 10.0.0.7\ninsecure: true\n"))
 	h.write("/etc/rollcall/web.yaml", 0o644, []byte("service: web\naddress: 10.0.0.7\nport: 9000\ngossip: 127.0.0.1:0\nprogram: [python3, -m, http.server, 9000]\n"))
 	h.sh(`ip link set lo up; for i in 5 6 7; do ip address add 10.0.0.$i/32 dev lo; done
 rollcall certs init --dir /etc/rollcall; systemctl start rollcall-eds rollcall@web
 systemd-run --quiet rollcall upstream -p 0 --service web --az eu-1b; systemd-run --quiet rollcall upstream -p 0 --service web`)
-	h.inService("web", 3)
+	h.awaitInService("web", 3)
 	for _, line := range commandsOf(t, "docs/alerts.md") {
 		switch {
 		case strings.HasPrefix(line, "prometheus "):

@@ -16,11 +16,11 @@ const securityPage = "docs/security.md"
 func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	t.Parallel()
 	const host = "10.0.0.5"
-	j := joining{newReadmeHosts(t, host)}
+	j := joinHosts{newReadmeHosts(t, host)}
 	keys := func(want int) (fingerprints []string) {
 		t.Helper()
-		must(t, 0, localfleet.Eventually(within(t, patience), func(context.Context) error {
-			list := j.says(host, "rollcall keys list")
+		must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(context.Context) error {
+			list := j.output(host, "rollcall keys list")
 			if fingerprints = regexp.MustCompile(`(?m)^[0-9a-f]{4}`).FindAllString(strings.Split(list, "\n\n")[0], -1); len(fingerprints) != want {
 				return fmt.Errorf("want %d keys:\n%s", want, list)
 			}
@@ -28,33 +28,33 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 		}))
 		return fingerprints
 	}
-	must(t, 0, terminal(t, j.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(within(t, patience)))
+	must(t, 0, terminal(t, j.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(testContext(t, waitTimeout)))
 	running := make(map[string]*localfleet.Process)
-	j.types(host, "rollcall eds --gossip-key-file gossip.key", running)
+	j.typeCommand(host, "rollcall eds --gossip-key-file gossip.key", running)
 	old := keys(1)[0]
 	for _, line := range commandsOf(t, securityPage) {
 		switch {
 		case strings.HasPrefix(line, "rollcall security check"):
-			p := j.on(host, line)
-			if p.Wait(within(t, patience)) == nil || p.ExitCode() != 1 {
+			p := j.startOn(host, line)
+			if p.Wait(testContext(t, waitTimeout)) == nil || p.ExitCode() != 1 {
 				t.Errorf("%s\nexit code %d: %s", line, p.ExitCode(), p.Log())
 			}
 			printed(t, securityPage, line).check(t, p.Log())
 		case line == "rollcall keys list":
 			keys(2)
-			printed(t, securityPage, line).inAnyOrder().check(t, j.says(host, line))
+			printed(t, securityPage, line).inAnyOrder().check(t, j.output(host, line))
 		case strings.HasPrefix(line, "("):
-			j.says(host, line)
+			j.output(host, line)
 		case strings.HasPrefix(line, "rollcall keys use"):
-			j.says(host, strings.Replace(line, "3f2a", strings.Replace(strings.Join(keys(2), ""), old, "", 1), 1))
+			j.output(host, strings.Replace(line, "3f2a", strings.Replace(strings.Join(keys(2), ""), old, "", 1), 1))
 		case strings.HasPrefix(line, "rollcall keys remove"):
-			j.says(host, strings.Replace(line, "91c0", old, 1))
+			j.output(host, strings.Replace(line, "91c0", old, 1))
 			if left := keys(1)[0]; left == old {
 				t.Errorf("the old key %s is left", old)
 			}
 		default:
-			j.types(host, line, running)
+			j.typeCommand(host, line, running)
 		}
 	}
-	j.serves(running["rollcall eds"], j.api(host), "payments", "127.0.0.1")
+	j.awaitEndpoint(running["rollcall eds"], j.api(host), "payments", "127.0.0.1")
 }

@@ -78,24 +78,24 @@ var pageCommands = map[string]map[string]string{
 func TestPageCommandsAreCovered(t *testing.T) {
 	t.Parallel()
 	for page, by := range pageCommands {
-		covered(t, page, commandsOf(t, page), by)
+		assertCommandsCovered(t, page, commandsOf(t, page), by)
 	}
 }
 
 func TestStartPageAddsAService(t *testing.T) {
-	a, home := wellKnown(t), t.TempDir()
+	a, home := acquireDefaultPorts(t), t.TempDir()
 	terminal(t, home, "rollcall eds")
 	terminal(t, home, "rollcall upstream -p 8081")
 	proxy := terminal(t, home, commandsStarting(t, startPage, "rollcall envoy run --dynamic")[0])
 	terminal(t, home, commandsStarting(t, startPage, "rollcall upstream -p 8084 --service shop")[0])
 	client := localfleet.NewClient(a.Listener, false).WithHost("shop")
-	if err := proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
+	if err := proxy.Await(testContext(t, waitTimeout), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
 	printed(t, startPage, "rollcall routes").await(t, home)
 	setRoute := commandsStarting(t, startPage, "rollcall route set")[0]
 	set := terminal(t, home, "env USER=alice "+setRoute)
-	if err := set.Wait(within(t, patience)); err != nil {
+	if err := set.Wait(testContext(t, waitTimeout)); err != nil {
 		t.Errorf("%v:\n%s", err, set.Log())
 	}
 	printed(t, startPage, setRoute).check(t, set.Log())
@@ -109,23 +109,23 @@ func TestStartPageAddsAService(t *testing.T) {
 func TestStartPageShowsWhatInviteAndJoinPrint(t *testing.T) {
 	t.Parallel()
 	const server, web = "10.0.0.5", "10.0.0.7"
-	j := joining{newReadmeHosts(t, server, web)}
+	j := joinHosts{newReadmeHosts(t, server, web)}
 	j.startFirstServer(server, j.line("rollcall eds --ip"))
-	invite := j.on(server, "rollcall invite")
-	must(t, 0, invite.Wait(within(t, patience)))
+	invite := j.startOn(server, "rollcall invite")
+	must(t, 0, invite.Wait(testContext(t, waitTimeout)))
 	printed(t, startPage, "rollcall invite").check(t, invite.Log())
-	join := j.on(web, invite.Tail(1)+" --name web-1")
-	must(t, 0, join.Wait(within(t, patience)))
+	join := j.startOn(web, invite.Tail(1)+" --name web-1")
+	must(t, 0, join.Wait(testContext(t, waitTimeout)))
 	printed(t, startPage, "rollcall join 10.0.0.5 TOKEN").check(t, join.Log())
 }
 
 func TestStartPageRemovesEverything(t *testing.T) {
 	home := t.TempDir()
-	wellKnown(t)
+	acquireDefaultPorts(t)
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
-	must(t, 0, terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(within(t, patience)))
-	must(t, 0, eds.Stop(within(t, patience)))
+	must(t, 0, eds.Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
+	must(t, 0, terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(testContext(t, waitTimeout)))
+	must(t, 0, eds.Stop(testContext(t, waitTimeout)))
 	left := func() (files []string) {
 		must(t, 0, filepath.WalkDir(home, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
@@ -139,22 +139,22 @@ func TestStartPageRemovesEverything(t *testing.T) {
 		t.Errorf("the server and the command wrote only %s", before)
 	}
 	must(t, 0, os.WriteFile(filepath.Join(home, "lines"), []byte(strings.Join(commandsStarting(t, startPage, "rm "), "\n")), 0o600))
-	must(t, 0, terminal(t, home, "sh -e lines").Wait(within(t, patience)))
+	must(t, 0, terminal(t, home, "sh -e lines").Wait(testContext(t, waitTimeout)))
 	if after := left(); len(after) != 1 {
 		t.Errorf("these files remain: %s", after)
 	}
 }
 
 func TestProgramsPageRegistersByRequests(t *testing.T) {
-	wellKnown(t)
+	acquireDefaultPorts(t)
 	home := t.TempDir()
 	must(t, 0, os.WriteFile(filepath.Join(home, "healthz"), nil, 0o600))
 	program := terminal(t, home, "python3 -m http.server --bind 127.0.0.1 9000")
-	must(t, 0, program.Await(within(t, patience), func(ctx context.Context) error {
+	must(t, 0, program.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 		return localfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
 	}))
 	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(within(t, patience), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
+	must(t, 0, eds.Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
 	terminal(t, home, "rollcall envoy run --dynamic")
 	lines := commandsStarting(t, programsPage, "curl -X")
 	register, deregister := lines[0], lines[1]
@@ -175,9 +175,9 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 // TestSampleFilesWorkWithTheDefaultPorts runs.
 func TestEnvoyPageHasTheSample(t *testing.T) {
 	t.Parallel()
-	_, sample, _ := strings.Cut(string(must2(os.ReadFile("../envoy/own.yaml"))(t)), "\n  clusters:\n")
+	_, sample, _ := strings.Cut(string(mustFunc(os.ReadFile("../envoy/own.yaml"))(t)), "\n  clusters:\n")
 	want := strings.TrimSuffix(strings.ReplaceAll("\n  clusters:\n"+sample, "\n  ", "\n"), "\n")
-	if got := "\n" + fencedWith(t, envoyPage, "yaml", "xds_cluster"); got != want {
+	if got := "\n" + codeBlockWith(t, envoyPage, "yaml", "xds_cluster"); got != want {
 		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", envoyPage, got, want)
 	}
 }

@@ -55,8 +55,8 @@ func portsOf(us []*localfleet.Upstream) []int {
 	return ports
 }
 
-// lists waits until the API lists exactly these upstreams for the fleet's service.
-func (h *harness) lists(us ...*localfleet.Upstream) {
+// awaitListed waits until the API lists exactly these upstreams for the fleet's service.
+func (h *harness) awaitListed(us ...*localfleet.Upstream) {
 	h.t.Helper()
 	want := portsOf(us)
 	h.eventually("hosts in the API", func(ctx context.Context) error {
@@ -77,11 +77,11 @@ func TestWrongGossipKeyIsNotLetIn(t *testing.T) {
 	plain := h.upstream()
 	friend := h.upstream("--gossip-key-file", ours)
 
-	h.lists(friend)
-	h.logs(eds, "decrypt")
-	h.logs(outsider.Process, h.Addresses.Gossip)
-	h.logs(plain.Process, h.Addresses.Gossip)
-	h.lists(friend)
+	h.awaitListed(friend)
+	h.awaitLogLine(eds, "decrypt")
+	h.awaitLogLine(outsider.Process, h.Addresses.Gossip)
+	h.awaitLogLine(plain.Process, h.Addresses.Gossip)
+	h.awaitListed(friend)
 }
 
 func TestOtherFleetIsNotLetIn(t *testing.T) {
@@ -91,10 +91,10 @@ func TestOtherFleetIsNotLetIn(t *testing.T) {
 	outsider := h.upstream("--fleet", "green")
 	friend := h.upstream("--fleet", "blue")
 
-	h.lists(friend)
-	h.logs(eds, "label")
-	h.logs(outsider.Process, h.Addresses.Gossip)
-	h.lists(friend)
+	h.awaitListed(friend)
+	h.awaitLogLine(eds, "label")
+	h.awaitLogLine(outsider.Process, h.Addresses.Gossip)
+	h.awaitListed(friend)
 }
 
 func TestUpstreamServesWithoutItsSeedAndJoinsItLater(t *testing.T) {
@@ -103,25 +103,25 @@ func TestUpstreamServesWithoutItsSeedAndJoinsItLater(t *testing.T) {
 	u := h.upstream()
 	h.eds()
 	h.envoy(envoy.GRPC)
-	h.serves(u)
+	h.awaitUpstreams(u)
 }
 
 func TestOneOfSeveralSeedsIsEnough(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	away := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	away := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	h.eds()
 	u := h.upstream("--join", away+","+h.Addresses.Gossip, "--join", away)
-	h.lists(u)
+	h.awaitListed(u)
 }
 
 func TestUpstreamsFindEachOtherThroughAnyMember(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	port := must2(localfleet.FreePort())(t)
+	port := mustFunc(localfleet.FreePort())(t)
 	first := h.upstream("--gossip", localfleet.LoopbackAddr(port))
 	h.eds("--join", localfleet.LoopbackAddr(port))
-	h.lists(first)
+	h.awaitListed(first)
 }
 
 // garbage is a member with invalid metadata.
@@ -139,14 +139,14 @@ func TestMemberWithGarbageMetadataIsQuarantined(t *testing.T) {
 	eds := h.eds("--fleet", "quarantine")
 	good := h.upstream("--fleet", "quarantine")
 
-	port := must2(localfleet.FreePort())(t)
+	port := mustFunc(localfleet.FreePort())(t)
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Label = "garbage-member", "quarantine"
 	conf.BindAddr, conf.BindPort, conf.AdvertisePort = "127.0.0.1", port, port
 	conf.Delegate, conf.Logger = garbage{}, log.New(io.Discard, "", 0)
-	pool := must2(memberlist.Create(conf))(t)
+	pool := mustFunc(memberlist.Create(conf))(t)
 	t.Cleanup(func() { _ = pool.Shutdown() })
-	must2(pool.Join([]string{h.Addresses.Gossip}))(t)
+	mustFunc(pool.Join([]string{h.Addresses.Gossip}))(t)
 
 	h.eventually("the member is shown with a reason", func(ctx context.Context) error {
 		var got struct {
@@ -162,22 +162,22 @@ func TestMemberWithGarbageMetadataIsQuarantined(t *testing.T) {
 		}
 		return fmt.Errorf("no quarantined member on port %d in %v", port, got.Members)
 	})
-	h.logs(eds, "quarantine")
-	h.lists(good)
+	h.awaitLogLine(eds, "quarantine")
+	h.awaitListed(good)
 }
 
 func TestTwoEDSServersServeTheSameVersion(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	second := must2(localfleet.FreeAddresses())(t)
-	p := must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
+	second := mustFunc(localfleet.FreeAddresses())(t)
+	p := mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 	other := localfleet.NewAPI(second.HTTP)
-	if err := p.Await(within(t, patience), other.Ready); err != nil {
+	if err := p.Await(testContext(t, waitTimeout), other.Ready); err != nil {
 		t.Fatal(err)
 	}
 	a, b := h.upstream("--az", "zone-a", "--weight", "7"), h.upstream("--canary", "--tag", "track=blue")
-	h.lists(a, b)
+	h.awaitListed(a, b)
 
 	discover := func(ctx context.Context, api *localfleet.API) (string, error) {
 		return api.Expect(ctx, http.StatusOK, http.MethodPost, "/v3/discovery:endpoints",

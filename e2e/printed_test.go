@@ -34,7 +34,7 @@ var commandAndOutput = regexp.MustCompile("(?m)^```sh\n((?:(?:[^`\n].*)?\n)*)```
 // If the page shows the command more than once, pass texts that only the wanted output contains.
 func printed(t *testing.T, page, command string, containing ...string) printedOutput {
 	t.Helper()
-	found := outputsIn(string(must2(os.ReadFile("../"+page))(t)), command)
+	found := outputsIn(string(mustFunc(os.ReadFile("../"+page))(t)), command)
 	found = slices.DeleteFunc(found, func(output string) bool {
 		return slices.ContainsFunc(containing, func(text string) bool { return !strings.Contains(output, text) })
 	})
@@ -83,7 +83,7 @@ func (p printedOutput) check(t *testing.T, actual string) {
 // change nothing. The exit code is not checked, because `rollcall status` exits with 5 when it reports a problem.
 func (p printedOutput) await(t *testing.T, home string) {
 	t.Helper()
-	ctx := within(t, patience)
+	ctx := testContext(t, waitTimeout)
 	var mismatch error
 	err := localfleet.Eventually(ctx, func(context.Context) error {
 		process := terminal(t, home, `sh -c '`+strings.ReplaceAll(p.command, `'`, `'\''`)+`'`)

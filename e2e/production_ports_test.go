@@ -53,7 +53,7 @@ type firewallRule struct {
 // firewallRules turns the table on the production page into rules for each machine.
 func firewallRules(t *testing.T) map[string][]firewallRule {
 	t.Helper()
-	page := string(must2(os.ReadFile("../" + productionPage))(t))
+	page := string(mustFunc(os.ReadFile("../" + productionPage))(t))
 	ephemeral := regexp.MustCompile(`\d{5}-\d{5}`).FindString(page)
 	// These are the ports that the test chooses where the table leaves the choice to the reader.
 	chosen := map[string]map[string]string{
@@ -83,7 +83,7 @@ func firewallRules(t *testing.T) map[string][]firewallRule {
 			for protocol := range strings.SplitSeq(strings.ToLower(cells[3]), " and ") {
 				rules[machine] = append(rules[machine], firewallRule{
 					row: name, protocol: protocol, sources: sources,
-					low: must2(strconv.Atoi(low))(t), high: must2(strconv.Atoi(high))(t),
+					low: mustFunc(strconv.Atoi(low))(t), high: mustFunc(strconv.Atoi(high))(t),
 				})
 			}
 		}
@@ -94,7 +94,7 @@ func firewallRules(t *testing.T) map[string][]firewallRule {
 // installFirewall drops every new TCP or UDP connection to the machine that no rule allows, and records it in the set
 // "dropped". For TCP it records only SYN packets, because a late packet of a closed connection can also look new to the
 // kernel.
-func (j joining) installFirewall(machine string, rules []firewallRule) {
+func (j joinHosts) installFirewall(machine string, rules []firewallRule) {
 	j.t.Helper()
 	var allowed strings.Builder
 	for _, r := range rules {
@@ -121,14 +121,14 @@ END`)
 
 // forgetReachabilityTest clears the record of the one connection with which the EDS server tests whether it can reach a
 // machine that joins. The page says that a firewall may drop it.
-func (j joining) forgetReachabilityTest(machine string) {
+func (j joinHosts) forgetReachabilityTest(machine string) {
 	j.t.Helper()
 	j.script(machine, "nft flush set ip manual dropped")
 }
 
 // checkListeningSockets fails the test if the machine has a socket that other machines can reach and that no rule
 // covers, or a rule for which no socket exists.
-func (j joining) checkListeningSockets(machine string, rules []firewallRule) {
+func (j joinHosts) checkListeningSockets(machine string, rules []firewallRule) {
 	j.t.Helper()
 	unused := make(map[string]bool)
 	for _, r := range rules {
@@ -137,7 +137,7 @@ func (j joining) checkListeningSockets(machine string, rules []firewallRule) {
 	for line := range strings.Lines(j.script(machine, "ss --no-header --numeric --listening --tcp --udp")) {
 		fields := strings.Fields(line)
 		protocol := fields[0]
-		addr := must2(netip.ParseAddrPort(strings.Replace(fields[4], "*:", "[::]:", 1)))(j.t)
+		addr := mustFunc(netip.ParseAddrPort(strings.Replace(fields[4], "*:", "[::]:", 1)))(j.t)
 		if addr.Addr().IsLoopback() {
 			continue
 		}
@@ -163,7 +163,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	prereq.Program(t, "dig", "bind9-dnsutils")
 	prereq.Program(t, "curl", "curl")
 	prereq.Program(t, "openssl", "openssl")
-	j, rules := joining{newReadmeHosts(t, firewalledMachines...)}, firewallRules(t)
+	j, rules := joinHosts{newReadmeHosts(t, firewalledMachines...)}, firewallRules(t)
 	for _, machine := range firewalledMachines {
 		j.installFirewall(machine, rules[machine])
 	}
@@ -175,7 +175,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", productionPage, joined)
 	}
 	j.forgetReachabilityTest(secondServer)
-	j.on(secondServer, "rollcall eds")
+	j.startOn(secondServer, "rollcall eds")
 	j.awaitOutput(firstServer, "rollcall members", secondServer+":7946")
 	for machine, role := range map[string]string{
 		shopMachine: "upstream", otherAppMachine: "upstream", plainEnvoy: "envoy", httpsEnvoy: "envoy",
@@ -184,13 +184,13 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		j.script(machine, j.script(firstServer, "rollcall invite --role "+role))
 		j.forgetReachabilityTest(machine)
 	}
-	shop := j.on(shopMachine, productionCommand(t, "rollcall run"))
-	upstream := j.on(otherAppMachine, "rollcall upstream -p 8081")
-	j.on(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
-	j.on(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
-	j.on(plainEnvoy, productionCommand(t, "rollcall envoy run"))
+	shop := j.startOn(shopMachine, productionCommand(t, "rollcall run"))
+	upstream := j.startOn(otherAppMachine, "rollcall upstream -p 8081")
+	j.startOn(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
+	j.startOn(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
+	j.startOn(plainEnvoy, productionCommand(t, "rollcall envoy run"))
 	j.script(httpsEnvoy, "mkdir certs; cd certs; "+commandsStarting(t, httpsPage, "openssl")[0])
-	j.on(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
+	j.startOn(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
 
 	const curl = "curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "
 	for _, service := range []string{"shop", "myservice", "registered"} {
@@ -203,7 +203,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		j.awaitOutput(workstation, "dig @10.0.0.5 -p 8053 +short "+transport+" shop.rollcall", shopMachine)
 	}
 	j.awaitOutput(workstation,
-		fencedWith(t, deployPage, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
+		codeBlockWith(t, deployPage, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
 	j.awaitOutput(workstation, "rollcall members", "agent")
 	j.awaitOutput(workstation, "rollcall status --server 10.0.0.6", "all is well")
 	for _, machine := range firewalledMachines {
@@ -213,7 +213,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 
 	// A drain and a crash make the EDS servers use paths that a healthy fleet does not need.
 	// The exit code of rollcall run is that of Python, which SIGTERM ends.
-	if err := shop.Stop(within(t, patience)); shop.ExitCode() != 128+int(syscall.SIGTERM) {
+	if err := shop.Stop(testContext(t, waitTimeout)); shop.ExitCode() != 128+int(syscall.SIGTERM) {
 		t.Errorf("stop the application: exit code %d, error %v", shop.ExitCode(), err)
 	}
 	upstream.Kill()

@@ -19,7 +19,7 @@ func installFrameworks(t *testing.T) (env []string) {
 	t.Helper()
 	fetch := exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/frameworks/requirements.txt")
 	fetch.Stderr = t.Output()
-	python := strings.TrimSpace(string(must2(fetch.Output())(t)))
+	python := strings.TrimSpace(string(mustFunc(fetch.Output())(t)))
 
 	node := t.TempDir()
 	must(t, 0, os.CopyFS(node, os.DirFS("testdata/frameworks")))
@@ -45,16 +45,16 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 	p := newSampleFleet(h, t.TempDir(), env...)
 	_, remaining := p.start("remaining", sampleCommands["node"]...) // It takes the requests when the others stop.
 
-	flask, fastAPI := fencedWith(t, programsPage, "python", "flask"), fencedWith(t, programsPage, "python", "fastapi")
+	flask, fastAPI := codeBlockWith(t, programsPage, "python", "flask"), codeBlockWith(t, programsPage, "python", "fastapi")
 	wrapped := commandsStarting(t, programsPage, "rollcall run --service shop")
 	for _, c := range []struct{ name, file, source, command, confirmation string }{
 		{"flask", "app.py", flask, "python3 app.py", drainConfirmed},
 		{"fastapi", "app.py", fastAPI, "python3 app.py", drainConfirmed},
-		{"express", "app.js", fencedWith(t, programsPage, "js", "express"), "node app.js", drainConfirmed},
+		{"express", "app.js", codeBlockWith(t, programsPage, "js", "express"), "node app.js", drainConfirmed},
 		{"gunicorn", "app.py", flask, wrapped[0], "drained"},
 		{"uvicorn", "app.py", fastAPI, wrapped[1], "drained"},
 	} {
-		port := must2(localfleet.FreePort())(t)
+		port := mustFunc(localfleet.FreePort())(t)
 		addr, usePort := localfleet.LoopbackAddr(port), strings.NewReplacer("9000", fmt.Sprint(port))
 		must(t, 0, os.WriteFile(filepath.Join(p.dir, c.file), []byte(usePort.Replace(c.source)), 0o600))
 		program := p.startAt(addr, c.name, "sh", "-c", "exec "+usePort.Replace(c.command))
@@ -63,9 +63,9 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 		p.awaitEndpoints()
 
 		requests := localfleet.NewClient(h.Addresses.Listener, true).WithPath("/healthz")
-		load := localfleet.StartLoad(within(t, patience), requests, 30)
+		load := localfleet.StartLoad(testContext(t, waitTimeout), requests, 30)
 		fromApplication := func(a localfleet.Answer) bool { return strings.Contains(a.Body, "ok") }
-		must2(load.First(within(t, patience), fromApplication))(t)
+		mustFunc(load.First(testContext(t, waitTimeout), fromApplication))(t)
 		must(t, 0, program.Signal(syscall.SIGTERM))
 		p.awaitExit(program, c.confirmation)
 		allSucceeded(t, load.Stop())

@@ -59,14 +59,14 @@ func newSampleFleet(h *harness, dir string, env ...string) *sampleFleet {
 // start runs an application on a free port of 127.0.0.1.
 func (p *sampleFleet) start(name string, command ...string) (program *localfleet.Process, addr string) {
 	p.t.Helper()
-	addr = localfleet.LoopbackAddr(must2(localfleet.FreePort())(p.t))
+	addr = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(p.t))
 	return p.startAt(addr, name, command...), addr
 }
 
 func (p *sampleFleet) startAt(addr, name string, command ...string) *localfleet.Process {
 	p.t.Helper()
-	program := must2(localfleet.Start(localfleet.Command{
-		Name: name, Path: must2(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir,
+	program := mustFunc(localfleet.Start(localfleet.Command{
+		Name: name, Path: mustFunc(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir,
 		Env:     slices.Concat(p.env, []string{"ADDRESS=" + addr, "PYTHONUNBUFFERED=1"}),
 		LogFile: filepath.Join(p.dir, name+".log"),
 	}))(p.t)
@@ -91,7 +91,7 @@ func (p *sampleFleet) awaitExit(program *localfleet.Process, confirmation string
 	p.t.Helper()
 	select {
 	case <-program.Done():
-	case <-within(p.t, patience).Done():
+	case <-testContext(p.t, waitTimeout).Done():
 		p.t.Fatalf("%s does not exit", program.Name)
 	}
 	if !strings.Contains(program.Log(), confirmation) {
@@ -147,7 +147,7 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 		old.PID(), strings.TrimPrefix(addr, "127.0.0.1:"))
 	run := func(command ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(within(t, patience), "sh", append([]string{"deploy.sh"}, command...)...)
+		cmd := exec.CommandContext(testContext(t, waitTimeout), "sh", append([]string{"deploy.sh"}, command...)...)
 		cmd.Dir, cmd.Env = p.dir, append(append(os.Environ(), p.env...), "ADDRESS="+addr)
 		must(t, 0, cmd.Run())
 	}
@@ -156,11 +156,11 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 	p.awaitEndpoints()
 
 	// The rate is low because Python's server has a backlog of only five connections.
-	load := localfleet.StartLoad(within(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
+	load := localfleet.StartLoad(testContext(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
 	run("sh", "-c", restart+" 2>&1")
 	t.Cleanup(func() {
 		var pid int
-		_, _ = fmt.Sscan(string(must2(os.ReadFile(filepath.Join(p.dir, "pid")))(t)), &pid)
+		_, _ = fmt.Sscan(string(mustFunc(os.ReadFile(filepath.Join(p.dir, "pid")))(t)), &pid)
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	})
 	eds.Kill()
@@ -198,29 +198,29 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		t.Parallel()
 		h := newHarness(t)
 		h.Service = "shop"
-		second := must2(localfleet.FreeAddresses())(t)
+		second := mustFunc(localfleet.FreeAddresses())(t)
 		eds := h.eds("--join", second.Gossip)
-		must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
+		mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 		h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
 		h.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP).play(eds, localfleet.NewAPI(second.HTTP))
 	})
 	t.Run("with a token and a certificate", func(t *testing.T) {
 		t.Parallel()
-		l := newLocked(t)
+		l := newSecuredFleet(t)
 		l.Service = "shop"
 		token, line, err := auth.NewToken(auth.Identity{Name: "shop", Role: auth.Registrar, Services: "shop"})
 		must(t, token, err)
-		tokens := must2(os.ReadFile(l.at("tokens")))(t)
+		tokens := mustFunc(os.ReadFile(l.at("tokens")))(t)
 		l.write(l.at("tokens"), append(append(tokens, '\n'), line...))
 		trust := exec.CommandContext(t.Context(), "keytool", "-importcert", "-noprompt", "-file", "ca.pem", "-keystore", "ca.p12", "-storepass", "changeit")
 		trust.Dir = l.dir
 		if out, err := trust.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		second, lock := must2(localfleet.FreeAddresses())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
+		second, lock := mustFunc(localfleet.FreeAddresses())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
 		eds := l.eds(append(lock, "--join", second.Gossip)...)
-		must2(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
+		mustFunc(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
 		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(l.ca.PEM)
@@ -239,9 +239,9 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.Service = "shop"
-	second := must2(localfleet.FreeAddresses())(t)
+	second := mustFunc(localfleet.FreeAddresses())(t)
 	eds := h.eds("--join", second.Gossip)
-	must2(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
+	mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	programs := make(map[string]*localfleet.Process) // by address
@@ -268,7 +268,7 @@ func TestClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
 	h.eds()
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	for name, command := range sampleCommands {
-		addr := fmt.Sprintf("[::1]:%d", must2(localfleet.FreePort())(t))
+		addr := fmt.Sprintf("[::1]:%d", mustFunc(localfleet.FreePort())(t))
 		// Tests that run as a background job inherit an ignored SIGINT, which Java and the shell would keep ignoring.
 		program := p.startAt(addr, name, slices.Concat([]string{"env", "--default-signal=INT"}, command)...)
 		p.awaitRenewal(h.API, name, addr)
@@ -292,7 +292,7 @@ func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 	p := newSampleFleet(newHarness(t), t.TempDir(), "EDS="+server.URL)
 	for name, command := range sampleCommands {
 		program, addr := p.start(name, command...)
-		logs(t, program, "this server only records requests") // A sample must show the server's explanation.
+		awaitLog(t, program, "this server only records requests") // A sample must show the server's explanation.
 		value, _ := received.Load(addr)
 		if body, _ := value.(registration); !strings.HasPrefix(body.Health, "/") || body.Instance == "" {
 			t.Errorf("%s sent %+v", name, body)

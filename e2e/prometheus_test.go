@@ -38,12 +38,12 @@ scrape_configs:
 func TestPrometheusFollowsTheFleet(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "prometheus", "prometheus")
-	if doc := string(must2(os.ReadFile("../docs/metrics.md"))(t)); !strings.Contains(doc, strings.TrimSpace(prometheusConfig)) {
+	if doc := string(mustFunc(os.ReadFile("../docs/metrics.md"))(t)); !strings.Contains(doc, strings.TrimSpace(prometheusConfig)) {
 		t.Error("docs/metrics.md has another configuration")
 	}
 	h := newHarness(t)
 	eds, first, second := h.eds(), h.upstream(), h.upstream()
-	port := must2(localfleet.FreePort())(t)
+	port := mustFunc(localfleet.FreePort())(t)
 	shows := h.prometheusOn(port, "prometheus", strings.Replace(prometheusConfig, "127.0.0.1:8080", h.Addresses.HTTP, 1))
 	one, two := localfleet.LoopbackAddr(first.Port)+" myservice ", localfleet.LoopbackAddr(second.Port)+" myservice "
 	shows(one+"healthy", two+"healthy")
@@ -54,7 +54,7 @@ func TestPrometheusFollowsTheFleet(t *testing.T) {
 	eds.Kill()
 	const failures = "prometheus_sd_http_failures_total"
 	api := localfleet.NewAPI(localfleet.LoopbackAddr(port))
-	before := must2(metricOf(within(t, patience), api, failures))(t)
+	before := mustFunc(metricOf(testContext(t, waitTimeout), api, failures))(t)
 	h.eventually("Prometheus fails to refresh its targets twice", func(ctx context.Context) error {
 		n, err := metricOf(ctx, api, failures)
 		if err == nil && n < before+2 {
@@ -74,7 +74,7 @@ func (h *harness) program(path, config string, args ...string) {
 	for i := range args {
 		args[i] = strings.NewReplacer("DIR", dir, "FILE", file).Replace(args[i])
 	}
-	p := must2(localfleet.Start(localfleet.Command{Name: filepath.Base(path), Path: path, Dir: dir, LogFile: filepath.Join(dir, "log"), Args: args}))(h.t)
+	p := mustFunc(localfleet.Start(localfleet.Command{Name: filepath.Base(path), Path: path, Dir: dir, LogFile: filepath.Join(dir, "log"), Args: args}))(h.t)
 	h.t.Cleanup(func() {
 		if p.Kill(); h.t.Failed() {
 			h.t.Logf("%s:\n%s", p.Name, p.Tail(25))
@@ -85,7 +85,7 @@ func (h *harness) program(path, config string, args ...string) {
 // prometheus starts one. It returns what waits until these are its targets.
 func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
 	h.t.Helper()
-	return h.prometheusOn(must2(localfleet.FreePort())(h.t), path, config)
+	return h.prometheusOn(mustFunc(localfleet.FreePort())(h.t), path, config)
 }
 
 // prometheusOn is like prometheus, but serves Prometheus's own API on the given port.

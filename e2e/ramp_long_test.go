@@ -18,7 +18,7 @@ func TestLongSplitOfManyRequests(t *testing.T) {
 
 func TestLongRampWaitsForAServerThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	p.upstream("--tag", "version=1")
 	p.upstream("--tag", "version=2")
 	p.envoyOfBoth(envoy.GRPC)
@@ -45,8 +45,8 @@ func TestLongSplitReachesWhatIsShownWhereNearEndpointsComeFirst(t *testing.T) {
 	h.rollcall("split", h.Service, "version=2:20%", "version=1:80%")
 	for zone, want := range map[string]float64{"a": 100. / 3, "b": 0} {
 		client := h.envoy(envoy.GRPC, "--zone", zone)
-		h.has(5)
-		h.share(5_000, want, 1, canary)
+		h.awaitEndpointCount(5)
+		h.assertShare(5_000, want, 1, canary)
 		client.Kill()
 	}
 	if got := h.request(200, "GET", "/status", ""); !strings.Contains(got, "version=2 gets about 16.667 % of the requests, not 20 %") {

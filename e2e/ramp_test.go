@@ -17,7 +17,7 @@ import (
 
 func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	p.upstream("--tag", "version=1")
 	canary := p.upstream("--tag", "version=2")
 	p.envoyOfBoth(envoy.GRPC)
@@ -49,9 +49,9 @@ func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 }
 
 // atStep waits until the i-th server gives the first group of the split so many percent.
-func (p *pair) atStep(i int, when string, share float64) {
+func (p *serverPair) atStep(i int, when string, share float64) {
 	p.t.Helper()
-	c := must2(client.New(client.Options{Servers: []string{p.at[i].HTTP}}))(p.t)
+	c := mustFunc(client.New(client.Options{Servers: []string{p.at[i].HTTP}}))(p.t)
 	defer c.Close()
 	p.eventually(fmt.Sprintf("%v %% for the canary %s", share, when), func(ctx context.Context) error {
 		s, err := c.Service(ctx, p.Service)
@@ -80,14 +80,14 @@ func TestRampOfAVersionThatFailsIsTakenBack(t *testing.T) {
 	h.request(201, "POST", "/edsservice/"+h.Service, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%d,"tags":{"version":"2"}}]}`, addr.IP, addr.Port))
 	load := h.load()
 	h.rollcall("split", h.Service, "version=2", "--ramp", "5%/1h,100%")
-	p := &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses}}
+	p := &serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses}}
 	p.atStep(0, "after its errors", 0)
 	if answers := load.Stop(); len(answers.Failed()) == 0 {
 		t.Errorf("none of %d requests reached the bad version", len(answers))
 	}
-	h.letsGoOf(&localfleet.Upstream{Port: addr.Port})
-	h.says(5, []string{"problem: " + h.Service + ": version=2 no longer gets traffic: its ramp was rolled back ", "→ rollcall hosts " + h.Service}, "status")
-	if failed := h.share(300, 0, 0); failed > 0 {
+	h.awaitRemoval(&localfleet.Upstream{Port: addr.Port})
+	h.awaitOutput(5, []string{"problem: " + h.Service + ": version=2 no longer gets traffic: its ramp was rolled back ", "→ rollcall hosts " + h.Service}, "status")
+	if failed := h.assertShare(300, 0, 0); failed > 0 {
 		t.Errorf("%.1f %% of the requests fail after that", failed)
 	}
 }

@@ -17,7 +17,7 @@ func TestLongReadmePageInstallsWithGo(t *testing.T) {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if installed := must2(os.ReadDir(bin))(t); len(installed) != 2 {
+	if installed := mustFunc(os.ReadDir(bin))(t); len(installed) != 2 {
 		t.Errorf("the README promises two binaries, but the command installed %v", installed)
 	}
 	for _, command := range []string{"version", "eds"} { // The second command is in rollcall-eds.

@@ -26,7 +26,7 @@ type readmeHosts struct {
 func newReadmeHosts(t *testing.T, addrs ...string) *readmeHosts {
 	t.Helper()
 	prereq.NetworkNamespaces(t)
-	network := must2(netns.New(within(t, patience), len(addrs)))(t)
+	network := mustFunc(netns.New(testContext(t, waitTimeout), len(addrs)))(t)
 	t.Cleanup(func() {
 		if err := network.Close(); err != nil {
 			t.Error(err)
@@ -58,8 +58,8 @@ func (m *readmeHosts) line(prefix string) string {
 	return m.renames.Replace(commandsStarting(m.t, "docs/deploy.md", prefix)[0])
 }
 
-// on runs a command line on a host.
-func (m *readmeHosts) on(host, line string) *localfleet.Process {
+// startOn runs a command line on a host.
+func (m *readmeHosts) startOn(host, line string) *localfleet.Process {
 	m.t.Helper()
 	program, args := m.network.Command(m.index[host], "", "")
 	own := "env XDG_STATE_HOME=" + filepath.Join(m.home, host) // the rest of the folder is the same on all hosts, as after copying
@@ -71,10 +71,10 @@ func (m *readmeHosts) api(host string) *localfleet.API {
 	return localfleet.NewAPIVia(localfleet.DefaultAddresses().HTTP, m.network.Dialer(m.index[host]))
 }
 
-// serves waits, while p runs, until the only host of a service has this address.
-func (m *readmeHosts) serves(p *localfleet.Process, api *localfleet.API, service, addr string) {
+// awaitEndpoint waits, while p runs, until the only host of a service has this address.
+func (m *readmeHosts) awaitEndpoint(p *localfleet.Process, api *localfleet.API, service, addr string) {
 	m.t.Helper()
-	err := p.Await(within(m.t, patience), func(ctx context.Context) error {
+	err := p.Await(testContext(m.t, waitTimeout), func(ctx context.Context) error {
 		s, err := api.Service(ctx, service)
 		if err == nil && (len(s.Hosts) != 1 || s.Hosts[0].IP != addr || !s.Hosts[0].Served) {
 			err = fmt.Errorf("want one host that is served, %s, got %+v", addr, s.Hosts)
@@ -90,27 +90,27 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	m := newReadmeHosts(t, "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8")
 	for _, prefix := range []string{"(umask 077; rollcall keygen gossip", "rollcall certs init"} {
-		if err := terminal(t, m.home, "sh -c '"+m.line(prefix)+"'").Wait(within(t, patience)); err != nil {
+		if err := terminal(t, m.home, "sh -c '"+m.line(prefix)+"'").Wait(testContext(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var servers []*localfleet.Process
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
-		p := m.on(host, m.line("rollcall eds --gossip "+host))
-		if err := p.Await(within(t, patience), m.api(host).Ready); err != nil {
+		p := m.startOn(host, m.line("rollcall eds --gossip "+host))
+		if err := p.Await(testContext(t, waitTimeout), m.api(host).Ready); err != nil {
 			t.Fatal(err)
 		}
 		servers = append(servers, p)
 	}
-	upstream := m.on("10.0.0.7", m.line("rollcall upstream -p 8081 --address"))
+	upstream := m.startOn("10.0.0.7", m.line("rollcall upstream -p 8081 --address"))
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
-		m.serves(upstream, m.api(host), "myservice", m.addr("10.0.0.7"))
+		m.awaitEndpoint(upstream, m.api(host), "myservice", m.addr("10.0.0.7"))
 	}
 	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.network.Dialer(m.index["10.0.0.8"]))
-	envoy := m.on("10.0.0.8", m.line("rollcall envoy run --eds"))
+	envoy := m.startOn("10.0.0.8", m.line("rollcall envoy run --eds"))
 	has := func(want int) {
 		t.Helper()
-		err := envoy.Await(within(t, patience), func(ctx context.Context) error {
+		err := envoy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 			served, err := admin.Healthy(ctx, localfleet.Backend)
 			if err == nil && len(served) != want {
 				err = fmt.Errorf("envoy has %v, want %d", served, want)
@@ -130,15 +130,15 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 func TestProgramOfAnotherMachineIsRegistered(t *testing.T) {
 	t.Parallel()
 	m := newReadmeHosts(t, "10.0.0.5", "10.0.0.9")
-	db := m.on("10.0.0.9", "python3 -m http.server 5432 --bind 10.0.0.9")
+	db := m.startOn("10.0.0.9", "python3 -m http.server 5432 --bind 10.0.0.9")
 	api := m.api("10.0.0.5")
-	if err := m.on("10.0.0.5", m.line("rollcall eds --allow-address")).Await(within(t, patience), api.Ready); err != nil {
+	if err := m.startOn("10.0.0.5", m.line("rollcall eds --allow-address")).Await(testContext(t, waitTimeout), api.Ready); err != nil {
 		t.Fatal(err)
 	}
-	p := m.on("10.0.0.5", m.line("rollcall register"))
-	m.serves(p, api, "db", m.addr("10.0.0.9"))
+	p := m.startOn("10.0.0.5", m.line("rollcall register"))
+	m.awaitEndpoint(p, api, "db", m.addr("10.0.0.9"))
 	db.Kill()
-	err := p.Await(within(t, patience), func(ctx context.Context) error {
+	err := p.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 		s, err := api.Service(ctx, "db")
 		if err == nil && len(s.Hosts) > 0 && s.Hosts[0].Served {
 			err = fmt.Errorf("it is still served: %+v", s.Hosts)
@@ -148,7 +148,7 @@ func TestProgramOfAnotherMachineIsRegistered(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if err := p.Stop(within(t, patience)); err != nil {
+	if err := p.Stop(testContext(t, waitTimeout)); err != nil {
 		t.Error(err)
 	}
 }

@@ -18,15 +18,15 @@ import (
 // The page's Go server and its application under rollcall run both get requests through Envoy, and both are removed
 // when they stop.
 func TestProgramsPageRunsItsPrograms(t *testing.T) {
-	wellKnown(t)
+	acquireDefaultPorts(t)
 	home := t.TempDir()
 	folder := filepath.Join(home, "hello")
 	must(t, 0, os.Mkdir(folder, 0o700))
-	must(t, 0, os.Symlink(must2(filepath.Abs(".."))(t), filepath.Join(home, "rollcall")))
-	must(t, 0, os.WriteFile(filepath.Join(folder, "main.go"), []byte(fencedWith(t, programsPage, "go", "hello")), 0o600))
+	must(t, 0, os.Symlink(mustFunc(filepath.Abs(".."))(t), filepath.Join(home, "rollcall")))
+	must(t, 0, os.WriteFile(filepath.Join(folder, "main.go"), []byte(codeBlockWith(t, programsPage, "go", "hello")), 0o600))
 	must(t, 0, os.WriteFile(filepath.Join(home, "index.html"), []byte("hello from python\n"), 0o600))
 	for _, line := range commandsStarting(t, programsPage, "go mod") {
-		if err := goTerminal(t, folder, line).Wait(within(t, patience)); err != nil {
+		if err := goTerminal(t, folder, line).Wait(testContext(t, waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -36,20 +36,20 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	app := terminal(t, home, runLine)
 	own := goTerminal(t, folder, commandsStarting(t, programsPage, "go run")[0])
 	for _, want := range []string{"hello from python\n", "hello\n"} {
-		if err := proxy.Await(within(t, 3*patience), throughEnvoy(http.StatusOK, want)); err != nil { // compiling takes a while
+		if err := proxy.Await(testContext(t, 3*waitTimeout), throughEnvoy(http.StatusOK, want)); err != nil { // compiling takes a while
 			t.Fatal(err)
 		}
 	}
-	logs(t, own, "endpoint in service envoys=1 ")
+	awaitLog(t, own, "endpoint in service envoys=1 ")
 	runLog := printed(t, programsPage, runLine).ignoring(`pid=\d+`)
-	must(t, 0, app.Await(within(t, patience), func(context.Context) error { return runLog.compare(app.Log()) }))
+	must(t, 0, app.Await(testContext(t, waitTimeout), func(context.Context) error { return runLog.compare(app.Log()) }))
 	must(t, 0, syscall.Kill(-own.PID(), syscall.SIGINT)) // Ctrl-C
-	_ = own.Wait(within(t, patience))                    // go run reports an interrupt as a failure
+	_ = own.Wait(testContext(t, waitTimeout))            // go run reports an interrupt as a failure
 	if log := own.Log(); !strings.Contains(log, "drained") || strings.Contains(log, "ERROR") {
 		t.Errorf("the Go server did not drain cleanly:\n%s", log)
 	}
-	_ = app.Stop(within(t, patience)) // its exit code is the program's
-	if err := proxy.Await(within(t, patience), throughEnvoy(http.StatusServiceUnavailable, "no healthy upstream")); err != nil {
+	_ = app.Stop(testContext(t, waitTimeout)) // its exit code is the program's
+	if err := proxy.Await(testContext(t, waitTimeout), throughEnvoy(http.StatusServiceUnavailable, "no healthy upstream")); err != nil {
 		t.Error(err)
 	}
 }
@@ -63,7 +63,7 @@ func copySamples(t *testing.T, dir string) {
 // goTerminal is a terminal that uses the compiler's caches of the user who runs the tests.
 func goTerminal(t *testing.T, dir, line string) *localfleet.Process {
 	t.Helper()
-	caches := strings.Fields(string(must2(exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE").Output())(t)))
+	caches := strings.Fields(string(mustFunc(exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE").Output())(t)))
 	// Go ignores a go.mod in the folder for temporary files.
 	return terminal(t, dir, fmt.Sprintf("env TMPDIR=%s GOCACHE=%s GOMODCACHE=%s %s", os.TempDir(), caches[0], caches[1], line))
 }

@@ -40,10 +40,10 @@ var readmeCommands = map[string]string{
 	"curl -X DELETE localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081": "TestReadmeQuickStart",
 }
 
-// fenced returns the text of a page's code blocks in a language.
-func fenced(t *testing.T, page, language string) []string {
+// codeBlocks returns the text of a page's code blocks in a language.
+func codeBlocks(t *testing.T, page, language string) []string {
 	t.Helper()
-	readme := string(must2(os.ReadFile("../" + page))(t))
+	readme := string(mustFunc(os.ReadFile("../" + page))(t))
 	var blocks []string
 	for i, part := range strings.Split("\n"+readme, "\n```") {
 		// Every second part is inside a block and begins with its language.
@@ -54,10 +54,10 @@ func fenced(t *testing.T, page, language string) []string {
 	return blocks
 }
 
-// fencedWith returns the only code block of a page that is in this language and contains this text.
-func fencedWith(t *testing.T, page, language, text string) string {
+// codeBlockWith returns the only code block of a page that is in this language and contains this text.
+func codeBlockWith(t *testing.T, page, language, text string) string {
 	t.Helper()
-	blocks := slices.DeleteFunc(fenced(t, page, language), func(b string) bool { return !strings.Contains(b, text) })
+	blocks := slices.DeleteFunc(codeBlocks(t, page, language), func(b string) bool { return !strings.Contains(b, text) })
 	if len(blocks) != 1 {
 		t.Fatalf("%s has %d blocks of %s with %q, want 1", page, len(blocks), language, text)
 	}
@@ -68,7 +68,7 @@ func fencedWith(t *testing.T, page, language, text string) string {
 func commandsOf(t *testing.T, page string) []string {
 	t.Helper()
 	var commands []string
-	for _, block := range fenced(t, page, "sh") {
+	for _, block := range codeBlocks(t, page, "sh") {
 		commands = append(commands, commandsIn(block)...)
 	}
 	return commands
@@ -104,13 +104,13 @@ func commandsStarting(t *testing.T, page, prefix string) []string {
 
 func TestReadmeCommandsAreCovered(t *testing.T) {
 	t.Parallel()
-	covered(t, "README.md", commandsOf(t, "README.md"), readmeCommands)
+	assertCommandsCovered(t, "README.md", commandsOf(t, "README.md"), readmeCommands)
 }
 
-// covered fails the test unless the map assigns an existing test to each command of a page, and lists no other command.
-func covered(t *testing.T, page string, lines []string, by map[string]string) {
+// assertCommandsCovered fails the test unless the map assigns an existing test to each command of a page, and lists no other command.
+func assertCommandsCovered(t *testing.T, page string, lines []string, by map[string]string) {
 	t.Helper()
-	tests := must2(testNames())(t)
+	tests := mustFunc(testNames())(t)
 	for _, line := range lines {
 		if by[line] == "" {
 			t.Errorf("%s has a command that is not assigned to a test:\n%s", page, line)
@@ -169,11 +169,11 @@ func curl(t *testing.T, line string) (int, string) {
 			url = "http://" + words[i]
 		}
 	}
-	req := must2(http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body)))(t)
+	req := mustFunc(http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body)))(t)
 	req.Header, req.Host = header, header.Get("Host")
-	resp := must2(http.DefaultClient.Do(req))(t)
+	resp := mustFunc(http.DefaultClient.Do(req))(t)
 	defer resp.Body.Close()
-	return resp.StatusCode, string(must2(io.ReadAll(resp.Body))(t))
+	return resp.StatusCode, string(mustFunc(io.ReadAll(resp.Body))(t))
 }
 
 // shellWords splits a line at blanks that are not between single quotes.
@@ -192,7 +192,7 @@ func shellWords(line string) []string {
 func TestBootstrapOfGRPCProgramsIsThatOfTheirEnvironment(t *testing.T) {
 	t.Parallel()
 	const both = `rollcall grpc bootstrap --eds 127.0.0.1:18000 > xds.json; eval "$(rollcall grpc env)"; cmp xds.json "$GRPC_XDS_BOOTSTRAP"`
-	if p := terminal(t, t.TempDir(), "sh -ec '"+both+"'"); p.Wait(within(t, patience)) != nil {
+	if p := terminal(t, t.TempDir(), "sh -ec '"+both+"'"); p.Wait(testContext(t, waitTimeout)) != nil {
 		t.Error(p.Log())
 	}
 }
@@ -209,7 +209,7 @@ func TestReadmeMakeDemoRunsTheDemo(t *testing.T) {
 // awaitResponse repeats the curl command of a page until the response has this status and the body that the page shows.
 func awaitResponse(t *testing.T, status int, want printedOutput) {
 	t.Helper()
-	must(t, 0, localfleet.Eventually(within(t, patience), func(context.Context) error {
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(context.Context) error {
 		got, body := curl(t, want.command)
 		if got != status {
 			return fmt.Errorf("%s\nstatus %d, want %d: %s", want.command, got, status, body)
@@ -230,12 +230,12 @@ func killGroup(p *localfleet.Process) {
 
 func TestReadmeQuickStart(t *testing.T) {
 	const page, request = "README.md", "curl localhost:10000"
-	a, home := wellKnown(t), t.TempDir()
+	a, home := acquireDefaultPorts(t), t.TempDir()
 	terminal(t, home, readmeStarting(t, "rollcall eds")[0])
 	terminal(t, home, readmeStarting(t, "rollcall upstream -p 8081")[0])
 	proxy := terminal(t, home, readmeStarting(t, "rollcall envoy run")[0])
 	client := localfleet.NewClient(a.Listener, false)
-	must(t, 0, proxy.Await(within(t, patience), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
+	must(t, 0, proxy.Await(testContext(t, waitTimeout), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
 	answered := printed(t, page, request, "-") // The sample application's id has hyphens.
 	awaitResponse(t, http.StatusOK, answered)
 
@@ -251,7 +251,7 @@ func TestReadmeQuickStart(t *testing.T) {
 	const hosts, loadColumns = "rollcall hosts myservice", `[\d.]+ (-|0%) \d+`
 	printed(t, page, hosts, "8082  up").ignoring(loadColumns).await(t, home)
 	must(t, 0, os.WriteFile(filepath.Join(home, "proceed"), nil, 0o600))
-	must(t, 0, shell.Wait(within(t, patience)))
+	must(t, 0, shell.Wait(testContext(t, waitTimeout)))
 	printed(t, page, hosts, "8082  down").ignoring(loadColumns).await(t, home)
 
 	if status, body := curl(t, readmeStarting(t, "curl -X PATCH")[0]); status != http.StatusOK {

@@ -22,22 +22,22 @@ func registering(t *testing.T, by string, n int) *faults.Fleet {
 	t.Helper()
 	f := fleet(t, "grpc", 0)
 	f.SelfRegistration = by
-	must(t, 0, f.Fill(within(t, patience), n))
+	must(t, 0, f.Fill(testContext(t, waitTimeout), n))
 	return f
 }
 
 // It runs beside no other test, whose requests would have to be answered first.
 func TestProgramIsServedAsSoonAsItRegisters(t *testing.T) {
 	f := fleetAlone(t, "grpc", 2)
-	u := must2(faults.StartProgram(within(t, patience), f.Fleet, must2(localfleet.FreePort())(t)))(t)
+	u := mustFunc(faults.StartProgram(testContext(t, waitTimeout), f.Fleet, mustFunc(localfleet.FreePort())(t)))(t)
 	t.Cleanup(u.Kill)
 	var took []time.Duration
 	for range 15 {
-		d, err := faults.MeasureRegistration(within(t, patience), f.Fleet, u)
+		d, err := faults.MeasureRegistration(testContext(t, waitTimeout), f.Fleet, u)
 		took = append(took, must(t, d, err))
 	}
 	slices.Sort(took)
-	limit(t, "PUT → first request, of most", 10*20*time.Millisecond, took[:len(took)/2+1])
+	assertMaxDuration(t, "PUT → first request, of most", 10*20*time.Millisecond, took[:len(took)/2+1])
 }
 
 func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
@@ -54,17 +54,17 @@ func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := registering(t, tt.by, 5)
 			if tt.pair {
-				second := must2(localfleet.FreeAddresses())(t)
-				must2(f.StartEDSAt(second, "--join", f.Addresses.Gossip))(t)
-				must(t, 0, localfleet.Eventually(within(t, patience), localfleet.NewAPI(second.HTTP).Ready))
+				second := mustFunc(localfleet.FreeAddresses())(t)
+				mustFunc(f.StartEDSAt(second, "--join", f.Addresses.Gossip))(t)
+				must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), localfleet.NewAPI(second.HTTP).Ready))
 			}
 			var took []time.Duration
 			for range 10 {
-				d, err := f.Kill(within(t, patience), 1)
+				d, err := f.Kill(testContext(t, waitTimeout), 1)
 				took = append(took, must(t, d, err))
-				must(t, 0, f.Fill(within(t, patience), 5))
+				must(t, 0, f.Fill(testContext(t, waitTimeout), 5))
 			}
-			limit(t, "kill -9 → last failed request", tt.most, took)
+			assertMaxDuration(t, "kill -9 → last failed request", tt.most, took)
 		})
 	}
 }
@@ -73,10 +73,10 @@ func TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest(t *testing
 	for _, by := range []string{faults.Held, faults.Renewed} {
 		t.Run(by, func(t *testing.T) {
 			f := registering(t, by, 5)
-			loads := faults.StartLoads(within(t, 3*time.Minute), 500, f.Addresses.Listener)
-			gone, err := f.RollingRestart(within(t, 2*patience))
-			limit(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
-			noneLost(t, loads)
+			loads := faults.StartLoads(testContext(t, 3*time.Minute), 500, f.Addresses.Listener)
+			gone, err := f.RollingRestart(testContext(t, 2*waitTimeout))
+			assertMaxDuration(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
+			assertNoneLost(t, loads)
 		})
 	}
 }
@@ -91,7 +91,7 @@ func TestRestartOfAnEDSServerLosesNoProgramThatRegisteredItself(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r.Programs = 1000
-			changes, left, err := r.Run(within(t, 3*patience), newHarness(t).Fleet)
+			changes, left, err := r.Run(testContext(t, 3*waitTimeout), newHarness(t).Fleet)
 			if must(t, 0, err); changes > 0 || left != r.Programs {
 				t.Errorf("the endpoints of Envoy have changed %d times, and %d of %d are left", changes, left, r.Programs)
 			}
@@ -104,7 +104,7 @@ func TestRenewalsTakeLittleProcessorTime(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds("--http-rate", "0")
-	used, took, err := faults.Renewals{Service: h.Service, Programs: 500, Requests: 2000, Rate: 1_000_000}.Run(within(t, 3*patience), h.API, eds)
+	used, took, err := faults.Renewals{Service: h.Service, Programs: 500, Requests: 2000, Rate: 1_000_000}.Run(testContext(t, 3*waitTimeout), h.API, eds)
 	must(t, 0, err)
 	t.Logf("2000 renewals: %s of processor time in %s", used, took)
 	if most := 10 * 12 * time.Second / 20; used > most {
@@ -118,7 +118,7 @@ func (h *harness) token(role, name string) (file, token string) {
 	var line bytes.Buffer
 	keygen := exec.CommandContext(h.t.Context(), h.Binary, "keygen", "token", "--role", role, "--name", name)
 	keygen.Stderr = &line
-	out := must2(keygen.Output())(h.t)
+	out := mustFunc(keygen.Output())(h.t)
 	file = filepath.Join(h.t.TempDir(), "tokens")
 	must(h.t, 0, os.WriteFile(file, line.Bytes(), 0o600))
 	return file, strings.TrimSpace(string(out))
@@ -130,18 +130,18 @@ func TestStrangersLeaveNothingInTheMemoryOfAnEDSServer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
-			debug := localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+			debug := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 			args := []string{"--debug", debug, "--http-rate", "0"}
 			if locked {
 				tokens, _ := h.token("operator", "alice")
 				args = append(args, "--http-tokens", tokens)
 			}
-			must2(h.StartEDS(args...))(t)
+			mustFunc(h.StartEDS(args...))(t)
 			h.eventually("the server runs", h.API.Ready)
-			must(t, 0, faults.SendUnauthorized(within(t, patience), h.Addresses.HTTP, 200, 5)) // what is made once
-			before := must2(faults.HeapBytes(within(t, patience), debug))(t)
-			must(t, 0, faults.SendUnauthorized(within(t, 2*patience), h.Addresses.HTTP, 200, 100))
-			after := must2(faults.HeapBytes(within(t, patience), debug))(t)
+			must(t, 0, faults.SendUnauthorized(testContext(t, waitTimeout), h.Addresses.HTTP, 200, 5)) // what is made once
+			before := mustFunc(faults.HeapBytes(testContext(t, waitTimeout), debug))(t)
+			must(t, 0, faults.SendUnauthorized(testContext(t, 2*waitTimeout), h.Addresses.HTTP, 200, 100))
+			after := mustFunc(faults.HeapBytes(testContext(t, waitTimeout), debug))(t)
 			t.Logf("the heap went from %d to %d KB", before>>10, after>>10)
 			if after > before+2<<20 {
 				t.Errorf("strangers have left %d KB", (after-before)>>10)

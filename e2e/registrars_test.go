@@ -29,7 +29,7 @@ func (h *harness) registrar(port int, args ...string) *localfleet.Process {
 		}
 		return ids
 	}
-	before := known(within(h.t, patience)) // one that has just ended may be among them
+	before := known(testContext(h.t, waitTimeout)) // one that has just ended may be among them
 	p := h.command(h.t.TempDir(), append([]string{"register", "--service", h.Service, "--address", localfleet.LoopbackAddr(port),
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool}, args...)...)
 	h.eventually("a registrar is known", func(ctx context.Context) error {
@@ -58,13 +58,13 @@ func TestEndpointOfTwoRegistrarsStaysInServiceWhenOneEnds(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
 			h.eds()
-			program := h.stranger() // answers, but belongs to another service
+			program := h.unroutedUpstream() // answers, but belongs to another service
 			older := h.registrar(program.Port, "--health", "tcp")
 			newer := h.registrar(program.Port, "--health", "tcp")
 			h.envoy("grpc", "--no-retries")
-			h.serves(program)
+			h.awaitUpstreams(program)
 			load := h.load()
-			h.isUnderWay(load)
+			h.awaitEnoughRequests(load)
 			ending := older
 			if tt.newer {
 				ending = newer
@@ -73,8 +73,8 @@ func TestEndpointOfTwoRegistrarsStaysInServiceWhenOneEnds(t *testing.T) {
 			<-ending.Done()
 			h.awaitDepartedMember()
 			awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
-			h.noneFailed(load)
-			h.serves(program)
+			h.assertNoFailures(load)
+			h.awaitUpstreams(program)
 		})
 	}
 }
@@ -86,15 +86,15 @@ func TestRegistrarBesideAProcessThatRegisteredItselfChangesNothing(t *testing.T)
 	a, b := h.upstream(), h.upstream()
 	registrar := h.registrar(b.Port, "--health", "tcp")
 	h.envoy("grpc", "--no-retries")
-	h.serves(a, b)
+	h.awaitUpstreams(a, b)
 	load := h.load()
-	must(t, 0, registrar.Stop(within(t, patience)))
-	h.noneFailed(load)
+	must(t, 0, registrar.Stop(testContext(t, waitTimeout)))
+	h.assertNoFailures(load)
 	registrar = h.registrar(b.Port, "--health", "tcp")
 	load = h.load()
-	must(t, 0, b.Stop(within(t, patience))) // a server that registers itself has priority
-	h.noneFailed(load)
-	h.serves(a)
+	must(t, 0, b.Stop(testContext(t, waitTimeout))) // a server that registers itself has priority
+	h.assertNoFailures(load)
+	h.awaitUpstreams(a)
 	registrar.Kill()
 }
 
@@ -102,17 +102,17 @@ func TestProgramStaysInServiceWhenItsOnlyRegistrarIsKilled(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	program := h.stranger() // answers, but belongs to another service
+	program := h.unroutedUpstream() // answers, but belongs to another service
 	registrar := h.registrar(program.Port, "--health", "tcp")
 	h.envoy("grpc", "--no-retries")
-	h.serves(program)
+	h.awaitUpstreams(program)
 	load := h.load()
 	must(t, 0, registrar.Signal(syscall.SIGKILL))
 	<-registrar.Done()
 	h.awaitDepartedMember()
 	awaitAnswers(t, 400, load) // At 200 requests a second, this covers two probe intervals.
-	h.noneFailed(load)
-	h.serves(program)
+	h.assertNoFailures(load)
+	h.awaitUpstreams(program)
 }
 
 // Both programs listen at the port, so that no check sees it closed when the first one dies.
@@ -132,16 +132,16 @@ class H(`, 1)
 	shared = strings.Replace(shared, "http.server.ThreadingHTTPServer((", "Shared((", 1)
 	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(shared), 0o600))
 	program := func(name string) *localfleet.Process {
-		p := must2(localfleet.Start(localfleet.Command{Name: name, Path: must2(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)}))(t)
+		p := mustFunc(localfleet.Start(localfleet.Command{Name: name, Path: mustFunc(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)}))(t)
 		t.Cleanup(p.Kill)
 		return p
 	}
 	old := program("old")
-	registrar := h.registrar(must2(strconv.Atoi(port))(t), "--health", "/health")
-	h.answers(200, "python")
+	registrar := h.registrar(mustFunc(strconv.Atoi(port))(t), "--health", "/health")
+	h.awaitStatus(200, "python")
 	program("new")
 	h.eventually("both programs answer", func(context.Context) error {
-		out, err := exec.CommandContext(within(t, patience), ss, "-Hltn", "sport", "= :"+port).Output()
+		out, err := exec.CommandContext(testContext(t, waitTimeout), ss, "-Hltn", "sport", "= :"+port).Output()
 		if n := strings.Count(string(out), "\n"); err == nil && n != 2 {
 			err = fmt.Errorf("%d listen", n)
 		}
@@ -150,7 +150,7 @@ class H(`, 1)
 	old.Kill()
 	registrar.Kill()
 	h.command(t.TempDir(), "register", "--service", "other", "--address", "127.0.0.1:"+port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool)
-	h.answers(503, "no healthy upstream")
+	h.awaitStatus(503, "no healthy upstream")
 	h.eventually("the other service", func(ctx context.Context) error {
 		svc, err := h.API.Service(ctx, "other")
 		if err == nil && (len(svc.Hosts) != 1 || !svc.Hosts[0].Served) {
@@ -164,13 +164,13 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	program := h.stranger() // answers, but belongs to another service
+	program := h.unroutedUpstream() // answers, but belongs to another service
 	crashed := h.registrar(program.Port, "--health", "tcp")
 	must(t, 0, crashed.Signal(syscall.SIGKILL))
 	<-crashed.Done()
 	again := h.registrar(program.Port, "--health", "tcp")
 	h.envoy("grpc", "--no-retries")
-	h.serves(program)
+	h.awaitUpstreams(program)
 	h.eventually("gossip notices the death", func(ctx context.Context) error {
 		var got struct{ Members []struct{ Liveness string } }
 		if err := h.API.Get(ctx, "/members", &got); err != nil {
@@ -183,7 +183,7 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 		}
 		return fmt.Errorf("no member is dead: %+v", got.Members)
 	})
-	must(t, 0, again.Stop(within(t, patience)))
+	must(t, 0, again.Stop(testContext(t, waitTimeout)))
 	// The endpoint must not come back for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if n, err := h.Admin.HealthyCount(t.Context(), "service_backend"); err != nil || n != 0 {

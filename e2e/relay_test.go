@@ -19,21 +19,21 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	copySamples(t, m.home)
 	buildClient(t, m.home, "./register")
 	eds := func(host, flags string) *localfleet.Process {
-		p := m.on(host, "rollcall eds --insecure --consul --gossip "+host+":7946"+flags)
-		must(t, 0, p.Await(within(t, patience), m.api(host).Ready))
+		p := m.startOn(host, "rollcall eds --insecure --consul --gossip "+host+":7946"+flags)
+		must(t, 0, p.Await(testContext(t, waitTimeout), m.api(host).Ready))
 		return p
 	}
 	servers := map[string]*localfleet.Process{"10.0.0.5": eds("10.0.0.5", ""), "10.0.0.6": eds("10.0.0.6", " --join 10.0.0.5")}
-	agent := m.on(machine, "rollcall agent --insecure --containers none --join 10.0.0.5,10.0.0.6 --http 127.0.0.1:8080 --consul-http 127.0.0.1:8500")
+	agent := m.startOn(machine, "rollcall agent --insecure --containers none --join 10.0.0.5,10.0.0.6 --http 127.0.0.1:8080 --consul-http 127.0.0.1:8500")
 	const hears = "connected to an EDS server"
-	logs(t, agent, hears)
+	awaitLog(t, agent, hears)
 	first, other := "10.0.0.5", "10.0.0.6"
 	if strings.Contains(agent.Log(), "server="+m.addr(other)+":7946") {
 		first, other = other, first
 	}
 
-	python := m.on(machine, "env ADDRESS=10.0.0.7:9000 python3 shop.py")
-	m.serves(python, m.api(other), "shop", m.addr(machine))
+	python := m.startOn(machine, "env ADDRESS=10.0.0.7:9000 python3 shop.py")
+	m.awaitEndpoint(python, m.api(other), "shop", m.addr(machine))
 
 	// It outlives the EDS server that it speaks with, and comes back to the other one.
 	died := time.Now()
@@ -55,19 +55,19 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 		}
 		return nil
 	}
-	must(t, 0, agent.Await(within(t, patience), renewed))
+	must(t, 0, agent.Await(testContext(t, waitTimeout), renewed))
 	if n := strings.Count(agent.Log(), hears); n != 2 {
 		t.Errorf("EDS servers have heard the agent %d times", n)
 	}
 
-	consul := m.on(machine, "env -u CONSUL_HTTP_ADDR HOST=10.0.0.7 ./register '' web 9001 hello")
-	m.serves(consul, m.api(other), "web", m.addr(machine))
+	consul := m.startOn(machine, "env -u CONSUL_HTTP_ADDR HOST=10.0.0.7 ./register '' web 9001 hello")
+	m.awaitEndpoint(consul, m.api(other), "web", m.addr(machine))
 
 	// One that dies is out at once, and one that leaves is answered.
 	gone := func(service string) time.Duration {
 		t.Helper()
 		began := time.Now()
-		must(t, 0, agent.Await(within(t, patience), func(ctx context.Context) error {
+		must(t, 0, agent.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
 			s, err := m.api(other).Service(ctx, service)
 			if err == nil && len(s.Hosts) > 0 && s.Hosts[0].Served {
 				err = fmt.Errorf("%s is still served: %+v", service, s.Hosts)
@@ -80,6 +80,6 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	if after := gone("shop"); after > 3*time.Second { // its next request to register would be due after 10 s
 		t.Errorf("a program that died was out after %s", after)
 	}
-	must(t, 0, consul.Stop(within(t, patience)))
+	must(t, 0, consul.Stop(testContext(t, waitTimeout)))
 	gone("web")
 }

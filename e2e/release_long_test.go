@@ -44,16 +44,18 @@ func TestLongReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 		"rollcall_1.2.3_image_amd64.tar": 23.5e6,
 		"rollcall_1.2.3_image_arm64.tar": 23.5e6,
 	} {
-		if info := must2(os.Stat(filepath.Join(dir, name)))(t); info.Size() > most {
+		if info := mustFunc(os.Stat(filepath.Join(dir, name)))(t); info.Size() > most {
 			t.Errorf("%s has %d bytes, want %d at most", name, info.Size(), most)
 		}
 	}
-	if index := string(must2(os.ReadFile(filepath.Join(dir, "oci", "index.json")))(t)); strings.Count(index, `"digest"`) != 1 || !strings.Contains(index, `"org.opencontainers.image.ref.name":"1.2.3"`) {
+	if index := string(mustFunc(os.ReadFile(filepath.Join(dir, "oci", "index.json")))(t)); strings.Count(index, `"digest"`) != 1 || !strings.Contains(index, `"org.opencontainers.image.ref.name":"1.2.3"`) {
 		t.Errorf("an OCI layout wants one entry for all architectures, by the name of the version: %s", index)
 	}
-	t.Run("the deb", func(t *testing.T) { installs(t, must2(os.ReadFile(filepath.Join(dir, "rollcall_1.2.3_amd64.deb")))(t)) })
+	t.Run("the deb", func(t *testing.T) {
+		installs(t, mustFunc(os.ReadFile(filepath.Join(dir, "rollcall_1.2.3_amd64.deb")))(t))
+	})
 	t.Run("the image", func(t *testing.T) {
-		imageRuns(t, must2(os.ReadFile(filepath.Join(dir, "rollcall_1.2.3_image_amd64.tar")))(t))
+		imageRuns(t, mustFunc(os.ReadFile(filepath.Join(dir, "rollcall_1.2.3_image_amd64.tar")))(t))
 	})
 	_, second := release(t)
 	for name, sum := range first {
@@ -66,11 +68,11 @@ func TestLongReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 // imageRuns has an engine run the image as the page says.
 func imageRuns(t *testing.T, image []byte) {
 	m, sh := bare(t)
-	must(t, 0, m.Write(within(t, patience), "/root/dist/rollcall_1.2.3_image_amd64.tar", 0o644, image))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/root/dist/rollcall_1.2.3_image_amd64.tar", 0o644, image))
 	// Podman takes the commands of Docker. Its own groups want a capability that this machine may lack.
 	sh("podman --version # Debian: podman")
 	sh("ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers")
-	must(t, 0, m.Write(within(t, patience), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
 	sh(commandsStarting(t, deployPage, "docker load")[0])
 	sh("systemd-run --quiet " + commandsStarting(t, deployPage, "docker run")[0])
 	const other = "docker run --read-only -v other:/data --network none rollcall:1.2.3 "
@@ -85,10 +87,10 @@ func imageRuns(t *testing.T, image []byte) {
 
 func installs(t *testing.T, deb []byte) {
 	m, sh := bare(t)
-	must(t, 0, m.Write(within(t, patience), "/root/dist/rollcall_1.2.3_amd64.deb", 0o644, deb))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/root/dist/rollcall_1.2.3_amd64.deb", 0o644, deb))
 	sh("rm -f /var/lib/man-db/auto-update") // of the manual pages of this whole machine
 	start := time.Now()
-	sh(fencedWith(t, deployPage, "sh", "dpkg -i"))
+	sh(codeBlockWith(t, deployPage, "sh", "dpkg -i"))
 	t.Log("installed and serving after", time.Since(start))
 	sh("systemctl enable --now rollcall@example; until rollcall hosts | grep 127.0.0.1:9000; do sleep 0.1; done")
 

@@ -34,14 +34,14 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 			dead := f.Upstreams[0]
 			dead.Kill()
 			if lost {
-				folders := must2(filepath.Glob(filepath.Join(f.Dir, "eds-*")))(t)
+				folders := mustFunc(filepath.Glob(filepath.Join(f.Dir, "eds-*")))(t)
 				for _, d := range folders {
 					must(t, 0, os.RemoveAll(d))
 				}
 			}
 			began := time.Now()
-			again := must2(f.EDS(within(t, patience)))(t)
-			err := localfleet.Eventually(within(t, patience), func(ctx context.Context) error {
+			again := mustFunc(f.EDS(testContext(t, waitTimeout)))(t)
+			err := localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 				hosts, err := f.Admin.Healthy(ctx, localfleet.Backend)
 				if err == nil && len(hosts) != 2 {
 					err = fmt.Errorf("envoy may use %d endpoints", len(hosts))

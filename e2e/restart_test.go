@@ -11,7 +11,7 @@ import (
 // Envoy kept all upstreams and no request failed.
 func restartsAll(t *testing.T, r faults.Restart) {
 	t.Parallel()
-	saw, err := r.Run(within(t, 2*patience), newHarness(t).Fleet)
+	saw, err := r.Run(testContext(t, 2*waitTimeout), newHarness(t).Fleet)
 	must(t, saw, err)
 	t.Logf("all served again after %s", saw.Took)
 	if saw.MinEndpoints != r.Upstreams {

@@ -9,10 +9,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// noneLost stops the loads and fails the test unless every request was answered.
-func noneLost(t *testing.T, loads faults.Loads) {
+// assertNoneLost stops the loads and fails the test unless every request was answered.
+func assertNoneLost(t *testing.T, loads faults.Loads) {
 	t.Helper()
-	must(t, 0, localfleet.Eventually(within(t, patience), loads.CheckEnough))
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), loads.CheckEnough))
 	made, failed := loads.Stop()
 	for i, err := range failed {
 		if i < 5 {
@@ -26,12 +26,12 @@ func TestARollingRestartLosesNoRequest(t *testing.T) {
 	for _, api := range []string{"delta-ads", "rest"} {
 		t.Run(api, func(t *testing.T) {
 			f := fleet(t, api, 5)
-			loads := faults.StartLoads(within(t, 3*time.Minute), 500, f.Addresses.Listener)
+			loads := faults.StartLoads(testContext(t, 3*time.Minute), 500, f.Addresses.Listener)
 			for range 3 {
-				gone, err := f.RollingRestart(within(t, 2*patience))
-				limit(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
+				gone, err := f.RollingRestart(testContext(t, 2*waitTimeout))
+				assertMaxDuration(t, "SIGTERM → gone", 10*time.Second, must(t, gone, err))
 			}
-			noneLost(t, loads)
+			assertNoneLost(t, loads)
 		})
 	}
 }
@@ -39,49 +39,49 @@ func TestARollingRestartLosesNoRequest(t *testing.T) {
 func TestARollingRestartBesideARestartedEDSServerLosesNoRequest(t *testing.T) {
 	t.Parallel()
 	first, second := newHarness(t), newHarness(t)
-	p, err := faults.NewPair(within(t, patience), first.Fleet, second.Fleet, 4)
+	p, err := faults.NewPair(testContext(t, waitTimeout), first.Fleet, second.Fleet, 4)
 	must(t, p, err)
-	loads := faults.StartLoads(within(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
+	loads := faults.StartLoads(testContext(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
 	restarted := make(chan error, 1)
 	go func() {
 		old := second.Processes()[0]
-		if err := old.Stop(within(t, patience)); err != nil {
+		if err := old.Stop(testContext(t, waitTimeout)); err != nil {
 			restarted <- err
 			return
 		}
-		_, err := second.EDS(within(t, patience), "--join", first.Addresses.Gossip)
+		_, err := second.EDS(testContext(t, waitTimeout), "--join", first.Addresses.Gossip)
 		restarted <- err
 	}()
-	gone, err := p.RollingRestart(within(t, 2*patience), second.Admin)
+	gone, err := p.RollingRestart(testContext(t, 2*waitTimeout), second.Admin)
 	must(t, gone, err)
 	must(t, 0, <-restarted)
-	noneLost(t, loads)
+	assertNoneLost(t, loads)
 }
 
 func TestAnIdleUpstreamIsDrainedAtOnce(t *testing.T) {
 	f := fleet(t, "delta-ads", 5)
 	var closed, gone []time.Duration
 	for range 4 {
-		c, g, err := f.Drain(within(t, patience))
+		c, g, err := f.Drain(testContext(t, waitTimeout))
 		must(t, c, err)
 		closed, gone = append(closed, c), append(gone, g)
 	}
-	limit(t, "SIGTERM → port closed", time.Second, closed)
-	limit(t, "SIGTERM → gone", 20*time.Second, gone)
+	assertMaxDuration(t, "SIGTERM → port closed", time.Second, closed)
+	assertMaxDuration(t, "SIGTERM → gone", 20*time.Second, gone)
 }
 
 func TestARequestInFlightIsAnsweredBeforeItsUpstreamStops(t *testing.T) {
 	f := fleet(t, "delta-ads", 0)
-	gone, err := f.DrainInFlight(within(t, patience))
-	limit(t, "SIGTERM → gone", 30*time.Second, []time.Duration{must(t, gone, err)})
+	gone, err := f.DrainInFlight(testContext(t, waitTimeout))
+	assertMaxDuration(t, "SIGTERM → gone", 30*time.Second, []time.Duration{must(t, gone, err)})
 }
 
 // Changes that happen together are sent together.
 func TestUpstreamsThatStartTogetherAllGetRequests(t *testing.T) {
 	f := fleet(t, "delta-ads", 0)
-	took, updates, err := f.StartBurst(within(t, patience), 20)
+	took, updates, err := f.StartBurst(testContext(t, waitTimeout), 20)
 	must(t, took, err)
-	limit(t, "start → all answer", 20*time.Second, []time.Duration{took})
+	assertMaxDuration(t, "start → all answer", 20*time.Second, []time.Duration{took})
 	if updates > 20 {
 		t.Errorf("envoy got %d updates for 20 upstreams", updates)
 	}
@@ -92,16 +92,16 @@ func TestUpstreamsThatStartTogetherAllGetRequests(t *testing.T) {
 func TestADrainWhoseEDSServerIsKilledLosesNoRequest(t *testing.T) {
 	t.Parallel()
 	first, second := newHarness(t), newHarness(t)
-	p, err := faults.NewPair(within(t, patience), first.Fleet, second.Fleet, 4)
+	p, err := faults.NewPair(testContext(t, waitTimeout), first.Fleet, second.Fleet, 4)
 	must(t, p, err)
-	loads := faults.StartLoads(within(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
+	loads := faults.StartLoads(testContext(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
 	awaitAnswers(t, 100, loads...)
 	leaving := p.Upstreams[0]
 	must(t, 0, leaving.Signal(syscall.SIGTERM))
 	second.Processes()[0].Kill()
-	must(t, 0, leaving.Wait(within(t, patience)))
-	first.letsGoOf(leaving)
-	second.letsGoOf(leaving)
+	must(t, 0, leaving.Wait(testContext(t, waitTimeout)))
+	first.awaitRemoval(leaving)
+	second.awaitRemoval(leaving)
 	awaitAnswers(t, 100, loads...)
-	noneLost(t, loads)
+	assertNoneLost(t, loads)
 }

@@ -36,13 +36,13 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 	}
 	set := make(map[string]any)
 	admin := localfleet.NewAPI(h.Addresses.Admin)
-	must(t, 0, admin.Get(within(t, patience), "/config_dump?resource=dynamic_active_clusters", &dump))
+	must(t, 0, admin.Get(testContext(t, waitTimeout), "/config_dump?resource=dynamic_active_clusters", &dump))
 	for _, c := range dump.Configs {
 		if c.Cluster["name"] == "shop" {
 			set["cluster"] = c.Cluster
 		}
 	}
-	must(t, 0, admin.Get(within(t, patience), "/config_dump?resource=dynamic_route_configs", &dump))
+	must(t, 0, admin.Get(testContext(t, waitTimeout), "/config_dump?resource=dynamic_route_configs", &dump))
 	for _, c := range dump.Configs {
 		for _, host := range c.Routes.Hosts {
 			if host["name"] == "shop.example.org" {
@@ -50,7 +50,7 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 			}
 		}
 	}
-	golden.Holds(t, "testdata/operators.json", string(must2(json.MarshalIndent(set, "", "  "))(t))+"\n")
+	golden.Holds(t, "testdata/operators.json", string(mustFunc(json.MarshalIndent(set, "", "  "))(t))+"\n")
 }
 
 // A service that breaks off each request has received a POST once, and a GET several times.
@@ -79,7 +79,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 		want   int32
 	}{{h.Client.WithHost("shop").WithPost(), 1}, {h.Client.WithHost("shop"), 4}} {
 		received.Store(0)
-		if a := tt.client.Get(within(t, patience)); a.Status != http.StatusServiceUnavailable || received.Load() != tt.want {
+		if a := tt.client.Get(testContext(t, waitTimeout)); a.Status != http.StatusServiceUnavailable || received.Load() != tt.want {
 			t.Errorf("received %d times, want %d; status %d, error %v", received.Load(), tt.want, a.Status, a.Err)
 		}
 	}
@@ -98,11 +98,11 @@ func TestOperatorSetsTheProtocolOfAService(t *testing.T) {
 	speaks.Start()
 	t.Cleanup(speaks.Close)
 	h.send(201, "POST", "/edsservice/shop", localfleet.HostList(int(netip.MustParseAddrPort(speaks.Listener.Addr().String()).Port())))
-	h.answersFor("shop", http.StatusOK, "HTTP/1.1")
+	h.awaitServiceStatus("shop", http.StatusOK, "HTTP/1.1")
 	for _, set := range [][2]string{{"h2", "HTTP/2.0"}, {"auto", "HTTP/1.1"}} {
 		if code, out := rollcall(t, "protocol", "shop", set[0], "--server", "http://"+h.Addresses.HTTP); code != 0 {
 			t.Fatalf("exit code %d: %s", code, out)
 		}
-		h.answersFor("shop", http.StatusOK, set[1])
+		h.awaitServiceStatus("shop", http.StatusOK, set[1])
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// reachesAt is reaches for a path.
-func (h *harness) reachesAt(host, path string, us ...*localfleet.Upstream) {
+// awaitPathUpstreams is reaches for a path.
+func (h *harness) awaitPathUpstreams(host, path string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string
 	for _, u := range us {
@@ -31,18 +31,18 @@ func TestDynamicEnvoyRoutesByHostAndPath(t *testing.T) {
 	h.dynamicEnvoy(envoy.DeltaADS)
 	shop := h.upstream("--service", "shop", "--route", "shop.example/api", "--route", "shop.example")
 	cart := h.upstream("--service", "cart")
-	h.reaches("cart", cart)
-	h.reaches("shop", shop)
+	h.awaitServiceUpstreams("cart", cart)
+	h.awaitServiceUpstreams("shop", shop)
 	h.rollcall("route", "set", "shop.example/api/cart", "cart")
 	h.rollcall("route", "set", "both.example", "cart=9", "shop=1")
-	h.isConfigured([]string{"cart", "shop"},
+	h.awaitConfig([]string{"cart", "shop"},
 		"both.example/ cart=9 shop=1", "cart/ cart", "shop/ shop", "shop.example/api/cart cart", "shop.example/api shop", "shop.example/ shop")
 
-	h.reachesAt("shop.example:80", "/api/cart?x=/", cart)
-	h.reachesAt("SHOP.example", "/api/cart/", cart)
-	h.reachesAt("shop.example", "/api/cartons", shop)
-	h.reachesAt("shop.example", "/apis", shop)
-	h.reachesAt("both.example", "/", cart, shop)
+	h.awaitPathUpstreams("shop.example:80", "/api/cart?x=/", cart)
+	h.awaitPathUpstreams("SHOP.example", "/api/cart/", cart)
+	h.awaitPathUpstreams("shop.example", "/api/cartons", shop)
+	h.awaitPathUpstreams("shop.example", "/apis", shop)
+	h.awaitPathUpstreams("both.example", "/", cart, shop)
 }
 
 func TestOperatorsRouteMovesRequestsWithoutAFailure(t *testing.T) {
@@ -54,22 +54,22 @@ func TestOperatorsRouteMovesRequestsWithoutAFailure(t *testing.T) {
 			server := h.eds()
 			h.dynamicEnvoy(api)
 			old, next := h.upstream("--service", "shop"), h.upstream("--service", "shop-next")
-			h.reaches("shop", old)
-			h.reaches("shop-next", next)
+			h.awaitServiceUpstreams("shop", old)
+			h.awaitServiceUpstreams("shop-next", next)
 
 			load := h.loadOn("shop")
 			h.rollcall("route", "set", "shop", "shop-next", "--reason", "moved")
-			h.reaches("shop", next)
+			h.awaitServiceUpstreams("shop", next)
 			server.Kill()
 			h.eds()
-			h.reaches("shop", next)
+			h.awaitServiceUpstreams("shop", next)
 			h.rollcall("route", "set", "shop", "shop=50", "shop-next=50")
-			h.reaches("shop", old, next)
+			h.awaitServiceUpstreams("shop", old, next)
 			h.rollcall("route", "set", "shop", "shop-next")
-			h.reaches("shop", next)
+			h.awaitServiceUpstreams("shop", next)
 			h.rollcall("route", "set", "shop", "shop-next", "--for", "1s")
-			h.reaches("shop", old) // by itself
-			h.noneFailed(load)
+			h.awaitServiceUpstreams("shop", old) // by itself
+			h.assertNoFailures(load)
 		})
 	}
 }
@@ -78,22 +78,22 @@ func TestOperatorsRouteMovesRequestsWithoutAFailure(t *testing.T) {
 // server it follows.
 func TestAcknowledgedRouteIsAtTheEnvoysOfAllServers(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	old, next := p.upstream("--service", "shop"), p.upstream("--service", "shop-next")
 	var edges [2]*harness
 	var pid int
 	for i, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
-		at := must2(localfleet.FreeAddresses())(t)
+		at := mustFunc(localfleet.FreeAddresses())(t)
 		at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 		edges[i] = newHarnessAt(t, at)
 		pid = childOf(t, edges[i].dynamicEnvoy(api, "--node-id", "edge-"+string(api)).PID())
-		edges[i].reaches("shop", old)
-		edges[i].reaches("shop-next", next)
+		edges[i].awaitServiceUpstreams("shop", old)
+		edges[i].awaitServiceUpstreams("shop-next", next)
 	}
 	leadsTo := func(u *localfleet.Upstream) {
 		t.Helper()
 		for _, h := range edges {
-			if a := h.Client.WithHost("shop").Get(within(t, patience)); a.ID() != u.ID {
+			if a := h.Client.WithHost("shop").Get(testContext(t, waitTimeout)); a.ID() != u.ID {
 				t.Fatalf("status %d, body %q, error %v, want %s", a.Status, a.Body, a.Err, u.ID)
 			}
 		}
@@ -124,17 +124,17 @@ func TestServiceWithoutMembersKeepsItsRoutes(t *testing.T) {
 	h.dynamicEnvoy(envoy.DeltaADS)
 	shop := h.upstream("--service", "shop", "--route", "shop.example")
 	cart := h.upstream("--service", "cart")
-	h.reachesAt("shop.example", "/", shop)
-	must(t, 0, shop.Stop(within(t, patience)))
-	h.answersFor("shop.example", http.StatusServiceUnavailable, "no healthy upstream")
-	must(t, 0, server.Stop(within(t, patience)))
+	h.awaitPathUpstreams("shop.example", "/", shop)
+	must(t, 0, shop.Stop(testContext(t, waitTimeout)))
+	h.awaitServiceStatus("shop.example", http.StatusServiceUnavailable, "no healthy upstream")
+	must(t, 0, server.Stop(testContext(t, waitTimeout)))
 	h.eds("--forget", "20s")
 	late := h.upstream("--service", "late")
-	h.reaches("late", late) // so Envoy follows this server
-	h.answersFor("shop.example", http.StatusServiceUnavailable, "no healthy upstream")
-	h.answersFor("shop.example", http.StatusNotFound, "") // it is forgotten in the end
-	h.isConfigured([]string{"cart", "late"}, "cart/ cart", "late/ late")
-	h.reaches("cart", cart)
+	h.awaitServiceUpstreams("late", late) // so Envoy follows this server
+	h.awaitServiceStatus("shop.example", http.StatusServiceUnavailable, "no healthy upstream")
+	h.awaitServiceStatus("shop.example", http.StatusNotFound, "") // it is forgotten in the end
+	h.awaitConfig([]string{"cart", "late"}, "cart/ cart", "late/ late")
+	h.awaitServiceUpstreams("cart", cart)
 }
 
 // Whatever happens to routes, Envoy keeps its listener as it is, and so every connection.
@@ -151,17 +151,17 @@ func TestChangedRoutesCloseNoConnection(t *testing.T) {
 		return nil
 	})
 	ws := h.websocketTo("myservice")
-	before := must2(h.configured(t.Context()))(t).listeners()
+	before := mustFunc(h.configured(t.Context()))(t).listeners()
 	if len(before) != 1 || !strings.HasPrefix(before[0], h.Addresses.Listener+" ") || !strings.Contains(before[0], `"route_config_name": "rollcall"`) {
 		t.Fatalf("listeners are %s", before)
 	}
 
 	shop := h.upstream("--service", "shop", "--route", "shop.example")
-	h.reachesAt("shop.example", "/", shop)
+	h.awaitPathUpstreams("shop.example", "/", shop)
 	h.rollcall("route", "set", "myservice", "shop") // the route of the websocket
-	h.reaches("myservice", shop)
-	must(t, 0, shop.Stop(within(t, patience)))
-	h.answersFor("myservice", http.StatusServiceUnavailable, "no healthy upstream")
+	h.awaitServiceUpstreams("myservice", shop)
+	must(t, 0, shop.Stop(testContext(t, waitTimeout)))
+	h.awaitServiceStatus("myservice", http.StatusServiceUnavailable, "no healthy upstream")
 	h.rollcall("route", "rm", "myservice")
 	h.eventually("the first route", func(ctx context.Context) error {
 		if a := h.Client.WithHost("myservice").Get(ctx); a.Body != "plain" {
@@ -170,7 +170,7 @@ func TestChangedRoutesCloseNoConnection(t *testing.T) {
 		return nil
 	})
 	must(t, 0, ws.echoes())
-	if after := must2(h.configured(t.Context()))(t).listeners(); !slices.Equal(after, before) {
+	if after := mustFunc(h.configured(t.Context()))(t).listeners(); !slices.Equal(after, before) {
 		t.Errorf("the listener was\n%s\nand is\n%s", before, after)
 	}
 }

@@ -35,8 +35,8 @@ class H(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
 `
 
-// answers waits until Envoy answers with this status and body.
-func (h *harness) answers(status int, body string) {
+// awaitStatus waits until Envoy answers with this status and body.
+func (h *harness) awaitStatus(status int, body string) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("%d %q through envoy", status, body), func(ctx context.Context) error {
 		a := h.Client.Get(ctx)
@@ -65,7 +65,7 @@ func (h *harness) command(dir string, args ...string) *localfleet.Process {
 
 func (h *harness) pythonApp() (dir, port string) {
 	h.t.Helper()
-	dir, port = h.t.TempDir(), strconv.Itoa(must2(localfleet.FreePort())(h.t))
+	dir, port = h.t.TempDir(), strconv.Itoa(mustFunc(localfleet.FreePort())(h.t))
 	must(h.t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(pythonServer), 0o600))
 	return dir, port
 }
@@ -78,14 +78,14 @@ func TestAnyProgramIsRunAsAnUpstream(t *testing.T) {
 	dir, port := h.pythonApp()
 	p := h.command(dir, "run", "--service", "myservice", "--port", port, "--health", "/health",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	must(t, 0, os.WriteFile(filepath.Join(dir, "sick"), nil, 0o600))
-	h.answers(503, "no healthy upstream")
+	h.awaitStatus(503, "no healthy upstream")
 	must(t, 0, os.Remove(filepath.Join(dir, "sick")))
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	must(t, 0, p.Signal(syscall.SIGTERM))
-	h.answers(503, "no healthy upstream")
-	_ = p.Wait(within(t, patience)) // its code is the program's
+	h.awaitStatus(503, "no healthy upstream")
+	_ = p.Wait(testContext(t, waitTimeout)) // its code is the program's
 	if n := p.ExitCode(); n != 128+int(syscall.SIGTERM) && n != 0 {
 		t.Errorf("exit code %d, want the program's", n)
 	}
@@ -107,10 +107,10 @@ for name in sys.argv[2:]:
 	names := slices.Collect(maps.Keys(signals))
 	p := h.command(dir, append([]string{"run", "--service", "myservice", "--port", port, "--join", h.Addresses.Gossip, "--fleet", h.Pool,
 		"--", "python3", "app.py", port}, names...)...)
-	logs(t, p, "msg=healthy")
+	awaitLog(t, p, "msg=healthy")
 	for _, name := range names {
 		must(t, 0, p.Signal(signals[name]))
-		logs(t, p, "\n"+name+"\n")
+		awaitLog(t, p, "\n"+name+"\n")
 	}
 }
 
@@ -124,15 +124,15 @@ func TestAHealthCheckThatLeavesAChildBehindPassesAndNoneIsLeft(t *testing.T) {
 	dir, port := h.pythonApp()
 	p := h.command(dir, "run", "--service", "myservice", "--port", port, "--health", "exec:echo $$ >> checks; sleep 1000 & test ! -e sick", "--health-interval", "100ms",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	must(t, 0, os.WriteFile(filepath.Join(dir, "sick"), nil, 0o600))
-	h.answers(503, "no healthy upstream")
+	h.awaitStatus(503, "no healthy upstream")
 	must(t, 0, os.Remove(filepath.Join(dir, "sick")))
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	must(t, 0, p.Signal(syscall.SIGTERM))
-	_ = p.Wait(within(t, patience)) // its code is the program's
-	checks := strings.Fields(string(must2(os.ReadFile(filepath.Join(dir, "checks")))(t)))
-	left, _ := exec.CommandContext(within(t, patience), "pgrep", "--runstates", "RSD", "--pgroup", strings.Join(checks, ",")).Output()
+	_ = p.Wait(testContext(t, waitTimeout)) // its code is the program's
+	checks := strings.Fields(string(mustFunc(os.ReadFile(filepath.Join(dir, "checks")))(t)))
+	left, _ := exec.CommandContext(testContext(t, waitTimeout), "pgrep", "--runstates", "RSD", "--pgroup", strings.Join(checks, ",")).Output()
 	if n := strings.Count(string(left), "\n"); n > 0 || len(checks) < 4 { // one healthy, two sick, one healthy
 		t.Errorf("%d children of %d checks are left", n, len(checks))
 	}
@@ -148,17 +148,17 @@ func TestAnOrphanThatHasThePortIsNotTakenForTheProgramStartedAgain(t *testing.T)
 	p := h.command(dir, "run", "--service", "myservice", "--port", port, "--health", "/health", "--restart", "on-failure", "--join", h.Addresses.Gossip, "--fleet", h.Pool,
 		"--", "sh", "-c", "setsid python3 app.py "+port+" & echo $! > server; echo $$ > program; exec sleep 1000")
 	pid := func(of string) int {
-		return must2(strconv.Atoi(strings.TrimSpace(string(must2(os.ReadFile(filepath.Join(dir, of)))(t)))))(t)
+		return mustFunc(strconv.Atoi(strings.TrimSpace(string(mustFunc(os.ReadFile(filepath.Join(dir, of)))(t)))))(t)
 	}
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	orphan := pid("server")
 	t.Cleanup(func() {
 		_ = syscall.Kill(orphan, syscall.SIGKILL)
 		_ = syscall.Kill(pid("server"), syscall.SIGKILL)
 	})
 	must(t, 0, syscall.Kill(pid("program"), syscall.SIGKILL))
-	h.logs(p, "level=WARN", "address is still in use: waiting to restart the program", "127.0.0.1:"+port+" is in use")
-	h.answers(503, "no healthy upstream")
+	h.awaitLogLine(p, "level=WARN", "address is still in use: waiting to restart the program", "127.0.0.1:"+port+" is in use")
+	h.awaitStatus(503, "no healthy upstream")
 	load := h.load()
 	time.Sleep(3 * time.Second) // The orphan must get no request for three probe intervals.
 	for _, a := range load.Stop() {
@@ -167,9 +167,9 @@ func TestAnOrphanThatHasThePortIsNotTakenForTheProgramStartedAgain(t *testing.T)
 		}
 	}
 	must(t, 0, syscall.Kill(orphan, syscall.SIGKILL))
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	must(t, 0, p.Signal(syscall.SIGTERM))
-	_ = p.Wait(within(t, patience)) // its code is the program's
+	_ = p.Wait(testContext(t, waitTimeout)) // its code is the program's
 }
 
 func TestARunningProgramIsRegistered(t *testing.T) {
@@ -178,16 +178,16 @@ func TestARunningProgramIsRegistered(t *testing.T) {
 	h.eds()
 	h.envoy("grpc")
 	dir, port := h.pythonApp()
-	python := must2(exec.LookPath("python3"))(t)
+	python := mustFunc(exec.LookPath("python3"))(t)
 	app, err := localfleet.Start(localfleet.Command{Name: "app", Path: python, Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, "app.log")})
 	must(t, app, err)
 	t.Cleanup(app.Kill)
 	p := h.command(dir, "register", "--service", "myservice", "--address", "127.0.0.1:"+port, "--health", "tcp",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool)
-	h.answers(200, "python")
+	h.awaitStatus(200, "python")
 	app.Kill() // no other process registers it, so that a refused port is sufficient proof
-	h.answers(503, "no healthy upstream")
-	must(t, 0, p.Stop(within(t, patience)))
+	h.awaitStatus(503, "no healthy upstream")
+	must(t, 0, p.Stop(testContext(t, waitTimeout)))
 }
 
 // Many servers do so unless they are told otherwise.
@@ -209,10 +209,10 @@ func TestAProgramThatGoesToTheBackgroundIsAnErrorThatSaysWhatToDo(t *testing.T) 
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			port := must2(localfleet.FreePort())(t)
+			port := mustFunc(localfleet.FreePort())(t)
 			// An entrypoint may have started another process before: it is no child of the program.
 			entrypoint := fmt.Sprintf("%s exec %s run --service shop --port %d --health / --join 127.0.0.1:1 -- sh -c '%s'", on, binary, port, tt.script)
-			cmd := exec.CommandContext(within(t, patience), "sh", "-c", entrypoint)
+			cmd := exec.CommandContext(testContext(t, waitTimeout), "sh", "-c", entrypoint)
 			cmd.Env = append(os.Environ(), "PORT="+strconv.Itoa(port))
 			out, _ := cmd.CombinedOutput()
 			lines := strings.Split(strings.TrimSpace(string(out)), "\n")

@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// locked is a fleet whose EDS server requires certificates on both ports, and tokens from operators.
-type locked struct {
+// securedFleet is a fleet whose EDS server requires certificates on both ports, and tokens from operators.
+type securedFleet struct {
 	*harness
 	ca    *certs.CA
 	files certs.Files // of the EDS server, for both ports
@@ -28,9 +28,9 @@ type locked struct {
 	token string
 }
 
-func newLocked(t *testing.T) *locked {
+func newSecuredFleet(t *testing.T) *securedFleet {
 	t.Helper()
-	l := &locked{harness: newHarness(t), dir: t.TempDir()}
+	l := &securedFleet{harness: newHarness(t), dir: t.TempDir()}
 	ca, err := certs.NewCA("test CA", 0)
 	l.ca = must(t, ca, err)
 	l.files = certs.Files{Cert: l.at("eds.pem"), Key: l.at("eds-key.pem"), PeerCA: l.at("ca.pem")}
@@ -46,9 +46,9 @@ func newLocked(t *testing.T) *locked {
 	return l
 }
 
-func (l *locked) at(name string) string { return filepath.Join(l.dir, name) }
+func (l *securedFleet) at(name string) string { return filepath.Join(l.dir, name) }
 
-func (l *locked) write(path string, content []byte) {
+func (l *securedFleet) write(path string, content []byte) {
 	l.t.Helper()
 	if err := os.WriteFile(path+".new", content, 0o600); err != nil {
 		l.t.Fatal(err)
@@ -59,7 +59,7 @@ func (l *locked) write(path string, content []byte) {
 }
 
 // issue writes NAME.pem and NAME-key.pem.
-func (l *locked) issue(name string, leaf certs.Leaf) {
+func (l *securedFleet) issue(name string, leaf certs.Leaf) {
 	l.t.Helper()
 	cert, key, err := l.ca.Issue(leaf)
 	if err != nil {
@@ -69,7 +69,7 @@ func (l *locked) issue(name string, leaf certs.Leaf) {
 	l.write(l.at(name+"-key.pem"), key)
 }
 
-func (l *locked) start(api envoy.API, args ...string) {
+func (l *securedFleet) start(api envoy.API, args ...string) {
 	l.t.Helper()
 	f := l.files
 	l.eds(append([]string{"--http-cert", f.Cert, "--http-key", f.Key, "--http-client-ca", f.PeerCA, "--http-tokens", l.at("tokens"),
@@ -78,7 +78,7 @@ func (l *locked) start(api envoy.API, args ...string) {
 }
 
 // served returns the common name of the certificate that a port currently uses.
-func (l *locked) served(addr string) (string, error) {
+func (l *securedFleet) served(addr string) (string, error) {
 	conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true}) // the test only reads the certificate
 	if err != nil {
 		return "", err
@@ -92,10 +92,10 @@ func TestACertificateRotatedUnderLoadFailsNoRequest(t *testing.T) {
 	for _, api := range envoy.APIs() {
 		t.Run(string(api), func(t *testing.T) {
 			t.Parallel()
-			l := newLocked(t)
+			l := newSecuredFleet(t)
 			l.start(api)
 			one := l.upstream()
-			l.serves(one)
+			l.awaitUpstreams(one)
 			before := l.connected()
 
 			load := l.load()
@@ -113,8 +113,8 @@ func TestACertificateRotatedUnderLoadFailsNoRequest(t *testing.T) {
 				}
 			}
 			two := l.upstream()
-			l.serves(one, two)
-			l.noneFailed(load)
+			l.awaitUpstreams(one, two)
+			l.assertNoFailures(load)
 			if after := l.connected(); api != envoy.REST && after != before {
 				t.Errorf("the stream of %s was dropped, there is one of %s", before, after)
 			}
@@ -123,12 +123,12 @@ func TestACertificateRotatedUnderLoadFailsNoRequest(t *testing.T) {
 }
 
 // connected returns when the only xDS client connected.
-func (l *locked) connected() time.Time {
+func (l *securedFleet) connected() time.Time {
 	l.t.Helper()
 	var list struct {
 		Clients []struct{ Connected time.Time }
 	}
-	if err := l.API.Get(within(l.t, patience), "/clients", &list); err != nil || len(list.Clients) != 1 {
+	if err := l.API.Get(testContext(l.t, waitTimeout), "/clients", &list); err != nil || len(list.Clients) != 1 {
 		l.t.Fatalf("clients %+v, error %v", list, err)
 	}
 	return list.Clients[0].Connected
@@ -139,11 +139,11 @@ func TestAnEnvoyReadsOnlyWhatThePolicySays(t *testing.T) {
 	for _, api := range []envoy.API{envoy.REST, envoy.DeltaADS} {
 		t.Run(string(api), func(t *testing.T) {
 			t.Parallel()
-			l := newLocked(t)
+			l := newSecuredFleet(t)
 			l.write(l.at("policy"), []byte("envoy: [myservice]\n")) // its node id, which is not checked
 			l.start(api, "--xds-policy", l.at("policy"))
 			one := l.upstream()
-			l.lists(one)
+			l.awaitListed(one)
 			const refused = `rollcall_refused_total{reason="xds_policy"}`
 			l.eventually("envoy asks and is refused", func(ctx context.Context) error {
 				n, err := l.metric(ctx, refused)
@@ -152,28 +152,28 @@ func TestAnEnvoyReadsOnlyWhatThePolicySays(t *testing.T) {
 				}
 				return err
 			})
-			l.servesNone()
+			l.awaitNoUpstreams()
 			l.write(l.at("policy"), []byte(certs.EnvoyID+": [myservice]\n"))
-			l.serves(one)
+			l.awaitUpstreams(one)
 		})
 	}
 }
 
 func TestALockedServerAnswersOnlyWhoItKnows(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.start(envoy.GRPC)
-	l.operate(201, "POST", localfleet.HostList(1))
+	l.requestService(201, "POST", localfleet.HostList(1))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(l.ca.PEM)
 	stranger := localfleet.NewAPI(l.Addresses.HTTP)
 	stranger.UseTLS(&tls.Config{RootCAs: pool}, "")
 	for path, want := range map[string]int{"/healthz": 200, "/": 200, "/members": 401, "/v1/registration/myservice": 401} {
-		if _, err := stranger.Expect(within(t, patience), want, http.MethodGet, path, ""); err != nil {
+		if _, err := stranger.Expect(testContext(t, waitTimeout), want, http.MethodGet, path, ""); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err := localfleet.NewAPI(l.Addresses.HTTP).Expect(within(t, patience), 400, "GET", "/members", ""); err != nil {
+	if _, err := localfleet.NewAPI(l.Addresses.HTTP).Expect(testContext(t, waitTimeout), 400, "GET", "/members", ""); err != nil {
 		t.Errorf("plain HTTP: %v", err)
 	}
 }
@@ -181,7 +181,7 @@ func TestALockedServerAnswersOnlyWhoItKnows(t *testing.T) {
 // The commands authenticate with a token or a certificate, and the audit has that name.
 func TestTheVerbsAskALockedServer(t *testing.T) {
 	t.Parallel()
-	l := newLocked(t)
+	l := newSecuredFleet(t)
 	l.issue("ann", certs.Leaf{Name: "ann"})
 	l.write(l.at("olaf.token"), []byte(l.token+"\n"))
 	l.start(envoy.GRPC, "--http-viewers", "ann")

@@ -15,8 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// pair is a fleet with two EDS servers; its Envoys know both.
-type pair struct {
+// serverPair is a fleet with two EDS servers; its Envoys know both.
+type serverPair struct {
 	*harness
 	at   [2]localfleet.Addresses
 	api  [2]*localfleet.API
@@ -24,15 +24,15 @@ type pair struct {
 	args [2][]string
 }
 
-func newPair(t *testing.T, args ...string) *pair {
+func newServerPair(t *testing.T, args ...string) *serverPair {
 	t.Helper()
-	return newHarness(t).pairWith(must2(localfleet.FreeAddresses())(t), args...)
+	return newHarness(t).pairWith(mustFunc(localfleet.FreeAddresses())(t), args...)
 }
 
 // pairWith has the second EDS server at these addresses.
-func (h *harness) pairWith(second localfleet.Addresses, args ...string) *pair {
+func (h *harness) pairWith(second localfleet.Addresses, args ...string) *serverPair {
 	h.t.Helper()
-	p := &pair{harness: h, at: [2]localfleet.Addresses{h.Addresses, second}}
+	p := &serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses, second}}
 	for i, other := range []int{1, 0} {
 		p.api[i], p.args[i] = localfleet.NewAPI(p.at[i].HTTP), append([]string{"--join", p.at[other].Gossip}, args...)
 		p.start(i)
@@ -43,29 +43,29 @@ func (h *harness) pairWith(second localfleet.Addresses, args ...string) *pair {
 	return p
 }
 
-func (p *pair) start(i int) {
+func (p *serverPair) start(i int) {
 	p.t.Helper()
-	p.eds[i] = must2(p.StartEDSAt(p.at[i], p.args[i]...))(p.t)
+	p.eds[i] = mustFunc(p.StartEDSAt(p.at[i], p.args[i]...))(p.t)
 }
 
 // restart ends the i-th server and starts it again.
-func (p *pair) restart(i int, signal syscall.Signal) {
+func (p *serverPair) restart(i int, signal syscall.Signal) {
 	p.t.Helper()
 	must(p.t, 0, p.eds[i].Signal(signal))
-	_ = p.eds[i].Wait(within(p.t, patience)) // a killed one reports that
+	_ = p.eds[i].Wait(testContext(p.t, waitTimeout)) // a killed one reports that
 	p.start(i)
 	p.ready(i)
 }
 
-func (p *pair) ready(i int) {
+func (p *serverPair) ready(i int) {
 	p.t.Helper()
-	if err := p.eds[i].Await(within(p.t, patience), p.api[i].Ready); err != nil {
+	if err := p.eds[i].Await(testContext(p.t, waitTimeout), p.api[i].Ready); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
 // envoyOfBoth starts an Envoy that knows both servers and does not retry requests.
-func (p *pair) envoyOfBoth(api envoy.API) {
+func (p *serverPair) envoyOfBoth(api envoy.API) {
 	p.t.Helper()
 	second := p.at[1].XDS
 	if api == envoy.REST {
@@ -75,16 +75,16 @@ func (p *pair) envoyOfBoth(api envoy.API) {
 }
 
 // patch changes the override for a host at the i-th server.
-func (p *pair) patch(i int, host, body string) {
+func (p *serverPair) patch(i int, host, body string) {
 	p.t.Helper()
-	_, err := p.api[i].Expect(within(p.t, patience), http.StatusOK, http.MethodPatch, "/edsservice/"+p.Service+"/hosts/"+host, body)
+	_, err := p.api[i].Expect(testContext(p.t, waitTimeout), http.StatusOK, http.MethodPatch, "/edsservice/"+p.Service+"/hosts/"+host, body)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 }
 
 // overrides returns the hosts that have an override at the i-th server.
-func (p *pair) overrides(ctx context.Context, i int) ([]string, error) {
+func (p *serverPair) overrides(ctx context.Context, i int) ([]string, error) {
 	body, err := p.api[i].Expect(ctx, http.StatusOK, http.MethodGet, "/overrides", "")
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (p *pair) overrides(ctx context.Context, i int) ([]string, error) {
 }
 
 // overridden waits until both servers have overrides for exactly these hosts.
-func (p *pair) overridden(hosts ...string) {
+func (p *serverPair) overridden(hosts ...string) {
 	p.t.Helper()
 	slices.Sort(hosts)
 	for i := range p.eds {
@@ -121,7 +121,7 @@ func (p *pair) overridden(hosts ...string) {
 }
 
 // hasHosts waits until Envoy has exactly these upstreams.
-func (p *pair) hasHosts(us ...*localfleet.Upstream) {
+func (p *serverPair) hasHosts(us ...*localfleet.Upstream) {
 	p.t.Helper()
 	want := portsOf(us)
 	p.eventually("envoy's hosts", func(ctx context.Context) error {
@@ -134,7 +134,7 @@ func (p *pair) hasHosts(us ...*localfleet.Upstream) {
 }
 
 // connected returns the server to which an Envoy is connected.
-func (p *pair) connected() int {
+func (p *serverPair) connected() int {
 	p.t.Helper()
 	at := -1
 	p.eventually("a server that envoy is connected to", func(ctx context.Context) error {
@@ -160,7 +160,7 @@ func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
 	for _, api := range []envoy.API{envoy.GRPC, envoy.DeltaADS, envoy.REST} {
 		t.Run(string(api), func(t *testing.T) {
 			t.Parallel()
-			p := newPair(t)
+			p := newServerPair(t)
 			a, b, c := p.upstream(), p.upstream(), p.upstream()
 			p.envoyOfBoth(api)
 			p.hasHosts(a, b, c)
@@ -175,7 +175,7 @@ func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
 			p.hasHosts(c)
 			t.Logf("it follows the other server %s after the kill", time.Since(killed).Round(time.Millisecond))
 			awaitAnswers(t, 200, load)
-			p.noneFailed(load)
+			p.assertNoFailures(load)
 		})
 	}
 }
@@ -184,7 +184,7 @@ func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
 // restart, and Envoy receives changes again.
 func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	a, b, c := p.upstream(), p.upstream(), p.upstream()
 	p.envoyOfBoth(envoy.GRPC)
 	p.hasHosts(a, b, c)
@@ -211,8 +211,8 @@ func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	p.overridden(a.ID, "10.9.9.9:80", "10.9.9.8:80")
 	p.patch(1, b.ID, `{"state":"exclude"}`)
 	p.hasHosts(c)
-	p.noneFailed(load)
-	if changes := must2(p.Admin.MembershipChanges(within(t, patience), localfleet.Backend))(t); changes > 5 {
+	p.assertNoFailures(load)
+	if changes := mustFunc(p.Admin.MembershipChanges(testContext(t, waitTimeout), localfleet.Backend))(t); changes > 5 {
 		t.Errorf("the hosts of envoy changed %d times: it saw a list that was not the truth", changes)
 	}
 }

@@ -33,9 +33,9 @@ func (h *harness) deaf() net.Conn {
 		control := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 4096) })
 		return errors.Join(err, control)
 	}}
-	conn := must2(dialer.DialContext(within(h.t, patience), "tcp", h.Addresses.HTTP))(h.t)
+	conn := mustFunc(dialer.DialContext(testContext(h.t, waitTimeout), "tcp", h.Addresses.HTTP))(h.t)
 	h.t.Cleanup(func() { _ = conn.Close() })
-	must2(fmt.Fprintf(conn, "GET /events HTTP/1.1\r\nHost: %s\r\n\r\n", h.Addresses.HTTP))(h.t)
+	mustFunc(fmt.Fprintf(conn, "GET /events HTTP/1.1\r\nHost: %s\r\n\r\n", h.Addresses.HTTP))(h.t)
 	return conn
 }
 
@@ -46,14 +46,14 @@ func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
 	h := newHarness(t)
 	h.eds("--http-rate", "0")
 	const many, hosts = 50, 1000
-	hears := h.listen("")
+	hears := h.subscribeEvents("")
 	deaf := make([]net.Conn, many)
 	for i := range deaf {
 		deaf[i] = h.deaf()
 	}
 	h.readers(1 + many)
 	memory := func() float64 {
-		return must2(h.metric(within(t, patience), "process_resident_memory_bytes"))(t)
+		return mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t)
 	}
 	before := memory()
 
@@ -61,7 +61,7 @@ func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
 	var heard []event
 	var slowest time.Duration
 	for began, left := time.Now(), 1.0+many; left > 1; {
-		if time.Since(began) > 3*patience { // the kernel takes megabytes for each first
+		if time.Since(began) > 3*waitTimeout { // the kernel takes megabytes for each first
 			t.Fatalf("after %d events there are still %v readers", len(heard), left)
 		}
 		for _, step := range []struct {
@@ -77,7 +77,7 @@ func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
 		h.override(200, "PATCH", "10.0.0.1:80", fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+len(heard)%1000))
 		slowest = max(slowest, time.Since(asked))
 		heard = append(heard, hears.next(t))
-		left = must2(h.metric(within(t, patience), "rollcall_event_readers"))(t)
+		left = mustFunc(h.metric(testContext(t, waitTimeout), "rollcall_event_readers"))(t)
 		time.Sleep(100 * time.Millisecond) // Pacing the writes leaves CPU time for the tests that run in parallel.
 	}
 	consecutive(t, heard)
@@ -87,7 +87,7 @@ func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
 		t.Error("that is too much")
 	}
 	for _, conn := range deaf {
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(waitTimeout))
 		if _, err := io.Copy(io.Discard, bufio.NewReader(conn)); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal("a connection was not closed")
 		}

@@ -32,30 +32,30 @@ func splitsOff(t *testing.T, percent float64, requests int64, off float64) {
 		canary = append(canary, h.upstream("--tag", "version=2"))
 	}
 	h.envoy(envoy.GRPC)
-	h.serves(append(old, canary...)...)
+	h.awaitUpstreams(append(old, canary...)...)
 	h.rollcall("split", h.Service, fmt.Sprintf("version=2:%v%%", percent), fmt.Sprintf("version=1:%v%%", 100-percent), "--wait")
-	h.share(requests, percent, off, canary...)
+	h.assertShare(requests, percent, off, canary...)
 	canary[1].Kill()
-	h.letsGoOf(canary[1])
-	h.share(requests, percent, off, canary...)
+	h.awaitRemoval(canary[1])
+	h.assertShare(requests, percent, off, canary...)
 
 	canary[0].Kill() // and no endpoint of the others gets its requests
-	h.letsGoOf(canary[0])
+	h.awaitRemoval(canary[0])
 	fewer := min(requests/2, 4_000)
-	if failed := h.share(fewer, 0, off, canary...); failed < 0.7*percent || failed > 1.3*percent {
+	if failed := h.assertShare(fewer, 0, off, canary...); failed < 0.7*percent || failed > 1.3*percent {
 		t.Errorf("%.2f %% of the requests failed without a canary, want %v %%", failed, percent)
 	}
 	h.rollcall("split", h.Service, fmt.Sprintf("version=2:%v%%", percent), "rest:", "--overflow", "--wait")
-	if failed := h.share(fewer, 0, off, canary...); failed > 0 {
+	if failed := h.assertShare(fewer, 0, off, canary...); failed > 0 {
 		t.Errorf("%.2f %% of the requests failed with --overflow", failed)
 	}
 	h.rollcall("split", h.Service, "version=1:0%", "rest:", "--wait", "--yes")
-	h.servesNone()
+	h.awaitNoUpstreams()
 }
 
-// share makes requests, and fails the test unless so many percent of them, off more or
+// assertShare makes requests, and fails the test unless so many percent of them, off more or
 // less, go to these upstreams. It returns how many percent failed.
-func (h *harness) share(all int64, percent, off float64, to ...*localfleet.Upstream) (failed float64) {
+func (h *harness) assertShare(all int64, percent, off float64, to ...*localfleet.Upstream) (failed float64) {
 	h.t.Helper()
 	const atOnce = 16
 	client := localfleet.NewClient(h.Addresses.Listener, true)
@@ -99,7 +99,7 @@ func givesACanaryItsShare(h *harness, command []string) {
 	}
 	h.request(201, "POST", "/edsservice/payments", `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
 	client := h.caller(h.callerOptions(command))
-	client.settles(all...)
+	client.awaitBackends(all...)
 	share := func(what string, want int, of []string) {
 		h.t.Helper()
 		const calls, off = 1_200, 50 // 4 standard deviations

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// says waits until a command prints all parts and ends with a code.
-func (h *harness) says(code int, parts []string, args ...string) {
+// awaitOutput waits until a command prints all parts and ends with a code.
+func (h *harness) awaitOutput(code int, parts []string, args ...string) {
 	h.t.Helper()
 	h.eventually(strings.Join(args, " "), func(context.Context) error {
 		got, out := rollcall(h.t, append(args, "--server", h.Addresses.HTTP)...)
@@ -33,13 +33,13 @@ func TestStatusAndWhyOfAServiceThatDies(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	u := h.upstream()
-	h.serves(u)
+	h.awaitUpstreams(u)
 	endpoint := "127.0.0.1:" + strconv.Itoa(u.Port)
-	h.says(0, []string{"all is well", "Envoys     1, 0 behind, 0 refusing"}, "status")
-	h.says(0, []string{"is up: it answers", "1 of 1 have acknowledged this", "its last health check passed; last answer "}, "why", h.Service, endpoint)
+	h.awaitOutput(0, []string{"all is well", "Envoys     1, 0 behind, 0 refusing"}, "status")
+	h.awaitOutput(0, []string{"is up: it answers", "1 of 1 have acknowledged this", "its last health check passed; last answer "}, "why", h.Service, endpoint)
 	u.Kill()
-	h.says(5, []string{h.Service + ": 0 of 1 endpoint in service; the last endpoint, " + endpoint + ", has been down for ", "Envoys ask for it"}, "status")
-	h.says(0, []string{"is down: its ports refuse connections"}, "why", h.Service, endpoint)
+	h.awaitOutput(5, []string{h.Service + ": 0 of 1 endpoint in service; the last endpoint, " + endpoint + ", has been down for ", "Envoys ask for it"}, "status")
+	h.awaitOutput(0, []string{"is down: its ports refuse connections"}, "why", h.Service, endpoint)
 }
 
 func TestOneServerShowsTheEnvoysOfAnother(t *testing.T) {
@@ -47,7 +47,7 @@ func TestOneServerShowsTheEnvoysOfAnother(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	h.envoy(envoy.GRPC)
-	h.serves(h.upstream())
+	h.awaitUpstreams(h.upstream())
 	other := h.secondEDS()
 	h.eventually("the other server shows the Envoy", func(ctx context.Context) error {
 		var s client.Status
@@ -70,9 +70,9 @@ func TestEnvoyRunSaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	listen, admin := must2(localfleet.FreePort())(t), must2(localfleet.FreePort())(t)
+	listen, admin := mustFunc(localfleet.FreePort())(t), mustFunc(localfleet.FreePort())(t)
 	p := h.command(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", envoyPath, "--listen", localfleet.LoopbackAddr(listen), "--admin", localfleet.LoopbackAddr(admin))
-	logs(t, p, "Envoy is waiting for endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (set --eds to the gRPC port")
+	awaitLog(t, p, "Envoy is waiting for endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (set --eds to the gRPC port")
 }
 
 func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {
@@ -80,7 +80,7 @@ func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {
 	h := newHarness(t)
 	h.eds("--max-services", "1")
 	u := h.upstream()
-	h.eventually("it is served", func(ctx context.Context) error { return servesOne(ctx, h.API) })
+	h.eventually("it is served", func(ctx context.Context) error { return checkServesOne(ctx, h.API) })
 	doctor := func(service, fleet string) (int, string) {
 		return rollcall(t, "doctor", "--service", service, "--address", "127.0.0.1:"+strconv.Itoa(u.Port), "--join", h.Addresses.Gossip, "--fleet", fleet, "--health-timeout", "10s")
 	}

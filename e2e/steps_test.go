@@ -30,7 +30,7 @@ func stepsOf(t *testing.T, page string) []pageStep {
 	t.Helper()
 	var steps []pageStep
 	var section string
-	for _, match := range headingOrCommands.FindAllStringSubmatch(string(must2(os.ReadFile("../"+page))(t)), -1) {
+	for _, match := range headingOrCommands.FindAllStringSubmatch(string(mustFunc(os.ReadFile("../"+page))(t)), -1) {
 		heading, commands, output := match[1], match[2], match[3]
 		if heading != "" {
 			section = heading
@@ -59,10 +59,10 @@ func (s pageStep) showsFailure() bool {
 // the fleet may not yet have noticed the event that the command is about.
 func (m *readmeHosts) awaitStep(host string, step pageStep) {
 	m.t.Helper()
-	ctx := within(m.t, patience)
+	ctx := testContext(m.t, waitTimeout)
 	var mismatch error
 	err := localfleet.Eventually(ctx, func(context.Context) error {
-		p := m.on(host, asAlice+step.command)
+		p := m.startOn(host, asAlice+step.command)
 		defer os.Remove(p.LogFile) // A failure reports the last attempt only.
 		failure := p.Wait(ctx)
 		switch {

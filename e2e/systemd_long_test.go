@@ -18,7 +18,7 @@ func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
 	h.sh("ip link set lo up")
 	units := []string{"rollcall-eds", "rollcall@example"}
 	for file, unit := range map[string]string{"eds": "rollcall-eds.service", "example": "rollcall@.service"} {
-		h.write("/etc/rollcall/"+file+".yaml", 0o644, must2(os.ReadFile("../packaging/config/"+file+".yaml"))(t))
+		h.write("/etc/rollcall/"+file+".yaml", 0o644, mustFunc(os.ReadFile("../packaging/config/"+file+".yaml"))(t))
 		h.write("/etc/systemd/system/"+unit+".d/watchdog.conf", 0o644, fmt.Appendf(nil, "[Service]\nWatchdogSec=%d\n", int(watchdog.Seconds())))
 	}
 	h.sh("systemctl daemon-reload")
@@ -54,5 +54,5 @@ func TestLongTenRestartsLoseNoRequest(t *testing.T) {
 	start := time.Now()
 	said := h.sh("rollcall rolling-restart 'rollcall@*'")
 	t.Logf("ten restarts took %v\n%s", time.Since(start), said)
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }

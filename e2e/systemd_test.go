@@ -34,7 +34,7 @@ func newHost(t *testing.T, network bool) *host {
 	prereq.Root(t, "boot systemd in namespaces")
 	systemds.Lock()
 	t.Cleanup(systemds.Unlock)
-	m, err := systemdhost.Boot(within(t, patience), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: network})
+	m, err := systemdhost.Boot(testContext(t, waitTimeout), systemdhost.Options{Dir: t.TempDir(), PrivateNetwork: network})
 	h := &host{Machine: must(t, m, err), harness: newHarness(t)}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -46,10 +46,10 @@ func newHost(t *testing.T, network bool) *host {
 		}
 	})
 	for _, name := range []string{"rollcall", "rollcall-eds"} {
-		h.write("/usr/bin/"+name, 0o755, must2(os.ReadFile(filepath.Join(filepath.Dir(binary), name)))(t))
+		h.write("/usr/bin/"+name, 0o755, mustFunc(os.ReadFile(filepath.Join(filepath.Dir(binary), name)))(t))
 	}
 	for _, name := range []string{"rollcall-eds.service", "rollcall-agent.service", "rollcall@.service"} {
-		h.write("/etc/systemd/system/"+name, 0o644, must2(os.ReadFile("../packaging/systemd/"+name))(t))
+		h.write("/etc/systemd/system/"+name, 0o644, mustFunc(os.ReadFile("../packaging/systemd/"+name))(t))
 	}
 	h.sh("useradd --system --user-group rollcall; systemctl daemon-reload")
 	return h
@@ -57,13 +57,13 @@ func newHost(t *testing.T, network bool) *host {
 
 func (h *host) write(path string, mode fs.FileMode, content []byte) {
 	h.t.Helper()
-	must(h.t, 0, h.Write(within(h.t, patience), path, mode, content))
+	must(h.t, 0, h.Write(testContext(h.t, waitTimeout), path, mode, content))
 }
 
 // sh runs a line of a shell on the machine and returns what it prints.
 func (h *host) sh(line string) string {
 	h.t.Helper()
-	out, err := h.Machine.Run(within(h.t, patience), "sh", "-ec", line)
+	out, err := h.Machine.Run(testContext(h.t, waitTimeout), "sh", "-ec", line)
 	return strings.TrimSpace(must(h.t, out, err))
 }
 
@@ -76,7 +76,7 @@ func (h *host) property(unit, name string) string {
 // app writes the file of a program, which rollcall@NAME runs with its port as the last argument.
 func (h *host) app(name, program string) {
 	h.t.Helper()
-	port := must2(localfleet.FreePort())(h.t)
+	port := mustFunc(localfleet.FreePort())(h.t)
 	config := fmt.Sprintf("service: %s\nport: %d\nhealth: /health\njoin: %s\nfleet: %s\ndrain-timeout: 4s\nprogram: [%s, %d]\n",
 		h.Service, port, h.Addresses.Gossip, h.Pool, program, port)
 	h.write("/etc/rollcall/"+name+".yaml", 0o644, []byte(config))
@@ -107,7 +107,7 @@ func TestUnitsMeanWhatSystemdShows(t *testing.T) {
 	start := time.Now()
 	h.sh("systemctl start rollcall@app1")
 	t.Log("started after", time.Since(start))
-	if s, err := h.API.Service(within(t, patience), h.Service); err != nil || len(s.Hosts) != 1 || !s.Hosts[0].Served {
+	if s, err := h.API.Service(testContext(t, waitTimeout), h.Service); err != nil || len(s.Hosts) != 1 || !s.Hosts[0].Served {
 		t.Errorf("started, but the EDS server has %+v, %v", s, err)
 	}
 	h.sh("systemctl start rollcall@app2 rollcall@app3")
@@ -117,7 +117,7 @@ func TestUnitsMeanWhatSystemdShows(t *testing.T) {
 		start := time.Now()
 		said := h.sh("rollcall rolling-restart 'rollcall@*'")
 		t.Log("three restarts took", time.Since(start))
-		h.noneFailed(load)
+		h.assertNoFailures(load)
 		for i, line := range strings.Split(said, "\n") {
 			if want := fmt.Sprintf("%d of 3: rollcall@app%[1]d.service started after ", i+1); !strings.HasPrefix(line, want) {
 				t.Errorf("it says %q, want %q", line, want)

@@ -25,12 +25,12 @@ func TestRequestsChooseEndpointsByTheirTags(t *testing.T) {
 	boot.static()["listeners"] = []any{h.versionedListener()}
 	node, _ := boot["node"].(map[string]any)
 	delete(node, "metadata") // asks for a listener
-	h.ownEnvoy(h.write("versions.yaml", boot))
+	h.envoyWithBootstrap(h.writeYAML("versions.yaml", boot))
 	one, two := h.upstream("--tag", "version=1"), h.upstream("--tag", "version=2")
-	h.reachesAt(h.Service, "/", one, two)
-	h.reachesAt(h.Service, "/1", one)
-	h.reachesAt(h.Service, "/2", two)
-	h.reachesAt(h.Service, "/3", one, two)
+	h.awaitPathUpstreams(h.Service, "/", one, two)
+	h.awaitPathUpstreams(h.Service, "/1", one)
+	h.awaitPathUpstreams(h.Service, "/2", two)
+	h.awaitPathUpstreams(h.Service, "/3", one, two)
 }
 
 // One endpoint is in the Envoys' zone, so that it has half of the requests: a fifth if all shared alike.
@@ -88,7 +88,7 @@ func (h *harness) answeredBy(tags string, n int) map[string]int {
 	h.t.Helper()
 	answers := make(map[string]int)
 	for range n {
-		req := must2(http.NewRequestWithContext(h.t.Context(), http.MethodGet, "http://"+h.Addresses.Listener+"/", nil))(h.t)
+		req := mustFunc(http.NewRequestWithContext(h.t.Context(), http.MethodGet, "http://"+h.Addresses.Listener+"/", nil))(h.t)
 		req.Host = h.Service
 		for tag := range strings.FieldsSeq(tags) {
 			name, value, _ := strings.Cut(tag, "=")

@@ -35,19 +35,19 @@ type traced struct {
 // The receiver of the real OpenTelemetry collector takes a trace of each change.
 func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
 	t.Parallel()
-	dir, addr := t.TempDir(), localfleet.LoopbackAddr(must2(localfleet.FreePort())(t))
+	dir, addr := t.TempDir(), localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
 	if out, err := exec.CommandContext(t.Context(), "go", "-C", "testdata/collector", "build", "-o", dir, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	collector := must2(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
+	collector := mustFunc(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(collector.Kill)
 	h := newHarness(t)
-	h.Binary = wrapped(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)
+	h.Binary = wrapBinary(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)
 	h.eds()
 	h.envoy(envoy.DeltaADS, "--node-id", "edge-7")
 	u := h.upstream()
-	h.serves(u)
-	must(t, 0, u.Stop(within(t, patience)))
+	h.awaitUpstreams(u)
+	must(t, 0, u.Stop(testContext(t, waitTimeout)))
 	h.eventually("there are two traces, of the start and the stop", func(context.Context) error {
 		traces := make(map[string][]string)
 		for line := range strings.Lines(collector.Log()) {

@@ -8,8 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// overEach runs test once for each of Envoy's transports, in parallel.
-func overEach(t *testing.T, test func(*harness, envoy.API)) {
+// forEachTransport runs test once for each of Envoy's transports, in parallel.
+func forEachTransport(t *testing.T, test func(*harness, envoy.API)) {
 	t.Parallel()
 	for _, api := range envoy.APIs() {
 		t.Run(string(api), func(t *testing.T) {
@@ -20,13 +20,13 @@ func overEach(t *testing.T, test func(*harness, envoy.API)) {
 }
 
 func TestUpstreamsRegisterThemselvesAndDisappearWhenKilled(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		h.eds()
 		h.envoy(api)
-		h.servesNone()
+		h.awaitNoUpstreams()
 
 		one := h.upstream()
-		h.serves(one)
+		h.awaitUpstreams(one)
 		a := h.Client.Get(h.t.Context())
 		if got := a.Header.Get("Server"); got != "envoy" {
 			h.t.Errorf("header server is %q, want envoy", got)
@@ -36,80 +36,80 @@ func TestUpstreamsRegisterThemselvesAndDisappearWhenKilled(t *testing.T) {
 		}
 
 		two, three := h.upstream(), h.upstream()
-		h.serves(one, two, three)
+		h.awaitUpstreams(one, two, three)
 
 		two.Kill()
-		h.letsGoOf(two)
-		h.serves(one, three)
+		h.awaitRemoval(two)
+		h.awaitUpstreams(one, three)
 	})
 }
 
 func TestSigtermOfAnUpstreamFailsNoRequest(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		h.eds()
 		h.envoy(api, "--no-retries")
 		one, two, three := h.upstream(), h.upstream(), h.upstream()
-		h.serves(one, two, three)
+		h.awaitUpstreams(one, two, three)
 
 		load := h.load()
 		isTwo := func(a localfleet.Answer) bool { return a.ID() == two.ID }
-		if _, err := load.First(within(h.t, patience), isTwo); err != nil {
+		if _, err := load.First(testContext(h.t, waitTimeout), isTwo); err != nil {
 			h.t.Fatal(err)
 		}
-		if err := two.Stop(within(h.t, patience)); err != nil {
+		if err := two.Stop(testContext(h.t, waitTimeout)); err != nil {
 			h.t.Error(err)
 		}
-		h.letsGoOf(two)
-		h.noneFailed(load)
-		h.serves(one, three)
+		h.awaitRemoval(two)
+		h.assertNoFailures(load)
+		h.awaitUpstreams(one, three)
 	})
 }
 
 func TestOperatorOverrules(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		h.eds()
 		h.envoy(api)
-		a, b, c := h.upstream(), h.upstream(), h.stranger()
-		h.serves(a, b)
+		a, b, c := h.upstream(), h.upstream(), h.unroutedUpstream()
+		h.awaitUpstreams(a, b)
 
-		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(c.Port))
-		h.serves(a, b, c)
-		h.operate(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
+		h.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(c.Port))
+		h.awaitUpstreams(a, b, c)
+		h.requestService(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
 
-		h.operate(http.StatusOK, http.MethodPut, localfleet.HostList())
-		h.servesNone()
-		h.operate(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
+		h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList())
+		h.awaitNoUpstreams()
+		h.requestService(http.StatusConflict, http.MethodPost, localfleet.HostList(c.Port))
 
-		h.operate(http.StatusOK, http.MethodPut, localfleet.HostList(c.Port, b.Port))
-		h.serves(b, c)
+		h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList(c.Port, b.Port))
+		h.awaitUpstreams(b, c)
 
-		h.operate(http.StatusNoContent, http.MethodDelete, "")
-		h.serves(a, b)
-		h.operate(http.StatusNotFound, http.MethodDelete, "")
+		h.requestService(http.StatusNoContent, http.MethodDelete, "")
+		h.awaitUpstreams(a, b)
+		h.requestService(http.StatusNotFound, http.MethodDelete, "")
 	})
 }
 
 func TestRestartOfTheEDSServerFailsNoRequest(t *testing.T) {
-	overEach(t, func(h *harness, api envoy.API) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
 		eds := h.eds()
 		h.envoy(api, "--no-retries")
-		registered, manual := h.upstream(), h.stranger()
-		h.serves(registered)
-		h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(manual.Port))
-		h.serves(registered, manual)
+		registered, manual := h.upstream(), h.unroutedUpstream()
+		h.awaitUpstreams(registered)
+		h.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(manual.Port))
+		h.awaitUpstreams(registered, manual)
 
 		load := h.load()
-		if err := eds.Stop(within(h.t, patience)); err != nil {
+		if err := eds.Stop(testContext(h.t, waitTimeout)); err != nil {
 			h.t.Error(err)
 		}
 		eds = h.eds()
 		afterSigterm := h.upstream()
-		h.serves(registered, manual, afterSigterm)
+		h.awaitUpstreams(registered, manual, afterSigterm)
 
 		eds.Kill()
 		h.eds()
 		afterKill := h.upstream()
-		h.serves(registered, manual, afterSigterm, afterKill)
-		h.noneFailed(load)
+		h.awaitUpstreams(registered, manual, afterSigterm, afterKill)
+		h.assertNoFailures(load)
 	})
 }

@@ -26,14 +26,14 @@ type exampleFleet struct {
 func startExampleFleet(t *testing.T) *exampleFleet {
 	t.Helper()
 	f := &exampleFleet{readmeHosts: newReadmeHosts(t, exampleHost), upstreams: make(map[int]*localfleet.Process)}
-	f.eds = f.on(exampleHost, "rollcall eds")
+	f.eds = f.startOn(exampleHost, "rollcall eds")
 	for port := 8081; port <= 8083; port++ {
-		f.upstreams[port] = f.on(exampleHost, fmt.Sprintf("rollcall upstream -p %d", port))
+		f.upstreams[port] = f.startOn(exampleHost, fmt.Sprintf("rollcall upstream -p %d", port))
 	}
-	must(t, 0, f.eds.Await(within(t, patience), f.api(exampleHost).Ready))
-	f.envoy = f.on(exampleHost, "rollcall envoy run --dynamic")
-	must(t, 0, f.envoy.Await(within(t, patience), func(ctx context.Context) error {
-		hosts := f.on(exampleHost, "rollcall hosts myservice")
+	must(t, 0, f.eds.Await(testContext(t, waitTimeout), f.api(exampleHost).Ready))
+	f.envoy = f.startOn(exampleHost, "rollcall envoy run --dynamic")
+	must(t, 0, f.envoy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		hosts := f.startOn(exampleHost, "rollcall hosts myservice")
 		if err := hosts.Wait(ctx); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 		"Another operator was first":          (*exampleFleet).drainOneUpstream,
 		"No answer from the EDS server":       func(f *exampleFleet) { f.eds.Kill() },
 		"A new endpoint does not appear": func(f *exampleFleet) {
-			f.on(exampleHost, "rollcall upstream -p 8084 --protocol h2")
+			f.startOn(exampleHost, "rollcall upstream -p 8084 --protocol h2")
 		},
 		"No endpoint would be served any more": func(f *exampleFleet) {
 			f.drainOneUpstream()

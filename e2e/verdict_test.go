@@ -17,13 +17,13 @@ import (
 
 // paged is a fleet with two EDS servers, each of which has its console open.
 type paged struct {
-	*pair
+	*serverPair
 	pages [2]*browser.Page
 }
 
-func (p *pair) paged() *paged {
+func (p *serverPair) paged() *paged {
 	p.t.Helper()
-	w := &paged{pair: p}
+	w := &paged{serverPair: p}
 	for i := range w.pages {
 		w.pages[i] = p.console().page
 		w.visit(i)
@@ -65,7 +65,7 @@ func hasAll(selector string, parts []string) string {
 // verdict waits for the exit code and the first line of rollcall status, and until page is true, and logs how long each took.
 func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 	w.t.Helper()
-	ctx, began := within(w.t, patience), time.Now()
+	ctx, began := testContext(w.t, waitTimeout), time.Now()
 	var (
 		waiting  sync.WaitGroup
 		commands [2]time.Duration

@@ -23,9 +23,9 @@ import (
 )
 
 // envoyAt starts an Envoy that follows the i-th server alone, and does not retry requests.
-func (p *pair) envoyAt(i int) (h *harness, pid int) {
+func (p *serverPair) envoyAt(i int) (h *harness, pid int) {
 	p.t.Helper()
-	at := must2(localfleet.FreeAddresses())(p.t)
+	at := mustFunc(localfleet.FreeAddresses())(p.t)
 	at.HTTP, at.XDS, at.Gossip = p.at[i].HTTP, p.at[i].XDS, p.at[i].Gossip
 	h = newHarnessAt(p.t, at)
 	return h, childOf(p.t, h.envoy(envoy.GRPC, "--no-retries").PID())
@@ -39,11 +39,11 @@ type waited struct {
 }
 
 // wait changes the override for u at the first server, and waits until that is acknowledged.
-func (p *pair) wait(u *localfleet.Upstream, state, timeout string) (w waited) {
+func (p *serverPair) wait(u *localfleet.Upstream, state, timeout string) (w waited) {
 	p.t.Helper()
 	began := time.Now()
 	path := fmt.Sprintf("/edsservice/%s/hosts/%s?wait=acked&timeout=%s", p.Service, local(u.Port), timeout)
-	body := must2(p.api[0].Expect(within(p.t, patience), http.StatusOK, http.MethodPatch, path, `{"state":`+state+`}`))(p.t)
+	body := mustFunc(p.api[0].Expect(testContext(p.t, waitTimeout), http.StatusOK, http.MethodPatch, path, `{"state":`+state+`}`))(p.t)
 	w.took = time.Since(began)
 	must(p.t, 0, json.Unmarshal([]byte(body), &w))
 	return w
@@ -53,18 +53,18 @@ func (p *pair) wait(u *localfleet.Upstream, state, timeout string) (w waited) {
 // server that follows.
 func TestAcknowledgedDrainHasReachedTheEnvoysOfAllServers(t *testing.T) {
 	t.Parallel()
-	p := newPair(t)
+	p := newServerPair(t)
 	a, b := p.upstream(), p.upstream()
 	one, _ := p.envoyAt(0)
 	two, pid := p.envoyAt(1)
-	one.serves(a, b)
-	two.serves(a, b)
+	one.awaitUpstreams(a, b)
+	two.awaitUpstreams(a, b)
 
 	var took []time.Duration
 	for range 30 {
 		w := p.wait(a, `"drain"`, "10s")
 		for _, h := range []*harness{one, two} {
-			if ports := must2(h.Admin.Hosts(within(t, patience), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
+			if ports := mustFunc(h.Admin.Hosts(testContext(t, waitTimeout), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
 				t.Fatalf("the answer is %+v, and an Envoy has the ports %v, with %d", w, ports, a.Port)
 			}
 		}
@@ -114,7 +114,7 @@ S(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
 // The line on the page for operators stops such a program without losing a request.
 func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 	t.Parallel()
-	lines := fenced(t, "docs/operations.md", "bash")
+	lines := codeBlocks(t, "docs/operations.md", "bash")
 	if len(lines) != 1 || !strings.Contains(lines[0], " --wait --linger ") {
 		t.Fatalf("the page has the scripts %q", lines)
 	}
@@ -122,7 +122,7 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
 	stays := h.upstream()
-	port, id := must2(localfleet.FreePort())(t), uuid.NewString()
+	port, id := mustFunc(localfleet.FreePort())(t), uuid.NewString()
 	program := exec.CommandContext(t.Context(), "python3", "-c", slowServer, strconv.Itoa(port), id)
 	must(t, 0, program.Start())
 	ended := make(chan error, 1)
@@ -135,37 +135,37 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 		}
 		return err
 	})
-	h.operate(http.StatusCreated, http.MethodPost, localfleet.HostList(port))
-	h.serves(stays, &localfleet.Upstream{ID: id})
+	h.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(port))
+	h.awaitUpstreams(stays, &localfleet.Upstream{ID: id})
 
 	load := h.load()
-	if _, err := load.First(within(t, patience), func(a localfleet.Answer) bool { return a.ID() == id }); err != nil {
+	if _, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool { return a.ID() == id }); err != nil {
 		t.Fatal(err)
 	}
 	line := strings.NewReplacer("myservice 10.0.0.7:8081", h.Service+" "+local(port),
 		"systemctl stop myservice", fmt.Sprintf("kill -9 %d", program.Process.Pid)).Replace(lines[0])
-	script := exec.CommandContext(within(t, patience), "bash", "-c", line)
+	script := exec.CommandContext(testContext(t, waitTimeout), "bash", "-c", line)
 	script.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "ROLLCALL_SERVER="+h.Addresses.HTTP)
 	if out, err := script.CombinedOutput(); err != nil {
 		t.Fatalf("%s%v: %s", line, err, out)
 	}
 	select {
 	case <-ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the program was not stopped")
 	}
-	h.noneFailed(load)
+	h.assertNoFailures(load)
 }
 
 // While the EDS servers are upgraded, one of an earlier version cannot say what its Envoys have.
 func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
-	old := must2(older())(t)
+	old := mustFunc(older())(t)
 	t.Parallel()
 	h := newHarness(t)
 	h.eds()
-	u, at := h.upstream(), must2(localfleet.FreeAddresses())(t)
+	u, at := h.upstream(), mustFunc(localfleet.FreeAddresses())(t)
 	h.Binary = old
-	must2(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(t)
+	mustFunc(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(t)
 	h.eventually("the servers meet", func(ctx context.Context) error {
 		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/members", "")
 		if err == nil && !strings.Contains(body, at.Gossip) {
@@ -173,7 +173,7 @@ func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 		}
 		return err
 	})
-	p := &pair{harness: h, api: [2]*localfleet.API{h.API}}
+	p := &serverPair{harness: h, api: [2]*localfleet.API{h.API}}
 	w := p.wait(u, `"drain"`, "1s")
 	if w.Acked || len(w.Behind) != 1 || !strings.HasSuffix(w.Behind[0], at.Gossip+": no answer: it cannot be reached, or runs an earlier version") {
 		t.Errorf("the answer is %+v", w)

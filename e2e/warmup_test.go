@@ -13,9 +13,9 @@ func TestNewEndpointGetsATenthWhileItWarmsUp(t *testing.T) {
 	h.eds()
 	fresh := h.upstream()
 	h.envoy(envoy.GRPC)
-	old := []int{h.stranger().Port, h.stranger().Port} // an operator's endpoints are never new
+	old := []int{h.unroutedUpstream().Port, h.unroutedUpstream().Port} // an operator's endpoints are never new
 	h.request(201, "POST", "/edsservice/"+h.Service+"?wait=acked", fmt.Sprintf(
 		`{"hosts":[{"ip_address":"127.0.0.1","port":%d},{"ip_address":"127.0.0.1","port":%d}]}`, old[0], old[1]))
 	h.rollcall("warmup", h.Service, "1h", "--wait")
-	h.share(420, 100*0.1/2.1, 1, fresh) // round robin, so that few requests are enough
+	h.assertShare(420, 100*0.1/2.1, 1, fresh) // round robin, so that few requests are enough
 }

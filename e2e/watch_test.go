@@ -30,9 +30,9 @@ type piped struct {
 func (h *harness) watch(args ...string) *piped {
 	h.t.Helper()
 	p := &piped{t: h.t, lines: make(chan string, 10_000)}
-	p.cmd = exec.CommandContext(within(h.t, 2*patience), binary, append([]string{"watch", "--server", "http://" + h.Addresses.HTTP}, args...)...)
+	p.cmd = exec.CommandContext(testContext(h.t, 2*waitTimeout), binary, append([]string{"watch", "--server", "http://" + h.Addresses.HTTP}, args...)...)
 	p.cmd.Stderr = &p.stderr
-	p.out = must2(p.cmd.StdoutPipe())(h.t)
+	p.out = mustFunc(p.cmd.StdoutPipe())(h.t)
 	must(h.t, 0, p.cmd.Start())
 	h.t.Cleanup(func() { _ = p.cmd.Process.Kill() })
 	go func() {
@@ -51,7 +51,7 @@ func (h *harness) watch(args ...string) *piped {
 // line waits for the next line that contains each of the parts.
 func (p *piped) line(parts ...string) string {
 	p.t.Helper()
-	for timeout := time.After(patience); ; {
+	for timeout := time.After(waitTimeout); ; {
 		select {
 		case line, ok := <-p.lines:
 			if !ok {
@@ -88,14 +88,14 @@ func newWatched(t *testing.T) watched {
 	h := newHarness(t)
 	h.eds()
 	w := watched{h, h.upstream()}
-	w.lists(w.one)
+	w.awaitListed(w.one)
 	return w
 }
 
 func (w watched) happens() (two *localfleet.Upstream) {
 	w.t.Helper()
 	two = w.upstream()
-	w.lists(w.one, two)
+	w.awaitListed(w.one, two)
 	w.override(200, "PATCH", w.one.ID, `{"state":"drain","reason":"disk"}`)
 	w.eventually("only the other one is in service", func(ctx context.Context) error { // or both changes may be one
 		s, err := w.API.Service(ctx, w.Service)

@@ -1,0 +1,191 @@
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/auth"
+	"github.com/rollcall-fleet/rollcall/internal/certs"
+)
+
+// identity returns the TLS configuration of a client with such a certificate, which keeps its
+// connections open.
+func (l *securedFleet) identity(leaf certs.Leaf) (*http.Client, *tls.Config) {
+	l.t.Helper()
+	cert, key, err := l.ca.Issue(leaf)
+	must(l.t, cert, err)
+	pair := mustFunc(tls.X509KeyPair(cert, key))(l.t)
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(l.ca.PEM)
+	config := &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}}
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: config}}, config
+}
+
+func (l *securedFleet) get(client *http.Client, token, path string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(l.t.Context(), http.MethodGet, "https://"+l.Addresses.HTTP+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return client.Do(req)
+}
+
+// ended waits until the server ends the stream.
+func ended(t *testing.T, what string, body io.ReadCloser) {
+	t.Helper()
+	defer body.Close()
+	over := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(io.Discard, body)
+		over <- err
+	}()
+	select {
+	case <-over:
+	case <-time.After(waitTimeout):
+		t.Errorf("%s goes on", what)
+	}
+}
+
+// otherToken is a file of tokens in which no client of the test has one.
+func otherToken(t *testing.T) string {
+	_, line, err := auth.NewToken(auth.Identity{Name: "other", Role: auth.Viewer})
+	return must(t, line, err)
+}
+
+func TestARevokedTokenHearsNoMoreEvents(t *testing.T) {
+	t.Parallel()
+	l := newSecuredFleet(t)
+	l.start(envoy.GRPC)
+	client, _ := l.identity(certs.Leaf{Name: "unknown client"})
+	resp, err := l.get(client, l.token, "/events")
+	must(t, resp, err)
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("status %d", resp.StatusCode)
+	}
+	l.write(l.at("tokens"), []byte(otherToken(t)))
+	ended(t, "a stream of events whose token was revoked", resp.Body)
+}
+
+// The server checks the token before it reads the body, which may be slow.
+func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
+	t.Parallel()
+	l := newSecuredFleet(t)
+	l.start(envoy.GRPC)
+	client, _ := l.identity(certs.Leaf{Name: "unknown client"})
+	body, write := io.Pipe()
+	t.Cleanup(func() { _ = body.Close() })
+	req := mustFunc(http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+l.Addresses.HTTP+"/edsservice/stolen", body))(t)
+	req.Header.Set("Authorization", "Bearer "+l.token)
+	req.Header.Set("Content-Type", "application/json")
+	// The client sends the body only after "100 Continue", which the server sends once it has accepted the token.
+	req.Header.Set("Expect", "100-continue")
+	client.Transport.(*http.Transport).ExpectContinueTimeout = waitTimeout
+	answered := make(chan int, 1)
+	go func() {
+		resp, err := client.Do(req)
+		if err != nil {
+			t.Error(err)
+			close(answered)
+			return
+		}
+		_ = resp.Body.Close()
+		answered <- resp.StatusCode
+	}()
+	if _, err := io.WriteString(write, `{"hosts":[{"ip_address":"10.9.9.9","port":666,"tags":{}}]`); err != nil {
+		t.Fatalf("the request ended with status %d while its token was valid: %v", <-answered, err)
+	}
+	l.write(l.at("tokens"), []byte(otherToken(t)))
+	l.eventually("the server has noticed", func(context.Context) error {
+		if len(answered) == 0 && !strings.Contains(l.Processes()[0].Log(), "request ended: its token") {
+			return errors.New("the request continues")
+		}
+		return nil
+	})
+	_, _ = io.WriteString(write, "}") // fails if it was answered
+	_ = write.Close()
+	if status := <-answered; status < http.StatusBadRequest {
+		t.Errorf("status %d after the token was revoked", status)
+	}
+}
+
+func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
+	t.Parallel()
+	l := newSecuredFleet(t)
+	l.start(envoy.GRPC, "--http-operators", "ops")
+	const life = 10 * time.Second // on a busy machine a request can take some of them
+	began := time.Now()
+	client, _ := l.identity(certs.Leaf{Name: "ops", Life: life})
+	status := func() (int, error) {
+		resp, err := l.get(client, "", "/members")
+		if err != nil {
+			return 0, err
+		}
+		_, _ = io.Copy(io.Discard, resp.Body)
+		_ = resp.Body.Close()
+		return resp.StatusCode, nil
+	}
+	if got, err := status(); got != http.StatusOK {
+		t.Fatalf("status %d, %v while it is good", got, err)
+	}
+	resp, err := l.get(client, "", "/events")
+	must(t, resp, err)
+	ended(t, "a stream of events whose certificate has expired", resp.Body)
+	time.Sleep(time.Until(began.Add(life + time.Second))) // The certificate must have expired.
+	// On a connection from before it is 401; a new one is refused.
+	if got, err := status(); got != http.StatusUnauthorized && (err == nil || !strings.Contains(err.Error(), "expired certificate")) {
+		t.Errorf("status %d, %v once it has expired", got, err)
+	}
+}
+
+// An Envoy reads its certificate only when it starts.
+func TestAStreamOutlivesItsCertificateUnlessItIsToBeCut(t *testing.T) {
+	t.Parallel()
+	for _, cut := range []bool{false, true} {
+		t.Run(fmt.Sprintf("cut %v", cut), func(t *testing.T) {
+			t.Parallel()
+			l := newSecuredFleet(t)
+			l.start(envoy.GRPC, fmt.Sprintf("--xds-cut-expired=%v", cut))
+			_, config := l.identity(certs.Leaf{Name: "envoy", ID: certs.EnvoyID, Life: 10 * time.Second}) // as above
+			stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, l.Addresses.XDS, config))(t)
+			must(t, 0, stream.Send(edsRequest(l.Service)))
+			mustFunc(stream.Recv())(t)
+			answer := make(chan error, 1)
+			go func() {
+				_, err := stream.Recv()
+				answer <- err
+			}()
+			if cut {
+				if err := <-answer; status.Code(err) != codes.Unauthenticated {
+					t.Errorf("it ends with %v", err)
+				}
+				return
+			}
+			l.eventually("it is shown", func(ctx context.Context) error {
+				n, err := l.metric(ctx, "rollcall_xds_clients_certificate_expired")
+				if err == nil && n != 1 {
+					err = errors.New("no client is counted")
+				}
+				return err
+			})
+			select {
+			case err := <-answer:
+				t.Errorf("it ends with %v", err)
+			case <-time.After(time.Second):
+			}
+		})
+	}
+}

@@ -1,0 +1,152 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// A removed host that answers health checks may get requests for this long.
+const (
+	firmWithin     = time.Second
+	firmWithinPoll = 4 * time.Second // with the default polling delay, up to twice a second
+)
+
+// checking writes a bootstrap with a cluster that checks the health of its endpoints, so that Envoy
+// keeps using a removed one while its checks succeed. Panic threshold and merge window have Envoy's
+// defaults.
+func (h *harness) checking(api envoy.API, args ...string) string {
+	h.t.Helper()
+	boot := h.bootstrap(api, append(args, "--no-retries")...)
+	cluster := boot.cluster(localfleet.Backend)
+	delete(cluster, "ignore_health_on_host_removal")
+	delete(cluster, "common_lb_config")
+	cluster["health_checks"] = []any{map[string]any{
+		"interval": "1s", "timeout": "1s", "no_traffic_interval": "1s",
+		"healthy_threshold": 1, "unhealthy_threshold": 1000,
+		"http_health_check": map[string]any{"path": "/healthz"},
+	}}
+	return h.writeYAML("checking.yaml", boot)
+}
+
+// An Envoy with active health checks keeps a host that EDS has removed until a check fails. The EDS
+// server must therefore mark it as unhealthy first.
+func TestARemovalIsFirmThoughEnvoyChecksHealth(t *testing.T) {
+	forEachTransport(t, func(h *harness, api envoy.API) {
+		h.eds()
+		h.envoyWithBootstrap(h.checking(api, "--refresh-delay", "100ms"))
+		a, b, c, d := h.upstream(), h.upstream(), h.unroutedUpstream(), h.upstream()
+		h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList(a.Port, b.Port, c.Port, d.Port))
+		h.awaitUpstreams(a, b, c, d)
+
+		load := h.load()
+		h.remains(load, firmWithin, []*localfleet.Upstream{a, b, c}, d)
+		h.remains(load, firmWithin, []*localfleet.Upstream{a}, b, c) // more than half are unhealthy for a moment
+		h.assertNoFailures(load)
+	})
+}
+
+// An Envoy that rarely polls may not receive the unhealthy state of a host before the host is
+// removed for other clients.
+func TestARemovalIsFirmForAnEnvoyThatPollsSeldom(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.envoyWithBootstrap(h.checking(envoy.REST))
+	a, b, c := h.upstream(), h.upstream(), h.upstream()
+	h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList(a.Port, b.Port, c.Port))
+	h.awaitUpstreams(a, b, c)
+
+	load := h.load()
+	h.remains(load, firmWithinPoll, []*localfleet.Upstream{a, b}, c)
+	h.assertNoFailures(load)
+}
+
+// If fewer than half of its hosts are healthy, Envoy ignores health by default. When most endpoints
+// of a service die, they get no requests once Envoy has the update, whatever another Envoy
+// acknowledges and however rarely this one polls.
+func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
+	t.Parallel()
+	for _, api := range []envoy.API{envoy.GRPC, envoy.DeltaADS, envoy.REST} {
+		t.Run(string(api), func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.eds()
+			boot := h.bootstrap(api, "--no-retries", "--refresh-delay", "3s")
+			delete(boot.cluster(localfleet.Backend), "common_lb_config")
+			h.envoyWithBootstrap(h.writeYAML("panic.yaml", boot))
+			stopped := h.beside(envoy.GRPC)
+			us := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream(), h.upstream(), h.upstream()}
+			h.awaitUpstreams(us...)
+
+			must(t, 0, syscall.Kill(stopped, syscall.SIGSTOP))
+			t.Cleanup(func() { _ = syscall.Kill(stopped, syscall.SIGCONT) })
+			load := h.load()
+			for _, u := range us[:3] {
+				must(t, 0, u.Signal(syscall.SIGKILL))
+			}
+			want := []string{localfleet.LoopbackAddr(us[3].Port), localfleet.LoopbackAddr(us[4].Port)}
+			slices.Sort(want)
+			h.eventually("envoy has the deaths", func(ctx context.Context) error {
+				healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
+				if err == nil && !slices.Equal(healthy, want) {
+					err = fmt.Errorf("healthy are %v, want %v", healthy, want)
+				}
+				return err
+			})
+			updated := time.Now().Add(time.Second) // time for every worker thread of Envoy to apply it, also on a busy machine
+			time.Sleep(2 * time.Second)            // No request may fail in the second that follows the update.
+			failed := 0
+			for _, a := range load.Stop() {
+				if a.Sent.After(updated) && a.Failure() != nil {
+					failed++
+				}
+			}
+			if failed > 0 {
+				t.Errorf("%d requests went to the dead after Envoy had the update", failed)
+			}
+		})
+	}
+}
+
+// beside starts a second Envoy and returns its process id.
+func (h *harness) beside(api envoy.API, args ...string) int {
+	h.t.Helper()
+	at := mustFunc(localfleet.FreeAddresses())(h.t)
+	at.HTTP, at.XDS, at.Gossip = h.Addresses.HTTP, h.Addresses.XDS, h.Addresses.Gossip
+	return childOf(h.t, newHarnessAt(h.t, at).envoy(api, args...).PID())
+}
+
+// remains makes us the hosts of the service, and fails the test if a removed one gets requests for
+// longer than most after the answer.
+func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*localfleet.Upstream, gone ...*localfleet.Upstream) {
+	h.t.Helper()
+	ports := portsOf(us)
+	for _, u := range gone {
+		if _, err := load.First(testContext(h.t, waitTimeout), func(a localfleet.Answer) bool { return a.ID() == u.ID }); err != nil {
+			h.t.Fatalf("no request to a host that is about to be removed: %v", err)
+		}
+	}
+	h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList(ports...))
+	answered := time.Now()
+	time.Sleep(most + 2*time.Second) // The load continues past the limit, so that a late request would be seen.
+	for _, u := range gone {
+		var last time.Duration
+		for _, a := range load.Answers() {
+			if a.ID() == u.ID {
+				last = a.Sent.Sub(answered)
+			}
+		}
+		h.t.Logf("the last request to a removed host was sent %s after the answer", last)
+		if last > most {
+			h.t.Errorf("a removed host got requests for %s, want at most %s", last, most)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+//go:build long
+
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+// oldestEnvoy is the oldest version that README.md names.
+const oldestEnvoy = "1.36.2"
+
+// onEachEnvoy runs a test with the oldest and the newest Envoy that are supported, over each
+// transport that has clusters and routes.
+func onEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.API)) {
+	fetch := exec.CommandContext(t.Context(), "../scripts/fetch-envoy.sh", oldestEnvoy)
+	fetch.Stdout, fetch.Stderr = t.Output(), t.Output()
+	must(t, 0, fetch.Run())
+	cache := os.Getenv("ROLLCALL_CACHE")
+	if cache == "" {
+		cache = filepath.Join(mustFunc(os.UserCacheDir())(t), "rollcall")
+	}
+	for version, path := range map[string]string{envoy.Version: envoyPath, oldestEnvoy: filepath.Join(cache, "envoy-"+oldestEnvoy, "envoy")} {
+		for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
+			t.Run(version+" "+string(api), func(t *testing.T) {
+				t.Parallel()
+				test(t, path, api)
+			})
+		}
+	}
+}
+
+func TestLongDynamicEnvoyFailsNoRequestWhileAFleetGrows(t *testing.T) {
+	t.Parallel()
+	onEachEnvoy(t, func(t *testing.T, path string, api envoy.API) {
+		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+			t.Run(signal.String(), func(t *testing.T) { growth{path, api, 10, signal}.run(t) })
+		}
+	})
+}
+
+func TestLongResourcesThatAnEnvoyRejectsKeepNothingElseFromIt(t *testing.T) {
+	t.Parallel()
+	onEachEnvoy(t, rejects)
+}

@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// A server that dies of SIGTERM at once, whatever it is doing. It answers /slow after 3 s, and says
+// when it is asked.
+var lateServer = strings.Replace(pythonServer, "        sick =", `        if self.path == "/slow":
+            import time
+            print("asked", flush=True)
+            time.sleep(3)
+        sick =`, 1)
+
+func TestProgramEndsOnlyAfterItsRequestsInFlight(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	dir, port := h.pythonApp()
+	h.endsAfterItsRequests(dir, lateServer, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
+}
+
+func TestProgramEndsOnlyAfterTheRequestsToAPortThatItRegisters(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	dir, port := h.pythonApp()
+	main := strconv.Itoa(mustFunc(localfleet.FreePort())(t))
+	const serve = "http.server.ThreadingHTTPServer(("
+	app := strings.Replace(lateServer, serve, `import threading
+threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[2])), H).serve_forever, daemon=True).start()
+`+serve, 1)
+	config := fmt.Sprintf("service: %s\naddress: 127.0.0.1:%s\nhealth: /health\njoin: [%q]\nfleet: %s\n", h.Service, port, h.Addresses.Gossip, h.Pool)
+	must(t, 0, os.WriteFile(filepath.Join(dir, "second.yaml"), []byte(config), 0o600))
+	h.endsAfterItsRequests(dir, app, "run", "--service", "main", "--port", main, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool,
+		"--", "sh", "-c", fmt.Sprintf("%s register --config second.yaml & exec python3 app.py %s %s", h.Binary, main, port))
+}
+
+// A removed endpoint is in no report, so that nobody knew of its requests where its connections are not to be seen.
+func TestEnvoyReportsTheRequestsAtTheLastEndpointThatDrains(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.envoy(envoy.GRPC)
+	dir, port := h.pythonApp()
+	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(lateServer), 0o600))
+	p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
+	h.awaitStatus(200, "python")
+	slow := make(chan localfleet.Answer, 1)
+	go func() { slow <- h.Client.WithPath("/slow").Get(testContext(t, waitTimeout)) }()
+	h.requests(h.Service, func(s client.Service) bool { return s.Load.InFlight == 1 })
+	must(t, 0, p.Signal(syscall.SIGTERM))
+	var unreported time.Time // since then
+	for {
+		select {
+		case a := <-slow:
+			if a.Status != 200 || !unreported.IsZero() && time.Since(unreported) > time.Second {
+				t.Errorf("the last request was answered %d, %v, and was in no report for %s", a.Status, a.Err, time.Since(unreported))
+			}
+			return
+		case <-time.After(10 * time.Millisecond):
+			none := h.reported(testContext(t, waitTimeout), h.Service, func(s client.Service) bool { return s.Load.InFlight == 0 }) == nil
+			if none && unreported.IsZero() {
+				unreported = time.Now()
+			}
+		}
+	}
+}
+
+// endsAfterItsRequests runs an app with a command, and stops it while it answers a request.
+func (h *harness) endsAfterItsRequests(dir, app string, command ...string) {
+	t := h.t
+	t.Helper()
+	h.eds()
+	h.envoy(envoy.DeltaADS)
+	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(app), 0o600))
+	p := h.command(dir, command...)
+	h.awaitStatus(200, "python")
+	slow := make(chan localfleet.Answer, 1)
+	go func() { slow <- h.Client.WithPath("/slow").Get(testContext(t, waitTimeout)) }()
+	awaitLog(t, p, "asked")
+	awaitLog(t, h.upstream().Process, "endpoint in service") // half of them may then be unhealthy
+	must(t, 0, p.Signal(syscall.SIGTERM))
+	a := <-slow
+	answered := time.Now()
+	if a.Status != 200 || a.Body != "python" {
+		t.Errorf("a request in flight was answered %d %q, %v", a.Status, a.Body, a.Err)
+	}
+	_ = p.Wait(testContext(t, waitTimeout)) // its code is the program's
+	fmt.Fprintln(t.Output(), "the program ended", time.Since(answered), "after its last request")
+	if log := p.Log(); !strings.Contains(log, "msg=drained") || strings.Contains(log, "stopping anyway") {
+		t.Error("its drain did not end with its last request")
+	}
+}

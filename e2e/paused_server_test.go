@@ -1,0 +1,161 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	endpointservicev3 "github.com/envoyproxy/go-control-plane/envoy/service/endpoint/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+	words "github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+var portValue = regexp.MustCompile(`"port(?:_value)?": ?(\d+)`)
+
+// An EDS server stands still, as in a virtual machine that is paused. Meanwhile an endpoint dies, and
+// another one joins. What clients asked it then, it answers once it knows.
+func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
+	t.Parallel()
+	p := newServerPair(t)
+	gone, stays := p.upstream(), p.upstream()
+	for i := range p.eds {
+		p.hasPorts(i, gone, stays)
+	}
+	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
+	gone.Kill()
+	want := portsOf([]*localfleet.Upstream{stays, p.upstream()})
+	p.eventually("the other server knows", func(ctx context.Context) error { return p.polled(ctx, 0, want) })
+
+	ctx := testContext(t, waitTimeout)
+	var polls sync.WaitGroup
+	for range 5 {
+		polls.Go(func() {
+			if got := p.streamed(ctx, 1); !slices.Equal(got, want) {
+				t.Errorf("over gRPC it says %v, want %v", got, want)
+			}
+		})
+		polls.Go(func() { // for longer than it takes to know
+			for since := time.Now(); time.Since(since) < 5*time.Second; {
+				if err := p.polled(ctx, 1, want); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	time.Sleep(2 * time.Second) // The server only treats a second or more as a pause.
+	must(t, 0, p.eds[1].Signal(syscall.SIGCONT))
+	resumed := time.Now()
+	p.eventually("it knows", func(ctx context.Context) error { return p.api[1].Ready(ctx) })
+	t.Logf("it answers %s after the pause", time.Since(resumed))
+	polls.Wait()
+}
+
+// hasPorts waits until the i-th server serves exactly these upstreams.
+func (p *serverPair) hasPorts(i int, us ...*localfleet.Upstream) {
+	p.t.Helper()
+	p.eventually("upstreams in service", func(ctx context.Context) error { return p.polled(ctx, i, portsOf(us)) })
+}
+
+// polled returns an error if the i-th server answers a poll with other ports. It may refuse.
+func (p *serverPair) polled(ctx context.Context, i int, want []int) error {
+	status, body, err := p.api[i].Do(ctx, http.MethodPost, "/v3/discovery:endpoints", fmt.Sprintf(`{"node":{"id":"e2e"},"resource_names":[%q]}`, p.Service))
+	if err != nil || status == http.StatusServiceUnavailable {
+		return err
+	}
+	got := []int{}
+	for _, m := range portValue.FindAllStringSubmatch(body, -1) {
+		port, _ := strconv.Atoi(m[1])
+		got = append(got, port)
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		return fmt.Errorf("server %d answers a poll with %v, want %v", i, got, want)
+	}
+	return nil
+}
+
+// streamed returns the ports in the i-th server's first response on a stream.
+func (p *serverPair) streamed(ctx context.Context, i int) (ports []int) {
+	conn, err := grpc.NewClient(p.at[i].XDS, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		p.t.Error(err)
+		return nil
+	}
+	defer conn.Close()
+	stream, err := endpointservicev3.NewEndpointDiscoveryServiceClient(conn).StreamEndpoints(ctx)
+	if err == nil {
+		err = stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "e2e"}, ResourceNames: []string{p.Service}})
+	}
+	if err != nil {
+		p.t.Error(err)
+		return nil
+	}
+	answer, err := stream.Recv()
+	if err != nil {
+		p.t.Error(err)
+		return nil
+	}
+	for _, resource := range answer.GetResources() {
+		var a endpointv3.ClusterLoadAssignment
+		if err := resource.UnmarshalTo(&a); err != nil {
+			p.t.Error(err)
+		}
+		for _, locality := range a.GetEndpoints() {
+			for _, e := range locality.GetLbEndpoints() {
+				if e.GetHealthStatus() == corev3.HealthStatus_HEALTHY {
+					ports = append(ports, int(e.GetEndpoint().GetAddress().GetSocketAddress().GetPortValue()))
+				}
+			}
+		}
+	}
+	slices.Sort(ports)
+	return ports
+}
+
+// One of two EDS servers hangs. An Envoy that polls leaves it, and hears of all deaths from the other one.
+func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
+	t.Parallel()
+	p := newServerPair(t)
+	us := []*localfleet.Upstream{p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream()}
+	p.envoyOfBoth(envoy.REST)
+	p.hasHosts(us...)
+	hung := int(mustFunc(netip.ParseAddrPort(p.at[1].HTTP))(t).Port())
+	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
+	p.eventually("Envoy leaves it", func(ctx context.Context) error {
+		if n, err := p.Admin.HealthyCount(ctx, words.XDSCluster); err != nil || n != 1 {
+			return fmt.Errorf("%d EDS servers pass its health checks: %w", n, err)
+		}
+		busy, err := p.Admin.BusyHosts(ctx, words.XDSCluster)
+		if err == nil && slices.Contains(busy, hung) {
+			err = errors.New("it still waits for an answer of the server that hangs")
+		}
+		return err
+	})
+	for len(us) > 1 {
+		us[0].Kill()
+		us = us[1:]
+		killed := time.Now()
+		p.hasHosts(us...)
+		took := time.Since(killed)
+		t.Logf("out after %s", took)
+		if took > 2*time.Second {
+			t.Errorf("Envoy hears of a death after %s", took)
+		}
+		time.Sleep(700 * time.Millisecond) // The next kill happens at a different point in Envoy's polling cycle.
+	}
+}
