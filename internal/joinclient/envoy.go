@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 )
 
-// envoyFiles are what Envoys on this machine follow, as envoy.Followed describes it: where the EDS servers are, and the certificates.
+// envoyFiles returns the xDS files that Envoys on this machine watch (see envoy.Followed), by file name. They contain
+// the addresses of the EDS servers and the certificates.
 func (f Folder) envoyFiles(s Settings) map[string][]byte {
 	type object = map[string]any
 	file := func(name string) object { return object{"filename": f.path(name)} }
@@ -15,7 +16,7 @@ func (f Folder) envoyFiles(s Settings) map[string][]byte {
 	}
 	var endpoints, hosts []object
 	for _, server := range s[edsSetting] {
-		addr, _ := netip.ParseAddrPort(server) // it is one that is usable
+		addr, _ := netip.ParseAddrPort(server) // The address was validated by Server.isValid.
 		endpoints = append(endpoints, object{"endpoint": object{"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}}}})
 		hosts = append(hosts, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
 	}
@@ -26,13 +27,15 @@ func (f Folder) envoyFiles(s Settings) map[string][]byte {
 	ca["validation_context"] = object{"trusted_ca": file(caFile), "match_typed_subject_alt_names": hosts}
 	written := make(map[string][]byte)
 	for name, resource := range map[string]object{envoyServersFile: servers, envoyCertFile: certificate, envoyCAFile: ca} {
-		b, _ := json.MarshalIndent(object{"resources": []object{resource}}, "", "  ") // never fails: it has texts and numbers alone
+		// Marshalling strings and numbers cannot fail.
+		b, _ := json.MarshalIndent(object{"resources": []object{resource}}, "", "  ")
 		written[name] = append(b, '\n')
 	}
 	return written
 }
 
-// EnvoyFiles returns the files that an Envoy is to follow, if these are the paths of a folder's certificates.
+// EnvoyFiles returns the paths of the xDS files for Envoy to watch. ok is false unless ca, cert and key are the
+// certificate files in the directory of a joined machine.
 func EnvoyFiles(ca, cert, key string) (servers, certificate, authorities string, ok bool) {
 	f := Folder(filepath.Dir(ca))
 	if ca != f.path(caFile) || cert != f.path(certFile) || key != f.path(keyFile) || !f.Joined() {

@@ -13,10 +13,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// maxAnswer bounds what is read of an answer, in bytes.
+// maxResponseSize limits how many bytes of a response are read.
 const maxAnswer = 1 << 20
 
-// newRequest returns what a machine sends to a server, given as host:port.
+// newRequest builds the HTTPS request that sends r to server, which is given as host:port.
 func newRequest(ctx context.Context, server, path string, r Request) (*http.Request, error) {
 	body, err := json.Marshal(r) // #nosec G117 -- the secret is for the server, whose CA was checked
 	if err != nil {
@@ -30,7 +30,8 @@ func newRequest(ctx context.Context, server, path string, r Request) (*http.Requ
 	return req, nil
 }
 
-// readAnswer returns what a server has answered. A refusal is a *client.Problem.
+// readResponse decodes and validates a server's response. If the server rejected the request, the error is a
+// *client.Problem.
 func readAnswer(server string, resp *http.Response) (a Answer, err error) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
@@ -52,5 +53,5 @@ func readAnswer(server string, resp *http.Response) (a Answer, err error) {
 	return a, p
 }
 
-// errLost says that a request may have arrived.
+// errNoResponse means that no response arrived, although the server may have processed the request.
 var errLost = errors.New("no answer")

@@ -16,11 +16,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// Folder is where a machine keeps what it has of its fleet, as an absolute path; "" for none. Each file in it is replaced as a whole:
-// running programs follow keys and certificates there.
+// Dir is the absolute path of the directory in which a machine stores the credentials and settings that it received
+// when it joined a fleet. The empty Dir means that there is none. Files in it are replaced atomically, because running
+// processes reload keys and certificates from them.
 type Folder string
 
-// The files of a Folder. Without the settings the machine has not joined: joining writes them last, and leaving removes them first.
+// The files in a Dir. The machine counts as joined only while settingsFile exists, so joining writes it last and
+// leaving removes it first.
 const (
 	settingsFile  = "machine.yaml"
 	caFile        = "ca.pem"
@@ -29,7 +31,7 @@ const (
 	gossipFile    = "gossip.key"
 	publicFile    = "eds.pub"
 	authorityFile = "authority"
-	lockFile      = ".lock" // empty; it is that user's who keeps the folder
+	lockFile      = ".lock" // An empty file, owned by the user who maintains the directory.
 
 	envoyServersFile = "envoy-servers.json"
 	envoyCertFile    = "envoy-certificate.json"
@@ -38,16 +40,17 @@ const (
 
 const (
 	systemFolder = "/etc/rollcall/machine"
-	group        = "rollcall"  // its members may read the folder
-	maxFile      = 1 << 20     // bytes
-	lockedFor    = time.Second // at most, by another process that writes the files
+	group        = "rollcall"  // Members of this group may read the directory.
+	maxFile      = 1 << 20     // In bytes.
+	lockedFor    = time.Second // How long to wait for another process that is writing the files.
 )
 
-// None stands for no folder where one can be given.
+// None is the flag value that disables the use of a directory.
 const None = "none"
 
-// Find returns the folder of this user: the one that is given, or the system's for root and who else may write there. For others it is their own, unless only the
-// system's has joined and they may read that.
+// Find returns the directory for the current user. If given is not empty, it selects the directory, or none if it is
+// None. Otherwise root, and anyone else with write access, uses the system directory. Other users use their own, unless
+// only the system directory has joined and they can read it.
 func Find(given string) Folder {
 	switch {
 	case given == None:
@@ -58,7 +61,8 @@ func Find(given string) Folder {
 			return Folder(given)
 		}
 		return Folder(dir)
-	case os.Geteuid() == 0, syscall.Access(systemFolder, 2) == nil: // 2: it may write there, as the unit of an EDS server may
+	case os.Geteuid() == 0, syscall.Access(systemFolder, 2) == nil:
+		// 2 is W_OK. An EDS server's systemd unit has write access, for example.
 		return systemFolder
 	}
 	config, err := os.UserConfigDir()
@@ -69,7 +73,7 @@ func Find(given string) Folder {
 	return own
 }
 
-// Joined reports whether the machine has joined, as far as this user can see.
+// Joined reports whether the machine has joined a fleet. It returns false if this user cannot access the directory.
 func (f Folder) Joined() bool {
 	if f == "" {
 		return false
@@ -78,17 +82,19 @@ func (f Folder) Joined() bool {
 	return err == nil
 }
 
-// System reports whether f is the folder of all users.
+// IsSystem reports whether f is the system-wide directory.
 func (f Folder) System() bool { return f == systemFolder }
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
 func (f Folder) read(name string) ([]byte, error) { return reload.ReadFile(f.path(name), maxFile) }
 
-// Authority returns what an EDS server on this machine needs in order to let others in; nil if the role is another one.
+// Authority returns the CA secrets that an EDS server on this machine needs to admit other machines. It returns nil if
+// the machine has a different role.
 func (f Folder) Authority() ([]byte, error) { return f.optional(authorityFile) }
 
-// GossipKeys returns the file with the pool's keys, with which an EDS server on this machine begins its own; nil if the machine has none.
+// GossipKeys returns the contents of the gossip key file, which an EDS server on this machine uses as its initial keys.
+// It returns nil if there is no such file.
 func (f Folder) GossipKeys() ([]byte, error) { return f.optional(gossipFile) }
 
 func (f Folder) optional(name string) ([]byte, error) {
@@ -99,7 +105,7 @@ func (f Folder) optional(name string) ([]byte, error) {
 	return b, err
 }
 
-// make makes the folder unless it is there. A package makes it beforehand.
+// create creates the directory if it does not exist. The OS packages create it at installation.
 func (f Folder) make() error {
 	if f == "" {
 		return errors.New("no folder is given for what the machine gets: leave out --joined " + None)
@@ -115,15 +121,15 @@ func (f Folder) make() error {
 	}
 	g, err := user.LookupGroup(group)
 	if err != nil {
-		return nil // there is none
+		return nil // The group does not exist.
 	}
 	if id, err := strconv.Atoi(g.Gid); err != nil || os.Chown(string(f), -1, id) != nil {
-		return nil // this user may not give it
+		return nil // This user may not assign the group.
 	}
 	return os.Chmod(string(f), 0o750|fs.ModeSetgid) // #nosec G302 -- for the group
 }
 
-// mode is that of new files: the group may read them in a folder that is made for it.
+// fileMode returns the mode for new files. They are group-readable only if the directory was set up for the group.
 func (f Folder) mode() (fs.FileMode, error) {
 	info, err := os.Stat(string(f))
 	if err != nil {
@@ -135,7 +141,7 @@ func (f Folder) mode() (fs.FileMode, error) {
 	return 0o600, nil
 }
 
-// write replaces a file unless it has this content. Without content the file is removed.
+// write replaces a file, unless it already has this content. Empty content removes the file.
 func (f Folder) write(name string, content []byte) error {
 	if len(content) == 0 {
 		return f.remove(name)
@@ -146,7 +152,8 @@ func (f Folder) write(name string, content []byte) error {
 	return f.replace(name, content)
 }
 
-// touch has a file look as if it was written now. Its owner alone may set its time, and root may have written it.
+// touch sets a file's modification time to now. Only the owner may do that, so a file written by another user, such as
+// root, is rewritten instead.
 func (f Folder) touch(name string, content []byte) error {
 	now := time.Now()
 	if err := os.Chtimes(f.path(name), now, now); !errors.Is(err, fs.ErrPermission) {
@@ -182,7 +189,8 @@ func (f Folder) remove(name string) error {
 	return nil
 }
 
-// Leave removes what joining has written. Programs that run keep what they have read until they end.
+// Leave removes the files that Join wrote. Running processes keep the credentials that they have already loaded until
+// they exit.
 func (f Folder) Leave() error {
 	unlock, err := f.lock()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -200,20 +208,22 @@ func (f Folder) Leave() error {
 			errs = append(errs, f.remove(e.Name()))
 		}
 	}
-	return errors.Join(append(errs, f.remove(lockFile))...) // another user may join next, such as that of an EDS server
+	// Remove the lock too, because a different user, such as an EDS server's, may join next.
+	return errors.Join(append(errs, f.remove(lockFile))...)
 }
 
-// isOurs reports whether a file is one of a Folder, or what a write of one has left that was cut off.
+// isManagedFile reports whether name is one of a Dir's files, or a temporary file left by an interrupted write.
 func isOurs(name string) bool {
 	for _, file := range []string{caFile, certFile, keyFile, gossipFile, publicFile, authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile} {
 		if name == file || strings.HasPrefix(name, "."+file+"-") {
 			return true
 		}
 	}
-	return strings.HasPrefix(name, ".gossip-key-") // of `rollcall keys`
+	return strings.HasPrefix(name, ".gossip-key-") // Left by `rollcall keys`.
 }
 
-// lock keeps other processes from writing the files until unlock is called. Whoever may only read them cannot take it, and so stop nothing.
+// lock prevents other processes from writing the files until unlock is called. Users with read-only access cannot open
+// the lock file, so they cannot block writers.
 func (f Folder) lock() (unlock func(), err error) {
 	for until := time.Now().Add(lockedFor); ; time.Sleep(10 * time.Millisecond) {
 		file, err := f.openLock()
@@ -234,7 +244,8 @@ func (f Folder) openLock() (*os.File, error) {
 	return os.OpenFile(f.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 }
 
-// inPlace reports whether a file that is open still has its name: Leave removes the lock.
+// isStillLinked reports whether an open file is still at its path. Leave may have removed the lock file since it was
+// opened.
 func inPlace(file *os.File) bool {
 	opened, err := file.Stat()
 	named, missing := os.Stat(file.Name())

@@ -28,42 +28,46 @@ import (
 )
 
 const (
-	defaultPort   = 8080            // of an EDS server's API
-	connectWithin = 5 * time.Second // with TLS
+	defaultPort   = 8080            // The default port of an EDS server's API.
+	connectWithin = 5 * time.Second // Includes the TLS handshake.
 	answerWithin  = 10 * time.Second
 )
 
-// Options say how a machine joins.
+// Options configures Dir.Join.
 type Options struct {
-	Server  string     // host or host:port
-	Token   string     // of an invitation
-	Name    string     // that the machine would like to have; "": its host name
-	Address netip.Addr // of this machine, at which others are to reach it; invalid: from which it reaches the server
+	Server string // The EDS server, as host or host:port.
+	Token  string // The invitation token.
+	Name   string // The requested machine name. The default is the host name.
+	// The address at which others should reach this machine. The default is its source address towards the server.
+	Address netip.Addr
 }
 
-// Report says what a server has answered.
+// Report summarises the result of a join or renewal, for display.
 type Report struct {
-	Name, Fleet string // of the machine, and of the pool
+	Name, Fleet string // The names of the machine and of the fleet.
 	Role        Role
-	Server      string // host:port
-	Address     string // of this machine
-	Seen        string // the address from which the server sees it come; another one where addresses are translated between them
-	Unreached   string // why the server does not reach it; ""
-	Ahead       time.Duration
-	Until       time.Time // when the certificate ends
+	Server      string // The EDS server that responded, as host:port.
+	Address     string // This machine's IP address.
+	Seen        string // This machine's address as the server saw it. It differs from Address behind NAT.
+	Unreached   string // Why the server could not connect back to this machine, or "" if it could.
+	// How far this machine's clock is ahead of the server's.
+	Ahead time.Duration
+	Until time.Time // When the machine's certificate expires.
 }
 
-// farApart is from when on clocks are worth a word: certificates begin a day early.
+// maxClockSkew is the clock difference above which the user is warned. Smaller differences are harmless, because
+// certificates are backdated by a day.
 const farApart = time.Minute
 
-// ClockWrong reports whether somebody should look at the clock of this machine.
+// HasClockSkew reports whether this machine's clock differs enough from the server's to need attention.
 func (r Report) ClockWrong() bool { return r.Ahead.Abs() > farApart }
 
-// ErrJoined means that the machine has joined already.
+// ErrJoined means that the machine has already joined a fleet.
 var ErrJoined = errors.New("this machine has joined a fleet already: `rollcall leave` takes that away, and `rollcall join` alone renews what it has")
 
-// Join lets this machine into a fleet. It keeps the machine's key before it asks: the server answers that again if the answer is lost,
-// although the invitation is used then.
+// Join redeems an invitation and stores the resulting credentials in the directory. It saves the machine's key before
+// it sends the request, so that it can retry if the response is lost: the server accepts a used invitation again for
+// the same key.
 func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
 	invitation, err := ParseInvitation(o.Token)
 	if err != nil {
@@ -83,7 +87,7 @@ func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	name, _ := os.Hostname() // or none: the server finds one
+	name, _ := os.Hostname() // If this fails, the server chooses a name.
 	request := Request{Secret: base64.RawURLEncoding.EncodeToString(invitation.Secret[:]), Name: cmp.Or(o.Name, name)}
 	if request.CSR, err = csr(key); err != nil {
 		return Report{}, err
@@ -102,9 +106,10 @@ func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
 	return report, err
 }
 
-// key returns the machine's key, and its file. A new one is on disk before it is used.
+// loadOrCreateKey returns the machine's private key and the contents of its file. A new key is written to disk before
+// it is returned.
 func (f Folder) key() (*ecdsa.PrivateKey, []byte, error) {
-	unlock, err := f.lock() // several programs may join at a time, by one invitation
+	unlock, err := f.lock() // Several processes may be joining at once with the same invitation.
 	if err != nil {
 		return nil, nil, err
 	}
@@ -137,7 +142,8 @@ func newKey() ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
 
-// csr returns a request for a certificate: the server decides what that says.
+// newCSR returns a certificate signing request in PEM. Its subject is a placeholder, because the server decides the
+// contents of the certificate.
 func csr(key *ecdsa.PrivateKey) (string, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "rollcall machine"}}, key)
 	if err != nil {
@@ -146,14 +152,14 @@ func csr(key *ecdsa.PrivateKey) (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
 }
 
-// joining asks the server that has made an invitation.
+// joiner sends a join request to the server that created an invitation.
 type joining struct {
 	invitation   Invitation
 	server, host string
 	address      netip.Addr
 }
 
-// ask returns the answer, and the address of this machine on the way to the server.
+// send sends r, and returns the response and this machine's source address on the connection.
 func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin+answerWithin)
 	defer cancel()
@@ -168,7 +174,7 @@ func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr,
 	if err != nil {
 		return a, from, fmt.Errorf("listen at %s for a moment, so that the server can try to reach it: %w", from, err)
 	}
-	defer reached.Close() // the kernel answers
+	defer reached.Close() // Accept is not needed, because the kernel completes the server's test connection.
 	r.Port = reached.Addr().(*net.TCPAddr).AddrPort().Port()
 	req, err := newRequest(ctx, j.server, JoinPath, r)
 	if err != nil {
@@ -186,7 +192,7 @@ func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr,
 	return a, from, err
 }
 
-// dial connects to the server, which has shown that it is the one of the invitation.
+// dial opens a TLS connection, and verifies that the server's certificate is from the invitation's CA.
 func (j joining) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
@@ -209,12 +215,13 @@ func (j joining) dial(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
-// verify returns an error unless a server with this chain of certificates may know the secret: it is the server at host, by the CA that
-// the invitation names. Where that is a company's own CA, many other servers have certificates of it, too.
+// verifyServer returns an error unless it is safe to send the secret to a server with this certificate chain. The chain
+// must lead to the CA that the invitation pins, and must be valid for host. The host check matters if a company uses
+// its own CA, which also signs many unrelated servers.
 func (i Invitation) verify(chain []*x509.Certificate, host string, now time.Time) error {
 	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), DNSName: host, CurrentTime: now}
 	known := false
-	for _, c := range chain[1:] { // TLS has refused a server without one
+	for _, c := range chain[1:] { // The TLS handshake has already rejected an empty chain.
 		if i.Trusts(c.Raw) {
 			known = true
 			o.Roots.AddCert(c)
@@ -237,7 +244,7 @@ func (i Invitation) verify(chain []*x509.Certificate, host string, now time.Time
 	return nil
 }
 
-// report says what the answer of a server is for a machine at an address.
+// report builds the Report for a response from server to the machine at address.
 func (a Answer) report(server, address string) Report {
 	r := Report{Name: client.Printable(a.Name), Fleet: client.Printable(a.Fleet), Role: a.Role, Server: server, Address: address,
 		Seen: client.Printable(a.Address), Unreached: client.Printable(a.Unreached)}

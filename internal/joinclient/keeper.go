@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	renewEvery = 15 * time.Second // with some jitter: a new gossip key is to reach all members soon
-	worthAWord = 4                // failures in a row: a restart of the server is none
+	renewEvery = 15 * time.Second // Short, so that a new gossip key reaches all members quickly. Jitter is added.
+	worthAWord = 4                // Consecutive failures before a warning. A server restart causes fewer.
 )
 
-// Keep renews what the machine has until stop is called, which waits for it to end. It does nothing for a user who may not write the folder.
+// StartRenewing renews the machine's credentials periodically in the background. stop ends the renewals and waits for
+// them. It does nothing if the machine has not joined or this user cannot write to the directory.
 func (f Folder) Keep(logger *slog.Logger) (stop func()) {
 	if !f.Joined() || !f.writable() {
 		return func() {}
@@ -25,16 +26,18 @@ func (f Folder) Keep(logger *slog.Logger) (stop func()) {
 	keeping.Go(func() {
 		r := newRenewer(f)
 		defer r.http.CloseIdleConnections()
-		if f.renewedBefore(2 * renewEvery) { // the machine was off: until it has the pool's present key, no member hears it
-			_, _ = r.renew(ctx) // or soon
+		// The machine was off. It cannot gossip until it has the pool's current key, so renew now.
+		if f.renewedBefore(2 * renewEvery) {
+			_, _ = r.renew(ctx) // After an error, the loop retries shortly.
 		}
 		keep(ctx, logger, func() error { _, err := r.renew(ctx); return err })
 	})
 	return func() { cancel(); keeping.Wait() }
 }
 
-// writable tries it: a mode does not say whether a service may write. What root has joined is for root's timer to renew, also where the
-// user of an EDS server may write the folder.
+// isWritable tests write access by trying it, because the file mode does not reflect a service's sandbox. It also
+// requires access to the lock file: if root joined, root's timer does the renewing, even if an EDS server's user can
+// write to the directory.
 func (f Folder) writable() bool {
 	lock, err := f.openLock()
 	if err != nil {
@@ -57,7 +60,7 @@ func keep(ctx context.Context, logger *slog.Logger, renew func() error) {
 		case <-time.After(renewEvery*4/5 + rand.N(renewEvery*2/5)): // #nosec G404 -- it spreads load
 		}
 		switch err := renew(); {
-		case ctx.Err() != nil, errors.Is(err, ErrNotJoined): // any more
+		case ctx.Err() != nil, errors.Is(err, ErrNotJoined): // The machine has left the fleet.
 			return
 		case err != nil:
 			if failed++; failed == worthAWord {

@@ -24,21 +24,21 @@ import (
 
 const staleAfter = 24 * time.Hour
 
-// ErrNotJoined means that there is nothing to renew.
+// ErrNotJoined means that the machine has not joined a fleet, so there is nothing to renew.
 var ErrNotJoined = errors.New("this machine has not joined a fleet: `rollcall invite` on an EDS server prints the line for it")
 
-// Renew gets what has changed since the machine has joined: certificates, keys, and where the EDS servers are.
+// Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
 func (f Folder) Renew(ctx context.Context) (Report, error) {
 	r := newRenewer(f)
 	defer r.http.CloseIdleConnections()
 	return r.renew(ctx)
 }
 
-// renewer keeps its connection from one time to the next.
+// renewer performs renewals, and reuses its connection between them.
 type renewer struct {
 	folder Folder
 	http   *http.Transport
-	key    []byte // the machine's, by which the connection was opened
+	key    []byte // The machine key with which the connection was opened.
 }
 
 func newRenewer(f Folder) *renewer {
@@ -52,10 +52,11 @@ func newRenewer(f Folder) *renewer {
 	return &renewer{folder: f, http: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewEvery}}
 }
 
-// dialer connects from the address at which others reach this machine, if it still has that: it may have several.
+// dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
+// with several addresses might otherwise use a different one.
 func (f Folder) dialer() *net.Dialer {
 	d := &net.Dialer{}
-	settings, _ := f.Settings() // or none
+	settings, _ := f.Settings() // After an error, the settings are empty.
 	if ip, err := netip.ParseAddr(settings.One(addrSetting)); err == nil && localaddr.Has(ip) {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
 	}
@@ -74,7 +75,7 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	if !bytes.Equal(text, r.key) { // the machine has left, and joined again
+	if !bytes.Equal(text, r.key) { // The machine has left and joined again.
 		r.http.CloseIdleConnections()
 		r.key = text
 	}
@@ -110,9 +111,10 @@ func (r *renewer) ask(ctx context.Context, server string, asked Request) (a Answ
 	if err != nil {
 		return a, err
 	}
-	req.Header["Idempotency-Key"] = []string{} // has net/http send it again if the kept connection has ended, and is not sent
+	// An empty value is not sent, but makes net/http retry if the idle connection was closed.
+	req.Header["Idempotency-Key"] = []string{}
 	resp, err := r.http.RoundTrip(req)
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // an alert of TLS
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
 		return a, fmt.Errorf("the EDS server at %s refuses the certificate of this machine (%w): it was thrown out of the fleet, or has ended: `rollcall leave`, and join again", server, err)
 	}
 	if err != nil {
@@ -121,7 +123,7 @@ func (r *renewer) ask(ctx context.Context, server string, asked Request) (a Answ
 	return readAnswer(server, resp)
 }
 
-// certificate returns the machine's own one; nil if it cannot be read.
+// certificate returns the machine's certificate, or nil if it cannot be read.
 func (f Folder) certificate() *x509.Certificate {
 	list, _ := certs.Read(f.path(certFile))
 	if len(list) == 0 {
@@ -137,7 +139,7 @@ func (f Folder) until() time.Time {
 	return time.Time{}
 }
 
-// renewsAt is after a third of the certificate's life.
+// certRenewalTime returns when the certificate is due for renewal, which is after a third of its lifetime.
 func (f Folder) renewsAt() time.Time {
 	c := f.certificate()
 	if c == nil {
@@ -146,7 +148,8 @@ func (f Folder) renewsAt() time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3)
 }
 
-// keep writes what is new in an answer for a key. It is the machine's first one, or the machine has joined.
+// save writes the changes in a response to the directory. key is the machine key that the request used. Unless first is
+// true, the machine must still be joined.
 func (f Folder) keep(a Answer, key []byte, address string, first bool) error {
 	unlock, err := f.lock()
 	if err != nil {
@@ -158,7 +161,7 @@ func (f Folder) keep(a Answer, key []byte, address string, first bool) error {
 		return err
 	}
 	if !bytes.Equal(is, key) || !first && !f.Joined() {
-		return ErrNotJoined // any more, or as another machine
+		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
 	before, err := f.Settings()
 	if err != nil && !first {
@@ -189,10 +192,11 @@ func (f Folder) keep(a Answer, key []byte, address string, first bool) error {
 	return f.touch(settingsFile, settings.text())
 }
 
-// Stale reports whether nothing renews what the machine has, and this user may: a person's machine may have no program that runs for long.
+// IsStale reports whether the credentials have not been renewed for a day, and this user could renew them. That happens
+// on a workstation that has no long-running rollcall process.
 func (f Folder) Stale() bool { return f.renewedBefore(staleAfter) && f.writable() }
 
-// renewedBefore reports whether the machine has renewed for the last time longer ago than that.
+// notRenewedFor reports whether the last renewal was longer ago than the given duration.
 func (f Folder) renewedBefore(ago time.Duration) bool {
 	info, err := os.Stat(f.path(settingsFile))
 	return err == nil && f != "" && time.Since(info.ModTime()) > ago
@@ -212,7 +216,8 @@ func (f Folder) keepCertificate(chain string, key []byte) error {
 	return f.write(certFile, []byte(chain))
 }
 
-// keepKeys writes the gossip keys unless the server has missed a change that this machine knows, and returns the newest one that it knows.
+// saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. since is the version of
+// this machine's keys, and the result is the version that it has afterwards.
 func (f Folder) keepKeys(a Answer, since int64) (int64, error) {
 	is, err := f.read(gossipFile)
 	missing := errors.Is(err, fs.ErrNotExist)

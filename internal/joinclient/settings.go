@@ -13,17 +13,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// Settings are what commands take from a Folder, by the names of their flags. All are texts or lists of texts.
+// Settings holds the flag defaults that commands read from a Dir, by flag name. Each value is one string or a list of
+// strings.
 type Settings map[string][]string
 
-// The settings that are no flags.
+// Settings that do not correspond to a flag.
 const (
 	nameSetting  = "name"
 	roleSetting  = "role"
-	sinceSetting = "keys-since" // Keys.Since of the gossip keys that were written last
+	sinceSetting = "keys-since" // Keys.Version of the stored gossip keys.
 )
 
-// The settings that Renew reads.
+// Settings that Renew reads.
 const (
 	serverSetting = "server"
 	edsSetting    = "eds"
@@ -32,23 +33,23 @@ const (
 	addrSetting   = "address"
 )
 
-// serverLists have the addresses of each EDS server, in the same order.
+// serverLists are the settings that have one address per EDS server, all in the same order.
 var serverLists = []string{serverSetting, edsSetting, joinSetting}
 
-// names are all settings, in their order. The file may have no others: whoever may write there would otherwise run what he likes as
-// those who read it.
+// allowedSettings lists every setting, in file order. All others are rejected, because otherwise anyone who can write
+// the file could set a flag that runs code as the users who read it.
 var names = []string{
 	nameSetting, roleSetting, fleetSetting, addrSetting, "ip", joinSetting, "gossip-key-file", "eds-pub",
 	serverSetting, "ca", "cert", "key", edsSetting, "tls-ca", "tls-cert", "tls-key", sinceSetting,
 }
 
-// filesOf are the settings that name a file of the folder, which is always the same.
+// fileSettings maps each setting that refers to a file in the directory to the only file name that it may have.
 var filesOf = map[string]string{
 	"gossip-key-file": gossipFile, "eds-pub": publicFile,
 	"ca": caFile, "cert": certFile, "key": keyFile, "tls-ca": caFile, "tls-cert": certFile, "tls-key": keyFile,
 }
 
-// Settings reads those of the folder, with the whole paths of files.
+// Settings reads the directory's settings, and expands file names to absolute paths.
 func (f Folder) Settings() (Settings, error) {
 	text, err := f.read(settingsFile)
 	if err != nil {
@@ -96,7 +97,7 @@ func parseSettings(text []byte) (Settings, error) {
 	return s, nil
 }
 
-// One returns a setting that has one value; "" for none.
+// Get returns the value of a single-valued setting, or "" if it is not set.
 func (s Settings) One(name string) string {
 	if len(s[name]) == 0 {
 		return ""
@@ -104,10 +105,10 @@ func (s Settings) One(name string) string {
 	return s[name][0]
 }
 
-// Role is what the machine is for.
+// Role returns the machine's role.
 func (s Settings) Role() Role { return Role(s.One(roleSetting)) }
 
-// APIs returns the servers of the API, as host:port.
+// APIs returns the API addresses of the EDS servers, as host:port.
 func (s Settings) APIs() (servers []string) {
 	for _, url := range s[serverSetting] {
 		servers = append(servers, strings.TrimPrefix(url, "https://"))
@@ -116,11 +117,11 @@ func (s Settings) APIs() (servers []string) {
 }
 
 func (s Settings) since() int64 {
-	n, _ := strconv.ParseInt(s.One(sinceSetting), 10, 64) // 0 for none
+	n, _ := strconv.ParseInt(s.One(sinceSetting), 10, 64) // A missing setting gives 0.
 	return n
 }
 
-// text returns the file, with lists in one line.
+// marshal returns the contents of the settings file. Each list is on one line.
 func (s Settings) text() []byte {
 	b := bytes.NewBufferString("# Written by `rollcall join`, and read by all commands of this machine: flags, variables and --config come first.\n")
 	for _, name := range names {
@@ -134,13 +135,14 @@ func (s Settings) text() []byte {
 		if file := filesOf[name]; file != "" {
 			value = file
 		}
-		quoted, _ := json.Marshal(value) // never fails for texts, and is YAML
+		quoted, _ := json.Marshal(value) // Marshalling strings cannot fail, and JSON is valid YAML.
 		fmt.Fprintf(b, "%s: %s\n", name, quoted)
 	}
 	return b.Bytes()
 }
 
-// settingsOf are those that a server gives a machine, which had others before. Since is that of the gossip keys that it has.
+// newSettings returns the settings that result from a server's response. before holds the previous settings, and since
+// is the version of the machine's gossip keys.
 func settingsOf(a Answer, before Settings, address string, since int64) Settings {
 	s := Settings{nameSetting: {a.Name}, roleSetting: {string(a.Role)}, fleetSetting: {a.Fleet}, addrSetting: {address}}
 	for name, file := range filesOf {
@@ -151,7 +153,8 @@ func settingsOf(a Answer, before Settings, address string, since int64) Settings
 		s[edsSetting] = append(s[edsSetting], server.XDS)
 		s[joinSetting] = append(s[joinSetting], server.Gossip)
 	}
-	if len(a.Servers) == 1 { // it may just have started, and know itself alone
+	// The server may have just started and not know its peers yet, so keep the previous ones.
+	if len(a.Servers) == 1 {
 		for i, api := range before[serverSetting] {
 			for _, name := range serverLists {
 				if api != s[serverSetting][0] && i < len(before[name]) {
@@ -176,7 +179,7 @@ func settingsOf(a Answer, before Settings, address string, since int64) Settings
 	return s
 }
 
-// usable reports whether machines can connect to s.
+// isValid reports whether all of the server's addresses are valid ip:port pairs.
 func (s Server) usable() bool {
 	return !slices.ContainsFunc([]string{s.HTTP, s.XDS, s.Gossip}, func(addr string) bool {
 		_, err := netip.ParseAddrPort(addr)
@@ -184,7 +187,7 @@ func (s Server) usable() bool {
 	})
 }
 
-// check returns an error if a server's answer lacks what every machine needs.
+// validate returns an error if the response lacks a field that the machine needs.
 func (a Answer) check() error {
 	if a.Name == "" || a.Fleet == "" || !slices.Contains(Roles, a.Role) || len(a.Servers) == 0 || a.CA == "" {
 		return errors.New("the EDS server's answer lacks something: it may be of another version")

@@ -1,14 +1,20 @@
-// Package joinclient has what a machine that has joined a fleet keeps, and how it asks for it: `rollcall join` shows an EDS server the
-// token of an invitation, and gets a certificate, the keys and the addresses that its role may have.
+// Package joinclient joins a machine to a fleet and keeps its credentials up to date. `rollcall join` presents an
+// invitation token to an EDS server, and receives a certificate and the keys and addresses that the machine's role
+// allows. They are stored in a [Dir], from which the other commands read their defaults. The package also defines the
+// protocol's messages for the server side, eds/internal/joinserver.
 //
-// The token names the fleet's CA. Its secret is sent only to a server with a certificate of that CA for the address, and the
-// machine's private key to nobody. A machine that joins is told if the server does not reach it, or if its clock is wrong.
-// $ROLLCALL_INVITATION counts for commands that run for long, and programs that they start do not have it.
+// The token pins the fleet's CA. Its secret is sent only to a server that has a certificate from that CA for the dialed
+// address, and the machine's private key never leaves the machine. The result of a join reports whether the server
+// cannot reach the machine, and whether the machine's clock is wrong. Long-running commands also join if
+// $ROLLCALL_INVITATION is set, and do not pass that variable on to child processes.
 //
-// The timer of the packages, which joining as root turns on, renews each minute. Commands that run for long do so each 15 s if
-// they may write the folder, and those that ask an EDS server once a day. A bootstrap of `rollcall envoy` names the files, so
-// that its Envoy follows the certificate and goes to a new EDS server; with --eds or --tls-name it follows the certificate
-// alone.
+// Credentials are renewed in three ways:
+//   - every minute by the systemd timer in the OS packages, which joining as root enables
+//   - every 15 seconds by long-running commands, if they can write to the directory
+//   - once a day by commands that query an EDS server
+//
+// A bootstrap from `rollcall envoy` refers to files in the directory, so Envoy picks up renewed certificates and new
+// EDS servers. With --eds or --tls-name, it picks up only the certificates.
 package joinclient
 
 import (
@@ -20,44 +26,44 @@ import (
 	"time"
 )
 
-// The paths at the HTTP port of an EDS server.
+// Paths on an EDS server's HTTP port. Both take a POST with a Request.
 const (
-	JoinPath  = "/join"  // POST, with a Request that has a Secret
-	RenewPath = "/renew" // POST, with a Request, by the certificate that the machine has
+	JoinPath  = "/join"  // Authenticated by Request.Secret.
+	RenewPath = "/renew" // Authenticated by the machine's client certificate.
 )
 
-// Role is what a machine is for.
+// Role determines which credentials and permissions a machine gets.
 type Role string
 
-// The roles. Each has a certificate, by which it reads from EDS servers and follows services.
+// The roles. Every role gets a certificate with which it can read from EDS servers and subscribe to services.
 const (
-	Upstream Role = "upstream" // runs programs: it is a member of the pool, and registers endpoints
-	Envoy    Role = "envoy"    // runs Envoys or gRPC programs alone
-	EDS      Role = "eds"      // runs an EDS server: it lets machines in, too
-	Operator Role = "operator" // is a person's, who changes what is served
+	Upstream Role = "upstream" // Runs applications. It is a member of the gossip pool and registers endpoints.
+	Envoy    Role = "envoy"    // Runs only Envoys or gRPC clients.
+	EDS      Role = "eds"      // Runs an EDS server, and can admit other machines.
+	Operator Role = "operator" // An operator's workstation, which can change what is served.
 )
 
-// Roles are all of them, the default first.
+// Roles lists all roles. The first is the default.
 var Roles = []Role{Upstream, Envoy, EDS, Operator}
 
-// Member reports whether the machine has the pool's keys.
+// HasGossipKeys reports whether machines with this role receive the pool's gossip keys.
 func (r Role) Member() bool { return r == Upstream || r == EDS }
 
-// Invitation is what a token says.
+// Invitation is the decoded form of an invitation token.
 type Invitation struct {
-	CA     [sha256.Size]byte // the SHA-256 of the certificate of a CA that the server's own one is from
+	CA     [sha256.Size]byte // SHA-256 of the certificate of the CA that issued the server's certificate.
 	Secret [16]byte
 }
 
-// tokenPrefix makes leaked tokens easy to find for secret scanners.
+// tokenPrefix makes it easy for secret scanners to find leaked tokens.
 const tokenPrefix = "rollcall_join_"
 
-// String returns the token.
+// String encodes the invitation as a token.
 func (i Invitation) String() string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(append(i.CA[:], i.Secret[:]...))
 }
 
-// ParseInvitation reads a token.
+// ParseInvitation decodes a token.
 func ParseInvitation(token string) (i Invitation, err error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(token), tokenPrefix)
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
@@ -68,46 +74,55 @@ func ParseInvitation(token string) (i Invitation, err error) {
 	return i, nil
 }
 
-// Trusts reports whether the invitation is from a CA with this certificate.
+// Trusts reports whether der is the CA certificate that the invitation pins.
 func (i Invitation) Trusts(der []byte) bool {
 	sum := sha256.Sum256(der)
 	return subtle.ConstantTimeCompare(sum[:], i.CA[:]) == 1
 }
 
-// Request is what a machine sends.
+// Request is the body of a join or renewal request.
 type Request struct {
-	Secret string `json:"secret,omitempty"` // that of the invitation, in base64 (URL, no padding)
-	CSR    string `json:"csr,omitempty"`    // a certificate request in PEM, signed with the machine's own key; "": the certificate is still good
-	Name   string `json:"name,omitempty"`   // that the machine would like to have, such as its host name
-	Port   uint16 `json:"port,omitempty"`   // where it listens for the moment, so that the server can try to reach it
+	Secret string `json:"secret,omitempty"` // The invitation's secret, in unpadded URL-safe base64.
+	// A PEM certificate request, signed with the machine's key. Empty if the certificate does not need renewal.
+	CSR  string `json:"csr,omitempty"`
+	Name string `json:"name,omitempty"` // The requested machine name, such as its host name.
+	// A temporary port on which the server can test that it reaches the machine.
+	Port uint16 `json:"port,omitempty"`
 }
 
-// Answer is what it gets.
+// Response is the body of a successful response to a Request.
 type Answer struct {
-	Name        string    `json:"name"` // of the machine in the fleet
-	Role        Role      `json:"role"`
-	Fleet       string    `json:"fleet"`                 // the pool's name
-	Address     string    `json:"address"`               // the IP address from which the machine has come
-	Unreached   string    `json:"unreached,omitempty"`   // why the server does not reach it at Port
-	Certificate string    `json:"certificate,omitempty"` // PEM, with the certificates between it and the CA; "" without a CSR
-	CA          string    `json:"ca"`                    // PEM: the CAs of servers and machines
-	EDSPublic   []string  `json:"eds_public,omitempty"`  // the public keys of the EDS servers: lines for --eds-pub
-	Keys        *Keys     `json:"keys,omitempty"`        // of the pool, for its members
-	Authority   []byte    `json:"authority,omitempty"`   // what an EDS server needs in order to let machines in
-	Revoked     []byte    `json:"revoked,omitempty"`     // for an EDS server: the machines that are not to get Keys
-	Servers     []Server  `json:"servers"`               // all EDS servers that are known, the one that answers first
-	Now         time.Time `json:"now"`                   // the server's clock
+	Name      string `json:"name"` // The machine's name in the fleet.
+	Role      Role   `json:"role"`
+	Fleet     string `json:"fleet"`               // The fleet's name.
+	Address   string `json:"address"`             // The IP address that the request came from.
+	Unreached string `json:"unreached,omitempty"` // Why the server could not connect to Request.Port.
+	// The machine's PEM certificate with any intermediates. Empty if the request had no CSR.
+	Certificate string `json:"certificate,omitempty"`
+	// The PEM certificates of the CAs that sign servers and machines.
+	CA string `json:"ca"`
+	// The EDS servers' public keys, as lines of an --eds-pub file.
+	EDSPublic []string `json:"eds_public,omitempty"`
+	Keys      *Keys    `json:"keys,omitempty"` // The gossip keys, for roles that get them.
+	// For the EDS role: the CA secrets that are needed to admit machines.
+	Authority []byte `json:"authority,omitempty"`
+	// For another EDS server: the revoked machines, which must not get Keys.
+	Revoked []byte `json:"revoked,omitempty"`
+	// All known EDS servers, starting with the one to contact first.
+	Servers []Server  `json:"servers"`
+	Now     time.Time `json:"now"` // The time on the server's clock.
 }
 
-// Keys are the keys of gossip.
+// Keys is a versioned list of gossip keys.
 type Keys struct {
-	Since int64    `json:"since"` // the newest change of the list that the server knows, in milliseconds since 1970: older lists change nothing
-	Keys  []string `json:"keys"`  // base64, the one to encrypt with first
+	// Time of the latest rotation that the server knows, in Unix milliseconds. Machines ignore older lists.
+	Since int64    `json:"since"`
+	Keys  []string `json:"keys"` // The keys in base64, primary first.
 }
 
-// Server is an EDS server as other machines reach it.
+// Server holds the addresses at which other machines reach an EDS server.
 type Server struct {
-	HTTP   string `json:"http"` // ip:port, over TLS
-	XDS    string `json:"xds"`  // the same
+	HTTP   string `json:"http"` // The API's ip:port, which uses TLS.
+	XDS    string `json:"xds"`  // The xDS ip:port, which uses TLS.
 	Gossip string `json:"gossip"`
 }
