@@ -27,14 +27,14 @@ import (
 // fleetServer is an EDS server that lets machines in, and whose own one has joined.
 type fleetServer struct {
 	*server
-	machine joinclient.Folder
+	machine joinclient.Dir
 	api     *client.Client
 }
 
 // lets starts an EDS server that lets machines in. With another one it is the second server of that one's fleet.
 func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 	t.Helper()
-	f := &fleetServer{machine: joinclient.Folder(filepath.Join(t.TempDir(), "machine"))}
+	f := &fleetServer{machine: joinclient.Dir(filepath.Join(t.TempDir(), "machine"))}
 	done := make(chan error, 1)
 	opts.Machines.Join = true
 	opts.Machines.Here = func(ctx context.Context, server, token string) {
@@ -62,7 +62,7 @@ func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 }
 
 // trust returns how a machine that has joined speaks to EDS servers.
-func trust(t *testing.T, machine joinclient.Folder) *tls.Config {
+func trust(t *testing.T, machine joinclient.Dir) *tls.Config {
 	t.Helper()
 	at := func(name string) string { return filepath.Join(string(machine), name) }
 	config, err := certs.Client(certs.Files{PeerCA: at("ca.pem"), Cert: at("machine.pem"), Key: at("machine-key.pem")})
@@ -73,7 +73,7 @@ func trust(t *testing.T, machine joinclient.Folder) *tls.Config {
 }
 
 // joins has a machine join.
-func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Folder {
+func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Dir {
 	t.Helper()
 	asked := client.Invite{Role: string(role)}
 	if role == joinclient.EDS {
@@ -83,7 +83,7 @@ func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Folde
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
+	machine := joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
 	if _, err := machine.Join(t.Context(), joinclient.Options{Server: made.Value.Server, Token: made.Value.Token, Name: "my-" + string(role)}); err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestEachRoleOfAMachineMayDoSoMuch(t *testing.T) {
 		web.CloseIdleConnections()
 		keys, err := machine.GossipKeys()
 		authority, err2 := machine.Authority()
-		if err := errors.Join(err, err2); err != nil || (keys != nil) != role.Member() || (authority != nil) != (role == joinclient.EDS) {
+		if err := errors.Join(err, err2); err != nil || (keys != nil) != role.HasGossipKeys() || (authority != nil) != (role == joinclient.EDS) {
 			t.Errorf("%s has the gossip key: %t, the CA's: %t, %v", role, keys != nil, authority != nil, err)
 		}
 	}
@@ -298,7 +298,7 @@ func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
+	machine := joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
 	if _, err := machine.Join(t.Context(), joinclient.Options{Server: tap(t, s.resources.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
 		t.Fatal(err)
 	}

@@ -176,7 +176,7 @@ func (e *edsFlags) applyIPFlag(fs *pflag.FlagSet) {
 // prepareInvitations configures an EDS server that uses the fleet's own CA. If this machine has already joined a fleet,
 // the server starts with that fleet's CA, gossip keys and server list. Otherwise the machine joins the new server once
 // that is running.
-func prepareInvitations(opts *eds.Options, machine joinclient.Folder) (err error) {
+func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	if !opts.Machines.Join {
 		return nil
 	}
@@ -194,7 +194,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Folder) (err error
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
 			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token})
 			if err == nil {
-				stop := machine.Keep(opts.Logger)
+				stop := machine.StartRenewing(opts.Logger)
 				<-ctx.Done()
 				stop()
 			} else if ctx.Err() == nil {

@@ -101,7 +101,7 @@ func apiAddresses(o envoy.Options, named []string, given bool) []string {
 		return named
 	case o.Followed.Certificate != "": // This machine has joined a fleet, whose servers may change.
 		// If the settings cannot be read, no servers are known.
-		settings, _ := joinclient.Folder(filepath.Dir(o.Followed.Certificate)).Settings()
+		settings, _ := joinclient.Dir(filepath.Dir(o.Followed.Certificate)).Settings()
 		return settings.APIs()
 	case len(o.EDS) == 0:
 		return []string{client.DefaultServer}

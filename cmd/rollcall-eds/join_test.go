@@ -20,11 +20,11 @@ import (
 )
 
 // startInvitingServer starts a server that lets machines in, and returns where this one keeps what it gets.
-func startInvitingServer(t *testing.T) (*jointest.Server, joinclient.Folder) {
+func startInvitingServer(t *testing.T) (*jointest.Server, joinclient.Dir) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "machine")
 	t.Setenv("ROLLCALL_JOINED", dir)
-	return jointest.Start(t, jointest.NewAuthority(t), jointest.Loopback), joinclient.Folder(dir)
+	return jointest.Start(t, jointest.NewAuthority(t), jointest.Loopback), joinclient.Dir(dir)
 }
 
 func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
@@ -37,9 +37,9 @@ func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 		joinclient.Operator: {"can set overrides", "Next: rollcall status"},
 	} {
 		s, folder := startInvitingServer(t)
-		s.Set(func(a *joinclient.Answer) {
+		s.Set(func(a *joinclient.Response) {
 			if a.Role = role; role == joinclient.Upstream {
-				a.Unreached, a.Now = "no route", time.Now().Add(2*time.Hour)
+				a.UnreachableReason, a.Now = "no route", time.Now().Add(2*time.Hour)
 			}
 		})
 		said, err := invoke(t, "join", s.Addr, s.CA.Token())
@@ -98,7 +98,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 			}
 		}
 		opts := eds.Options{Machines: eds.Machines{Join: true}}
-		if err := prepareInvitations(&opts, joinclient.Folder(dir)); err != nil {
+		if err := prepareInvitations(&opts, joinclient.Dir(dir)); err != nil {
 			t.Fatal(err)
 		}
 		if m := opts.Machines; (m.Keys != nil) != shares || (m.Authority != nil) != shares || (len(m.Known) == 2) != shares || m.Here != nil {
@@ -109,7 +109,7 @@ func TestServerBeginsWithWhatItsMachineMayShare(t *testing.T) {
 
 func TestServerKeepsWhatItsMachineHasAsLongAsItRuns(t *testing.T) {
 	s, folder := startInvitingServer(t)
-	s.Set(func(a *joinclient.Answer) { a.Role = joinclient.EDS })
+	s.Set(func(a *joinclient.Response) { a.Role = joinclient.EDS })
 	opts := eds.Options{Machines: eds.Machines{Join: true}, Logger: slog.New(slog.DiscardHandler)}
 	if err := prepareInvitations(&opts, folder); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 	defer cancel()
 	first, second := startDiscovery(ctx, t, s, &running), startDiscovery(ctx, t, s, &running)
 	s.Backdate(31 * 24 * time.Hour) // so that the next one is due
-	s.Set(func(a *joinclient.Answer) { a.Role, a.Servers[0].XDS = joinclient.Envoy, first.Addr().String() })
+	s.Set(func(a *joinclient.Response) { a.Role, a.Servers[0].XDS = joinclient.Envoy, first.Addr().String() })
 	if _, err := invoke(t, "join", s.Addr, s.CA.Token()); err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.another(ctx, t, old)
-	s.Set(func(a *joinclient.Answer) { a.Servers[0].XDS = second.Addr().String() })
+	s.Set(func(a *joinclient.Response) { a.Servers[0].XDS = second.Addr().String() })
 	if _, err := invoke(t, "join"); err != nil {
 		t.Fatal(err)
 	}

@@ -123,7 +123,7 @@ func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Comm
 type securityScan struct {
 	flags   *pflag.FlagSet
 	command string
-	machine joinclient.Folder // Directory written by rollcall join. Its group is meant to have read access.
+	machine joinclient.Dir // Directory written by rollcall join. Its group is meant to have read access.
 	now     time.Time
 
 	findings                []string

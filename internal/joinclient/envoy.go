@@ -8,7 +8,7 @@ import (
 
 // envoyFiles returns the xDS files that Envoys on this machine watch (see envoy.Followed), by file name. They contain
 // the addresses of the EDS servers and the certificates.
-func (f Folder) envoyFiles(s Settings) map[string][]byte {
+func (f Dir) envoyFiles(s Settings) map[string][]byte {
 	type object = map[string]any
 	file := func(name string) object { return object{"filename": f.path(name)} }
 	secret := func(name string) object {
@@ -37,7 +37,7 @@ func (f Folder) envoyFiles(s Settings) map[string][]byte {
 // EnvoyFiles returns the paths of the xDS files for Envoy to watch. ok is false unless ca, cert and key are the
 // certificate files in the directory of a joined machine.
 func EnvoyFiles(ca, cert, key string) (servers, certificate, authorities string, ok bool) {
-	f := Folder(filepath.Dir(ca))
+	f := Dir(filepath.Dir(ca))
 	if ca != f.path(caFile) || cert != f.path(certFile) || key != f.path(keyFile) || !f.Joined() {
 		return "", "", "", false
 	}

@@ -6,17 +6,17 @@ import (
 )
 
 // What the tests see of a Folder.
-var KeepOn = keep
+var KeepOn = renewLoop
 
-func (f Folder) Make() error                             { return f.make() }
-func (f Folder) Write(name string, content []byte) error { return f.write(name, content) }
-func (f Folder) Writable() bool                          { return f.writable() }
-func (f Folder) Until() time.Time                        { return f.until() }
-func (s Settings) Since() int64                          { return s.since() }
-func (f Folder) KeepAnswer(a Answer, key []byte) error   { return f.keep(a, key, "127.0.0.1", false) }
+func (f Dir) Make() error                             { return f.create() }
+func (f Dir) Write(name string, content []byte) error { return f.write(name, content) }
+func (f Dir) Writable() bool                          { return f.isWritable() }
+func (f Dir) Until() time.Time                        { return f.certExpiry() }
+func (s Settings) Since() int64                       { return s.keysVersion() }
+func (f Dir) KeepAnswer(a Response, key []byte) error { return f.save(a, key, "127.0.0.1", false) }
 
 // Renewals returns what renews again and again, as long as a program runs, and what ends that.
-func (f Folder) Renewals() (renew func(ctx context.Context) error, stop func()) {
+func (f Dir) Renewals() (renew func(ctx context.Context) error, stop func()) {
 	r := newRenewer(f)
-	return func(ctx context.Context) error { _, err := r.renew(ctx); return err }, r.http.CloseIdleConnections
+	return func(ctx context.Context) error { _, err := r.renew(ctx); return err }, r.transport.CloseIdleConnections
 }

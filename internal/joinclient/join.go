@@ -28,9 +28,9 @@ import (
 )
 
 const (
-	defaultPort   = 8080            // The default port of an EDS server's API.
-	connectWithin = 5 * time.Second // Includes the TLS handshake.
-	answerWithin  = 10 * time.Second
+	defaultPort     = 8080            // The default port of an EDS server's API.
+	connectTimeout  = 5 * time.Second // Includes the TLS handshake.
+	responseTimeout = 10 * time.Second
 )
 
 // Options configures Dir.Join.
@@ -44,23 +44,23 @@ type Options struct {
 
 // Report summarises the result of a join or renewal, for display.
 type Report struct {
-	Name, Fleet string // The names of the machine and of the fleet.
-	Role        Role
-	Server      string // The EDS server that responded, as host:port.
-	Address     string // This machine's IP address.
-	Seen        string // This machine's address as the server saw it. It differs from Address behind NAT.
-	Unreached   string // Why the server could not connect back to this machine, or "" if it could.
+	Name, Fleet       string // The names of the machine and of the fleet.
+	Role              Role
+	Server            string // The EDS server that responded, as host:port.
+	Address           string // This machine's IP address.
+	SeenAddress       string // This machine's address as the server saw it. It differs from Address behind NAT.
+	UnreachableReason string // Why the server could not connect back to this machine, or "" if it could.
 	// How far this machine's clock is ahead of the server's.
-	Ahead time.Duration
-	Until time.Time // When the machine's certificate expires.
+	ClockSkew  time.Duration
+	CertExpiry time.Time // When the machine's certificate expires.
 }
 
 // maxClockSkew is the clock difference above which the user is warned. Smaller differences are harmless, because
 // certificates are backdated by a day.
-const farApart = time.Minute
+const maxClockSkew = time.Minute
 
 // HasClockSkew reports whether this machine's clock differs enough from the server's to need attention.
-func (r Report) ClockWrong() bool { return r.Ahead.Abs() > farApart }
+func (r Report) HasClockSkew() bool { return r.ClockSkew.Abs() > maxClockSkew }
 
 // ErrJoined means that the machine has already joined a fleet.
 var ErrJoined = errors.New("this machine has joined a fleet already: `rollcall leave` takes that away, and `rollcall join` alone renews what it has")
@@ -68,7 +68,7 @@ var ErrJoined = errors.New("this machine has joined a fleet already: `rollcall l
 // Join redeems an invitation and stores the resulting credentials in the directory. It saves the machine's key before
 // it sends the request, so that it can retry if the response is lost: the server accepts a used invitation again for
 // the same key.
-func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
+func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 	invitation, err := ParseInvitation(o.Token)
 	if err != nil {
 		return Report{}, err
@@ -80,35 +80,35 @@ func (f Folder) Join(ctx context.Context, o Options) (Report, error) {
 	if f.Joined() {
 		return Report{}, ErrJoined
 	}
-	if err := f.make(); err != nil {
+	if err := f.create(); err != nil {
 		return Report{}, fmt.Errorf("make the folder for what this machine gets: %w", err)
 	}
-	key, text, err := f.key()
+	key, text, err := f.loadOrCreateKey()
 	if err != nil {
 		return Report{}, err
 	}
 	name, _ := os.Hostname() // If this fails, the server chooses a name.
 	request := Request{Secret: base64.RawURLEncoding.EncodeToString(invitation.Secret[:]), Name: cmp.Or(o.Name, name)}
-	if request.CSR, err = csr(key); err != nil {
+	if request.CSR, err = newCSR(key); err != nil {
 		return Report{}, err
 	}
-	j := joining{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
-	answer, from, err := j.ask(ctx, request)
-	if errors.Is(err, errLost) && ctx.Err() == nil {
-		answer, from, err = j.ask(ctx, request)
+	j := joiner{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
+	response, from, err := j.send(ctx, request)
+	if errors.Is(err, errNoResponse) && ctx.Err() == nil {
+		response, from, err = j.send(ctx, request)
 	}
 	if err != nil {
 		return Report{}, err
 	}
-	err = f.keep(answer, text, from.String(), true)
-	report := answer.report(j.server, from.String())
-	report.Until = f.until()
+	err = f.save(response, text, from.String(), true)
+	report := response.report(j.server, from.String())
+	report.CertExpiry = f.certExpiry()
 	return report, err
 }
 
 // loadOrCreateKey returns the machine's private key and the contents of its file. A new key is written to disk before
 // it is returned.
-func (f Folder) key() (*ecdsa.PrivateKey, []byte, error) {
+func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 	unlock, err := f.lock() // Several processes may be joining at once with the same invitation.
 	if err != nil {
 		return nil, nil, err
@@ -144,7 +144,7 @@ func newKey() ([]byte, error) {
 
 // newCSR returns a certificate signing request in PEM. Its subject is a placeholder, because the server decides the
 // contents of the certificate.
-func csr(key *ecdsa.PrivateKey) (string, error) {
+func newCSR(key *ecdsa.PrivateKey) (string, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "rollcall machine"}}, key)
 	if err != nil {
 		return "", fmt.Errorf("make a certificate request: %w", err)
@@ -153,15 +153,15 @@ func csr(key *ecdsa.PrivateKey) (string, error) {
 }
 
 // joiner sends a join request to the server that created an invitation.
-type joining struct {
+type joiner struct {
 	invitation   Invitation
 	server, host string
 	address      netip.Addr
 }
 
 // send sends r, and returns the response and this machine's source address on the connection.
-func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr, err error) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin+answerWithin)
+func (j joiner) send(ctx context.Context, r Request) (a Response, from netip.Addr, err error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout+responseTimeout)
 	defer cancel()
 	conn, err := j.dial(ctx)
 	if err != nil {
@@ -170,36 +170,36 @@ func (j joining) ask(ctx context.Context, r Request) (a Answer, from netip.Addr,
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	from = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	reached, err := net.Listen("tcp", netip.AddrPortFrom(from, 0).String())
+	listener, err := net.Listen("tcp", netip.AddrPortFrom(from, 0).String())
 	if err != nil {
 		return a, from, fmt.Errorf("listen at %s for a moment, so that the server can try to reach it: %w", from, err)
 	}
-	defer reached.Close() // Accept is not needed, because the kernel completes the server's test connection.
-	r.Port = reached.Addr().(*net.TCPAddr).AddrPort().Port()
+	defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
+	r.Port = listener.Addr().(*net.TCPAddr).AddrPort().Port()
 	req, err := newRequest(ctx, j.server, JoinPath, r)
 	if err != nil {
 		return a, from, err
 	}
 	req.Close = true
 	if err := req.Write(conn); err != nil {
-		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errLost, j.server, err)
+		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
 	if err != nil {
-		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errLost, j.server, err)
+		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
-	a, err = readAnswer(j.server, resp)
+	a, err = readResponse(j.server, resp)
 	return a, from, err
 }
 
 // dial opens a TLS connection, and verifies that the server's certificate is from the invitation's CA.
-func (j joining) dial(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+func (j joiner) dial(ctx context.Context) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	d := tls.Dialer{NetDialer: &net.Dialer{}, Config: &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: j.host, InsecureSkipVerify: true, // #nosec G402 -- VerifyConnection does that, by the CA of the token
 		VerifyConnection: func(state tls.ConnectionState) error {
-			return j.invitation.verify(state.PeerCertificates, j.host, time.Now())
+			return j.invitation.verifyServer(state.PeerCertificates, j.host, time.Now())
 		},
 	}}
 	if j.address.IsValid() {
@@ -218,7 +218,7 @@ func (j joining) dial(ctx context.Context) (net.Conn, error) {
 // verifyServer returns an error unless it is safe to send the secret to a server with this certificate chain. The chain
 // must lead to the CA that the invitation pins, and must be valid for host. The host check matters if a company uses
 // its own CA, which also signs many unrelated servers.
-func (i Invitation) verify(chain []*x509.Certificate, host string, now time.Time) error {
+func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now time.Time) error {
 	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), DNSName: host, CurrentTime: now}
 	known := false
 	for _, c := range chain[1:] { // The TLS handshake has already rejected an empty chain.
@@ -245,11 +245,11 @@ func (i Invitation) verify(chain []*x509.Certificate, host string, now time.Time
 }
 
 // report builds the Report for a response from server to the machine at address.
-func (a Answer) report(server, address string) Report {
+func (a Response) report(server, address string) Report {
 	r := Report{Name: client.Printable(a.Name), Fleet: client.Printable(a.Fleet), Role: a.Role, Server: server, Address: address,
-		Seen: client.Printable(a.Address), Unreached: client.Printable(a.Unreached)}
+		SeenAddress: client.Printable(a.Address), UnreachableReason: client.Printable(a.UnreachableReason)}
 	if !a.Now.IsZero() {
-		r.Ahead = time.Since(a.Now)
+		r.ClockSkew = time.Since(a.Now)
 	}
 	return r
 }

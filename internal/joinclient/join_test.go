@@ -26,7 +26,7 @@ import (
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 // files returns the names of the files in a folder.
-func files(t *testing.T, f joinclient.Folder) (names []string) {
+func files(t *testing.T, f joinclient.Dir) (names []string) {
 	t.Helper()
 	entries, err := os.ReadDir(string(f))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -47,8 +47,8 @@ func asked(s *jointest.Server) int {
 	return len(requests)
 }
 
-func newFolder(t *testing.T) joinclient.Folder {
-	return joinclient.Folder(filepath.Join(t.TempDir(), "machine"))
+func newFolder(t *testing.T) joinclient.Dir {
+	return joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
 }
 
 // newServer starts a server of a fleet of its own.
@@ -74,16 +74,16 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 	} {
 		t.Run(string(role), func(t *testing.T) {
 			s, f := newServer(t), newFolder(t)
-			s.Set(func(a *joinclient.Answer) {
+			s.Set(func(a *joinclient.Response) {
 				if a.Role = role; role == joinclient.EDS {
 					a.Authority = []byte("secret")
 				}
-				if !role.Member() {
+				if !role.HasGossipKeys() {
 					a.Keys, a.EDSPublic = nil, nil
 				}
 			})
 			r, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token(), Name: "shelf"})
-			if err != nil || r.Name != "web" || r.Role != role || r.Address != "127.0.0.1" || r.Seen != r.Address || r.Unreached != "" || r.ClockWrong() {
+			if err != nil || r.Name != "web" || r.Role != role || r.Address != "127.0.0.1" || r.SeenAddress != r.Address || r.UnreachableReason != "" || r.HasClockSkew() {
 				t.Fatalf("it reports %+v, %v", r, err)
 			}
 			want := slices.Sorted(slices.Values(append(more, all...)))
@@ -96,7 +96,7 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 				}
 			}
 			has, err := f.Settings()
-			if err != nil || has.One("server") != "https://"+s.Addr || has.One("key") != filepath.Join(string(f), "machine-key.pem") || (has.One("join") != "") != role.Member() || (has.One("ip") != "") != (role == joinclient.EDS) {
+			if err != nil || has.Get("server") != "https://"+s.Addr || has.Get("key") != filepath.Join(string(f), "machine-key.pem") || (has.Get("join") != "") != role.HasGossipKeys() || (has.Get("ip") != "") != (role == joinclient.EDS) {
 				t.Errorf("its settings are %q, %v", has, err)
 			}
 			if asked, _ := s.Asked(); asked[0].Name != "shelf" || asked[0].Port == 0 {
@@ -167,21 +167,21 @@ func TestRefusalIsPassedOnAndNotAskedForAgain(t *testing.T) {
 
 func TestClockThatIsWrongIsNamed(t *testing.T) {
 	s, f := newServer(t), newFolder(t)
-	s.Set(func(a *joinclient.Answer) { a.Now = time.Now().Add(3 * time.Hour) })
+	s.Set(func(a *joinclient.Response) { a.Now = time.Now().Add(3 * time.Hour) })
 	r, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()})
-	if err != nil || !r.ClockWrong() || r.Ahead > -2*time.Hour {
+	if err != nil || !r.HasClockSkew() || r.ClockSkew > -2*time.Hour {
 		t.Errorf("it reports %+v, %v", r, err)
 	}
 }
 
 func TestServerSaysThatItDoesNotReachTheMachine(t *testing.T) {
 	s, f := newServer(t), newFolder(t)
-	s.Set(func(a *joinclient.Answer) { a.Unreached = "no route\x1b[2J" })
+	s.Set(func(a *joinclient.Response) { a.UnreachableReason = "no route\x1b[2J" })
 	r, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token(), Address: netip.MustParseAddr("127.0.0.9")})
-	if err != nil || r.Address != "127.0.0.9" || r.Unreached != "no route·[2J" {
+	if err != nil || r.Address != "127.0.0.9" || r.UnreachableReason != "no route·[2J" {
 		t.Errorf("it reports %+v, %v", r, err)
 	}
-	if r, err := f.Renew(t.Context()); err != nil || r.Seen != "127.0.0.9" {
+	if r, err := f.Renew(t.Context()); err != nil || r.SeenAddress != "127.0.0.9" {
 		t.Errorf("it renews from another address: %+v, %v", r, err)
 	}
 }

@@ -28,20 +28,20 @@ const staleAfter = 24 * time.Hour
 var ErrNotJoined = errors.New("this machine has not joined a fleet: `rollcall invite` on an EDS server prints the line for it")
 
 // Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
-func (f Folder) Renew(ctx context.Context) (Report, error) {
+func (f Dir) Renew(ctx context.Context) (Report, error) {
 	r := newRenewer(f)
-	defer r.http.CloseIdleConnections()
+	defer r.transport.CloseIdleConnections()
 	return r.renew(ctx)
 }
 
 // renewer performs renewals, and reuses its connection between them.
 type renewer struct {
-	folder Folder
-	http   *http.Transport
-	key    []byte // The machine key with which the connection was opened.
+	dir       Dir
+	transport *http.Transport
+	key       []byte // The machine key with which the connection was opened.
 }
 
-func newRenewer(f Folder) *renewer {
+func newRenewer(f Dir) *renewer {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		config, err := certs.Client(certs.Files{PeerCA: f.path(caFile), Cert: f.path(certFile), Key: f.path(keyFile)})
 		if !reload.Usable(err) {
@@ -49,82 +49,82 @@ func newRenewer(f Folder) *renewer {
 		}
 		return (&tls.Dialer{Config: config, NetDialer: f.dialer()}).DialContext(ctx, network, addr)
 	}
-	return &renewer{folder: f, http: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewEvery}}
+	return &renewer{dir: f, transport: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}}
 }
 
 // dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
 // with several addresses might otherwise use a different one.
-func (f Folder) dialer() *net.Dialer {
+func (f Dir) dialer() *net.Dialer {
 	d := &net.Dialer{}
 	settings, _ := f.Settings() // After an error, the settings are empty.
-	if ip, err := netip.ParseAddr(settings.One(addrSetting)); err == nil && localaddr.Has(ip) {
+	if ip, err := netip.ParseAddr(settings.Get(addrSetting)); err == nil && localaddr.Has(ip) {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
 	}
 	return d
 }
 
 func (r *renewer) renew(ctx context.Context) (Report, error) {
-	if !r.folder.Joined() {
+	if !r.dir.Joined() {
 		return Report{}, ErrNotJoined
 	}
-	settings, err := r.folder.Settings()
+	settings, err := r.dir.Settings()
 	if err != nil {
 		return Report{}, err
 	}
-	key, text, err := r.folder.key()
+	key, text, err := r.dir.loadOrCreateKey()
 	if err != nil {
 		return Report{}, err
 	}
 	if !bytes.Equal(text, r.key) { // The machine has left and joined again.
-		r.http.CloseIdleConnections()
+		r.transport.CloseIdleConnections()
 		r.key = text
 	}
 	var request Request
-	if r.folder.renewsAt().Before(time.Now()) {
-		if request.CSR, err = csr(key); err != nil {
+	if r.dir.certRenewalTime().Before(time.Now()) {
+		if request.CSR, err = newCSR(key); err != nil {
 			return Report{}, err
 		}
 	}
 	var errs []error
 	if len(settings.APIs()) == 0 {
-		errs = append(errs, fmt.Errorf("%s names no EDS server: `rollcall leave`, and join again", r.folder.path(settingsFile)))
+		errs = append(errs, fmt.Errorf("%s names no EDS server: `rollcall leave`, and join again", r.dir.path(settingsFile)))
 	}
 	for _, server := range settings.APIs() {
-		answer, err := r.ask(ctx, server, request)
+		response, err := r.send(ctx, server, request)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		address := settings.One(addrSetting)
-		report := answer.report(server, address)
-		err = r.folder.keep(answer, text, address, false)
-		report.Until = r.folder.until()
+		address := settings.Get(addrSetting)
+		report := response.report(server, address)
+		err = r.dir.save(response, text, address, false)
+		report.CertExpiry = r.dir.certExpiry()
 		return report, err
 	}
 	return Report{}, errors.Join(errs...)
 }
 
-func (r *renewer) ask(ctx context.Context, server string, asked Request) (a Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+func (r *renewer) send(ctx context.Context, server string, request Request) (a Response, err error) {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	req, err := newRequest(ctx, server, RenewPath, asked)
+	req, err := newRequest(ctx, server, RenewPath, request)
 	if err != nil {
 		return a, err
 	}
 	// An empty value is not sent, but makes net/http retry if the idle connection was closed.
 	req.Header["Idempotency-Key"] = []string{}
-	resp, err := r.http.RoundTrip(req)
+	resp, err := r.transport.RoundTrip(req)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
 		return a, fmt.Errorf("the EDS server at %s refuses the certificate of this machine (%w): it was thrown out of the fleet, or has ended: `rollcall leave`, and join again", server, err)
 	}
 	if err != nil {
-		return a, fmt.Errorf("%w from the EDS server at %s: %w", errLost, server, err)
+		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
 	}
-	return readAnswer(server, resp)
+	return readResponse(server, resp)
 }
 
 // certificate returns the machine's certificate, or nil if it cannot be read.
-func (f Folder) certificate() *x509.Certificate {
+func (f Dir) certificate() *x509.Certificate {
 	list, _ := certs.Read(f.path(certFile))
 	if len(list) == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (f Folder) certificate() *x509.Certificate {
 	return list[0]
 }
 
-func (f Folder) until() time.Time {
+func (f Dir) certExpiry() time.Time {
 	if c := f.certificate(); c != nil {
 		return c.NotAfter
 	}
@@ -140,7 +140,7 @@ func (f Folder) until() time.Time {
 }
 
 // certRenewalTime returns when the certificate is due for renewal, which is after a third of its lifetime.
-func (f Folder) renewsAt() time.Time {
+func (f Dir) certRenewalTime() time.Time {
 	c := f.certificate()
 	if c == nil {
 		return time.Time{}
@@ -150,17 +150,17 @@ func (f Folder) renewsAt() time.Time {
 
 // save writes the changes in a response to the directory. key is the machine key that the request used. Unless first is
 // true, the machine must still be joined.
-func (f Folder) keep(a Answer, key []byte, address string, first bool) error {
+func (f Dir) save(a Response, key []byte, address string, first bool) error {
 	unlock, err := f.lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	is, err := f.read(keyFile)
+	current, err := f.read(keyFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !bytes.Equal(is, key) || !first && !f.Joined() {
+	if !bytes.Equal(current, key) || !first && !f.Joined() {
 		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
 	before, err := f.Settings()
@@ -168,48 +168,48 @@ func (f Folder) keep(a Answer, key []byte, address string, first bool) error {
 		return err
 	}
 	if a.Certificate != "" || first {
-		if err := f.keepCertificate(a.Certificate, key); err != nil {
+		if err := f.saveCertificate(a.Certificate, key); err != nil {
 			return err
 		}
 	}
-	since := before.since()
-	if a.Role.Member() {
-		if since, err = f.keepKeys(a, since); err != nil {
+	since := before.keysVersion()
+	if a.Role.HasGossipKeys() {
+		if since, err = f.saveGossipKeys(a, since); err != nil {
 			return err
 		}
 	}
-	settings := settingsOf(a, before, address, since)
+	settings := newSettings(a, before, address, since)
 	files := f.envoyFiles(settings)
-	files[caFile], files[publicFile], files[authorityFile] = []byte(a.CA), lines(a.EDSPublic), a.Authority
+	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(a.CA), joinLines(a.EDSPublic), a.Authority
 	for name, content := range files {
 		if err := f.write(name, content); err != nil {
 			return err
 		}
 	}
-	if err := f.write(settingsFile, settings.text()); err != nil {
+	if err := f.write(settingsFile, settings.marshal()); err != nil {
 		return err
 	}
-	return f.touch(settingsFile, settings.text())
+	return f.touch(settingsFile, settings.marshal())
 }
 
 // IsStale reports whether the credentials have not been renewed for a day, and this user could renew them. That happens
 // on a workstation that has no long-running rollcall process.
-func (f Folder) Stale() bool { return f.renewedBefore(staleAfter) && f.writable() }
+func (f Dir) IsStale() bool { return f.notRenewedFor(staleAfter) && f.isWritable() }
 
 // notRenewedFor reports whether the last renewal was longer ago than the given duration.
-func (f Folder) renewedBefore(ago time.Duration) bool {
+func (f Dir) notRenewedFor(ago time.Duration) bool {
 	info, err := os.Stat(f.path(settingsFile))
 	return err == nil && f != "" && time.Since(info.ModTime()) > ago
 }
 
-func lines(texts []string) []byte {
+func joinLines(texts []string) []byte {
 	if len(texts) == 0 {
 		return nil
 	}
 	return []byte(strings.Join(texts, "\n") + "\n")
 }
 
-func (f Folder) keepCertificate(chain string, key []byte) error {
+func (f Dir) saveCertificate(chain string, key []byte) error {
 	if _, err := tls.X509KeyPair([]byte(chain), certs.Text(key)); err != nil {
 		return fmt.Errorf("the certificate that the EDS server has made cannot be used: %w", err)
 	}
@@ -218,23 +218,23 @@ func (f Folder) keepCertificate(chain string, key []byte) error {
 
 // saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. since is the version of
 // this machine's keys, and the result is the version that it has afterwards.
-func (f Folder) keepKeys(a Answer, since int64) (int64, error) {
-	is, err := f.read(gossipFile)
+func (f Dir) saveGossipKeys(a Response, since int64) (int64, error) {
+	current, err := f.read(gossipKeyFile)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
 		return since, err
 	}
-	if !missing && a.Keys.Since < since {
+	if !missing && a.Keys.Version < since {
 		return since, nil
 	}
-	if slices.Equal(keysIn(is), a.Keys.Keys) {
-		return a.Keys.Since, nil
+	if slices.Equal(parseKeyLines(current), a.Keys.Keys) {
+		return a.Keys.Version, nil
 	}
-	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" + string(lines(a.Keys.Keys))
-	return a.Keys.Since, f.write(gossipFile, []byte(text))
+	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" + string(joinLines(a.Keys.Keys))
+	return a.Keys.Version, f.write(gossipKeyFile, []byte(text))
 }
 
-func keysIn(text []byte) (keys []string) {
+func parseKeyLines(text []byte) (keys []string) {
 	_ = textfile.Lines(text, func(line string) error { keys = append(keys, textfile.WithoutComment(line)); return nil })
 	return keys
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // joinedTo returns the folder of a machine that has joined at s.
-func joinedTo(t *testing.T, s *jointest.Server) joinclient.Folder {
+func joinedTo(t *testing.T, s *jointest.Server) joinclient.Dir {
 	t.Helper()
 	f := newFolder(t)
 	if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); err != nil {
@@ -28,7 +28,7 @@ func joinedTo(t *testing.T, s *jointest.Server) joinclient.Folder {
 }
 
 // keys returns the gossip keys in a folder.
-func keys(t *testing.T, f joinclient.Folder) (keys []string) {
+func keys(t *testing.T, f joinclient.Dir) (keys []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(string(f), "gossip.key"))
 	if err != nil {
@@ -57,7 +57,7 @@ func TestNewerGossipKeysReplaceOlderOnes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newServer(t)
 			f := joinedTo(t, s)
-			s.Set(func(a *joinclient.Answer) { a.Keys = &joinclient.Keys{Since: tt.since, Keys: tt.keys} })
+			s.Set(func(a *joinclient.Response) { a.Keys = &joinclient.Keys{Version: tt.since, Keys: tt.keys} })
 			if _, err := f.Renew(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -82,8 +82,8 @@ func TestCertificateIsRenewedAfterAThirdOfItsLife(t *testing.T) {
 		r, err := f.Renew(t.Context())
 		requests, _ := s.Asked()
 		asked := requests[1]
-		if err != nil || (asked.CSR != "") != renewed || r.Until.After(before) != renewed || asked.Secret != "" {
-			t.Errorf("after %s: it asks %+v, and has one until %s, %v", began, asked, r.Until, err)
+		if err != nil || (asked.CSR != "") != renewed || r.CertExpiry.After(before) != renewed || asked.Secret != "" {
+			t.Errorf("after %s: it asks %+v, and has one until %s, %v", began, asked, r.CertExpiry, err)
 		}
 		if renewed && keyOf(t, asked.CSR) != keyOf(t, requests[0].CSR) {
 			t.Error("it asks for another key")
@@ -110,7 +110,7 @@ func TestFilesThatAreTheSameStayInPlace(t *testing.T) {
 func TestAnyServerThatIsKnownRenews(t *testing.T) {
 	ca := jointest.NewAuthority(t)
 	first, second := jointest.Start(t, ca, jointest.Loopback), jointest.Start(t, ca, jointest.Loopback)
-	first.Set(func(a *joinclient.Answer) {
+	first.Set(func(a *joinclient.Response) {
 		other := a.Servers[0]
 		other.HTTP = second.Addr
 		a.Servers = append(a.Servers, other)
@@ -155,8 +155,8 @@ func TestMachineThatLeavesWhileItRenewsHasLeft(t *testing.T) {
 	if err != nil || f.Leave() != nil {
 		t.Fatal(err)
 	}
-	var answer joinclient.Answer
-	s.Set(func(a *joinclient.Answer) { answer = *a })
+	var answer joinclient.Response
+	s.Set(func(a *joinclient.Response) { answer = *a })
 	if err := f.KeepAnswer(answer, key); !errors.Is(err, joinclient.ErrNotJoined) || len(files(t, f)) > 0 {
 		t.Errorf("%v, and it has %q", err, files(t, f))
 	}
@@ -219,8 +219,8 @@ func TestMachineThatWasOffHasThePoolsKeyAtOnce(t *testing.T) {
 	if err := os.Chtimes(filepath.Join(string(f), "machine.yaml"), before, before); err != nil {
 		t.Fatal(err)
 	}
-	s.Set(func(a *joinclient.Answer) { a.Keys = &joinclient.Keys{Since: 9, Keys: []string{jointest.Key(9)}} })
-	defer f.Keep(slog.New(slog.DiscardHandler))()
+	s.Set(func(a *joinclient.Response) { a.Keys = &joinclient.Keys{Version: 9, Keys: []string{jointest.Key(9)}} })
+	defer f.StartRenewing(slog.New(slog.DiscardHandler))()
 	// The sleep paces a bounded poll.
 	for end := time.Now().Add(10 * time.Second); !slices.Equal(keys(t, f), []string{jointest.Key(9)}); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {

@@ -19,9 +19,9 @@ type Settings map[string][]string
 
 // Settings that do not correspond to a flag.
 const (
-	nameSetting  = "name"
-	roleSetting  = "role"
-	sinceSetting = "keys-since" // Keys.Version of the stored gossip keys.
+	nameSetting        = "name"
+	roleSetting        = "role"
+	keysVersionSetting = "keys-since" // Keys.Version of the stored gossip keys.
 )
 
 // Settings that Renew reads.
@@ -38,19 +38,19 @@ var serverLists = []string{serverSetting, edsSetting, joinSetting}
 
 // allowedSettings lists every setting, in file order. All others are rejected, because otherwise anyone who can write
 // the file could set a flag that runs code as the users who read it.
-var names = []string{
+var allowedSettings = []string{
 	nameSetting, roleSetting, fleetSetting, addrSetting, "ip", joinSetting, "gossip-key-file", "eds-pub",
-	serverSetting, "ca", "cert", "key", edsSetting, "tls-ca", "tls-cert", "tls-key", sinceSetting,
+	serverSetting, "ca", "cert", "key", edsSetting, "tls-ca", "tls-cert", "tls-key", keysVersionSetting,
 }
 
 // fileSettings maps each setting that refers to a file in the directory to the only file name that it may have.
-var filesOf = map[string]string{
-	"gossip-key-file": gossipFile, "eds-pub": publicFile,
+var fileSettings = map[string]string{
+	"gossip-key-file": gossipKeyFile, "eds-pub": edsPublicKeyFile,
 	"ca": caFile, "cert": certFile, "key": keyFile, "tls-ca": caFile, "tls-cert": certFile, "tls-key": keyFile,
 }
 
 // Settings reads the directory's settings, and expands file names to absolute paths.
-func (f Folder) Settings() (Settings, error) {
+func (f Dir) Settings() (Settings, error) {
 	text, err := f.read(settingsFile)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (f Folder) Settings() (Settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.path(settingsFile), err)
 	}
-	for name, file := range filesOf {
+	for name, file := range fileSettings {
 		if len(s[name]) > 0 {
 			s[name] = []string{f.path(file)}
 		}
@@ -74,7 +74,7 @@ func parseSettings(text []byte) (Settings, error) {
 	}
 	s := make(Settings)
 	for name, value := range yamlfile.Fields(root) {
-		if !slices.Contains(names, name.Value) {
+		if !slices.Contains(allowedSettings, name.Value) {
 			return nil, yamlfile.Wrong(name, "%q is no setting of a machine that has joined: put it into a file of --config", name.Value)
 		}
 		texts, list := yamlfile.Texts(value)
@@ -85,20 +85,20 @@ func parseSettings(text []byte) (Settings, error) {
 			if t.Value == "" {
 				return nil, yamlfile.Wrong(t, "%s has no text", name.Value)
 			}
-			if file := filesOf[name.Value]; file != "" && t.Value != file {
+			if file := fileSettings[name.Value]; file != "" && t.Value != file {
 				return nil, yamlfile.Wrong(t, "%s is %q: want %s, which is in this folder", name.Value, t.Value, file)
 			}
 			s[name.Value] = append(s[name.Value], t.Value)
 		}
 	}
-	if s.One(roleSetting) == "" {
+	if s.Get(roleSetting) == "" {
 		return nil, errors.New("it has no role: `rollcall leave`, and join again")
 	}
 	return s, nil
 }
 
 // Get returns the value of a single-valued setting, or "" if it is not set.
-func (s Settings) One(name string) string {
+func (s Settings) Get(name string) string {
 	if len(s[name]) == 0 {
 		return ""
 	}
@@ -106,7 +106,7 @@ func (s Settings) One(name string) string {
 }
 
 // Role returns the machine's role.
-func (s Settings) Role() Role { return Role(s.One(roleSetting)) }
+func (s Settings) Role() Role { return Role(s.Get(roleSetting)) }
 
 // APIs returns the API addresses of the EDS servers, as host:port.
 func (s Settings) APIs() (servers []string) {
@@ -116,15 +116,15 @@ func (s Settings) APIs() (servers []string) {
 	return servers
 }
 
-func (s Settings) since() int64 {
-	n, _ := strconv.ParseInt(s.One(sinceSetting), 10, 64) // A missing setting gives 0.
+func (s Settings) keysVersion() int64 {
+	n, _ := strconv.ParseInt(s.Get(keysVersionSetting), 10, 64) // A missing setting gives 0.
 	return n
 }
 
 // marshal returns the contents of the settings file. Each list is on one line.
-func (s Settings) text() []byte {
+func (s Settings) marshal() []byte {
 	b := bytes.NewBufferString("# Written by `rollcall join`, and read by all commands of this machine: flags, variables and --config come first.\n")
-	for _, name := range names {
+	for _, name := range allowedSettings {
 		values, value := s[name], any(s[name])
 		if len(values) == 0 {
 			continue
@@ -132,7 +132,7 @@ func (s Settings) text() []byte {
 		if len(values) == 1 && !slices.Contains(serverLists, name) {
 			value = values[0]
 		}
-		if file := filesOf[name]; file != "" {
+		if file := fileSettings[name]; file != "" {
 			value = file
 		}
 		quoted, _ := json.Marshal(value) // Marshalling strings cannot fail, and JSON is valid YAML.
@@ -143,9 +143,9 @@ func (s Settings) text() []byte {
 
 // newSettings returns the settings that result from a server's response. before holds the previous settings, and since
 // is the version of the machine's gossip keys.
-func settingsOf(a Answer, before Settings, address string, since int64) Settings {
+func newSettings(a Response, before Settings, address string, since int64) Settings {
 	s := Settings{nameSetting: {a.Name}, roleSetting: {string(a.Role)}, fleetSetting: {a.Fleet}, addrSetting: {address}}
-	for name, file := range filesOf {
+	for name, file := range fileSettings {
 		s[name] = []string{file}
 	}
 	for _, server := range a.Servers {
@@ -169,8 +169,8 @@ func settingsOf(a Answer, before Settings, address string, since int64) Settings
 	if a.Role == EDS {
 		s["ip"] = []string{address}
 	}
-	if a.Role.Member() {
-		s[sinceSetting] = []string{strconv.FormatInt(since, 10)}
+	if a.Role.HasGossipKeys() {
+		s[keysVersionSetting] = []string{strconv.FormatInt(since, 10)}
 	} else {
 		delete(s, joinSetting)
 		delete(s, "gossip-key-file")
@@ -180,7 +180,7 @@ func settingsOf(a Answer, before Settings, address string, since int64) Settings
 }
 
 // isValid reports whether all of the server's addresses are valid ip:port pairs.
-func (s Server) usable() bool {
+func (s Server) isValid() bool {
 	return !slices.ContainsFunc([]string{s.HTTP, s.XDS, s.Gossip}, func(addr string) bool {
 		_, err := netip.ParseAddrPort(addr)
 		return err != nil
@@ -188,11 +188,11 @@ func (s Server) usable() bool {
 }
 
 // validate returns an error if the response lacks a field that the machine needs.
-func (a Answer) check() error {
+func (a Response) validate() error {
 	if a.Name == "" || a.Fleet == "" || !slices.Contains(Roles, a.Role) || len(a.Servers) == 0 || a.CA == "" {
 		return errors.New("the EDS server's answer lacks something: it may be of another version")
 	}
-	if a.Role.Member() && (a.Keys == nil || len(a.Keys.Keys) == 0) {
+	if a.Role.HasGossipKeys() && (a.Keys == nil || len(a.Keys.Keys) == 0) {
 		return errors.New("the EDS server gives no gossip key: start it with --ip, or with --gossip-key-file")
 	}
 	return nil

@@ -47,7 +47,7 @@ const (
 var Roles = []Role{Upstream, Envoy, EDS, Operator}
 
 // HasGossipKeys reports whether machines with this role receive the pool's gossip keys.
-func (r Role) Member() bool { return r == Upstream || r == EDS }
+func (r Role) HasGossipKeys() bool { return r == Upstream || r == EDS }
 
 // Invitation is the decoded form of an invitation token.
 type Invitation struct {
@@ -91,12 +91,12 @@ type Request struct {
 }
 
 // Response is the body of a successful response to a Request.
-type Answer struct {
-	Name      string `json:"name"` // The machine's name in the fleet.
-	Role      Role   `json:"role"`
-	Fleet     string `json:"fleet"`               // The fleet's name.
-	Address   string `json:"address"`             // The IP address that the request came from.
-	Unreached string `json:"unreached,omitempty"` // Why the server could not connect to Request.Port.
+type Response struct {
+	Name              string `json:"name"` // The machine's name in the fleet.
+	Role              Role   `json:"role"`
+	Fleet             string `json:"fleet"`               // The fleet's name.
+	Address           string `json:"address"`             // The IP address that the request came from.
+	UnreachableReason string `json:"unreached,omitempty"` // Why the server could not connect to Request.Port.
 	// The machine's PEM certificate with any intermediates. Empty if the request had no CSR.
 	Certificate string `json:"certificate,omitempty"`
 	// The PEM certificates of the CAs that sign servers and machines.
@@ -116,8 +116,8 @@ type Answer struct {
 // Keys is a versioned list of gossip keys.
 type Keys struct {
 	// Time of the latest rotation that the server knows, in Unix milliseconds. Machines ignore older lists.
-	Since int64    `json:"since"`
-	Keys  []string `json:"keys"` // The keys in base64, primary first.
+	Version int64    `json:"since"`
+	Keys    []string `json:"keys"` // The keys in base64, primary first.
 }
 
 // Server holds the addresses at which other machines reach an EDS server.

@@ -28,7 +28,7 @@ func addJoinedFlag(fs *pflag.FlagSet) {
 }
 
 // MachineDir returns the machine directory that c uses.
-func MachineDir(c *cobra.Command) joinclient.Folder {
+func MachineDir(c *cobra.Command) joinclient.Dir {
 	f := c.Flag(joinedFlag)
 	if f == nil {
 		return ""
@@ -132,11 +132,11 @@ func joinFromEnvironment(c *cobra.Command) error {
 	}
 	log := flagLogger(c)
 	log.Info("this machine has joined", "fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", dir)
-	if r.Unreached != "" && r.Role.Member() {
-		log.Warn("the EDS server cannot reach this machine", "server", r.Server, "reason", r.Unreached, "do", "open the gossip port and the applications' ports on this machine")
+	if r.UnreachableReason != "" && r.Role.HasGossipKeys() {
+		log.Warn("the EDS server cannot reach this machine", "server", r.Server, "reason", r.UnreachableReason, "do", "open the gossip port and the applications' ports on this machine")
 	}
-	if r.ClockWrong() {
-		log.Warn("the clock of this machine differs from that of the EDS server", "ahead", r.Ahead.Round(time.Second), "do", "correct the clock, or certificates may be rejected")
+	if r.HasClockSkew() {
+		log.Warn("the clock of this machine differs from that of the EDS server", "ahead", r.ClockSkew.Round(time.Second), "do", "correct the clock, or certificates may be rejected")
 	}
 	FromMachine(c)
 	return nil
@@ -154,7 +154,7 @@ const renewTimeout = 2 * time.Second
 // server. An operator's machine has no long-running process to do that.
 func renewIfStale(c *cobra.Command) {
 	dir := MachineDir(c)
-	if isLongRunning(c) || c.Flags().Lookup("server") == nil || !dir.Stale() {
+	if isLongRunning(c) || c.Flags().Lookup("server") == nil || !dir.IsStale() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), renewTimeout)
@@ -170,7 +170,7 @@ func renewWhileRunning(c *cobra.Command) {
 	if run := c.RunE; run != nil && c.Annotations["service"] != "" {
 		c.RunE = func(c *cobra.Command, args []string) error {
 			if isLongRunning(c) {
-				defer MachineDir(c).Keep(flagLogger(c))()
+				defer MachineDir(c).StartRenewing(flagLogger(c))()
 			}
 			return run(c, args)
 		}

@@ -56,7 +56,7 @@ directory.`,
 			if err := printJoinReport(out, r); err != nil {
 				return err
 			}
-			if folder.System() {
+			if folder.IsSystem() {
 				if err := systemd.Enable(c.Context(), renewTimer); err != nil {
 					fmt.Fprintf(c.ErrOrStderr(),
 						"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
@@ -84,17 +84,17 @@ var roleDescriptions = map[joinclient.Role]string{
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
 func printJoinReport(out io.Writer, r joinclient.Report) error {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
-	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n", r.Until.Format(time.DateOnly))
-	if r.Seen != r.Address {
+	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n", r.CertExpiry.Format(time.DateOnly))
+	if r.SeenAddress != r.Address {
 		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
-			"may not reach it at %s.\n", r.Server, r.Seen, r.Address)
+			"may not reach it at %s.\n", r.Server, r.SeenAddress, r.Address)
 	}
-	if r.Unreached != "" && r.Role.Member() {
+	if r.UnreachableReason != "" && r.Role.HasGossipKeys() {
 		fmt.Fprintf(out, "The EDS server %s cannot reach this machine (%s): open the gossip port and your "+
-			"applications' ports in this machine's firewall.\n", r.Server, r.Unreached)
+			"applications' ports in this machine's firewall.\n", r.Server, r.UnreachableReason)
 	}
-	if r.ClockWrong() {
-		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n", formatClockSkew(r.Ahead))
+	if r.HasClockSkew() {
+		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n", formatClockSkew(r.ClockSkew))
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ machines revoke.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			folder := cli.MachineDir(c)
 			wasJoined := folder.Joined()
-			if wasJoined && folder.System() {
+			if wasJoined && folder.IsSystem() {
 				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.
 			}
 			if err := folder.Leave(); err != nil {

@@ -232,7 +232,7 @@ type asking struct {
 // answer writes what the role of a machine may have. With a public key it signs a certificate, and notes when that ends.
 func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err error) {
 	m := who.Machine
-	a := joinclient.Answer{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
+	a := joinclient.Response{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
 	if who.public != nil {
 		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: idOf(m.Role, m.Name, shortKey(m.Key))}, who.public)
 		if err != nil {
@@ -244,7 +244,7 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 		}
 	}
 	a.CA = string(d.Authority.PEM())
-	if m.Role.Member() {
+	if m.Role.HasGossipKeys() {
 		if a.Keys, err = d.keys(); err != nil {
 			return err
 		}
@@ -262,7 +262,7 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 		a.Authority, a.Servers = d.Authority.Share(), withItself(m.Address, a.Servers)
 	}
 	if who.port != 0 {
-		a.Unreached = reach(r.Context(), netip.AddrPortFrom(m.Address, who.port))
+		a.UnreachableReason = reach(r.Context(), netip.AddrPortFrom(m.Address, who.port))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")

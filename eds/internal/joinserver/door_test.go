@@ -165,7 +165,7 @@ func (m *machine) client(s *server) *http.Client {
 }
 
 // ask returns what the server gives, or its refusal.
-func (m *machine) ask(s *server, path string, r joinclient.Request) (a joinclient.Answer, refusal string) {
+func (m *machine) ask(s *server, path string, r joinclient.Request) (a joinclient.Response, refusal string) {
 	m.Helper()
 	body, _ := json.Marshal(r)
 	answer, err := m.client(s).Post("https://"+s.at+path, "application/json", bytes.NewReader(body))
@@ -186,7 +186,7 @@ func (m *machine) ask(s *server, path string, r joinclient.Request) (a joinclien
 	return a, ""
 }
 
-func (m *machine) join(s *server, secret string) (joinclient.Answer, string) {
+func (m *machine) join(s *server, secret string) (joinclient.Response, string) {
 	m.Helper()
 	return m.ask(s, joinclient.JoinPath, joinclient.Request{Secret: secret, CSR: m.csr(), Name: "web-1"})
 }
@@ -356,7 +356,7 @@ func TestRevokedMachineIsCutOffAndRefused(t *testing.T) {
 		t.Errorf("with another token it is answered %q", refusal)
 	}
 	a, refusal := stays.ask(s, joinclient.RenewPath, joinclient.Request{})
-	if refusal != "" || !slices.Equal(a.Keys.Keys, []string{"old", "new 1"}) || a.Keys.Since == 0 {
+	if refusal != "" || !slices.Equal(a.Keys.Keys, []string{"old", "new 1"}) || a.Keys.Version == 0 {
 		t.Errorf("the other one gets %+v %s", a.Keys, refusal)
 	}
 }

@@ -134,17 +134,17 @@ func (d *Door) catchUp(ctx context.Context, api string) error {
 	}
 	d.changing.Lock()
 	defer d.changing.Unlock()
-	if since, _ := d.Store.Since(); a.Keys.Since <= since {
+	if since, _ := d.Store.Since(); a.Keys.Version <= since {
 		return nil
 	}
 	if err := d.Keys.Replace(a.Keys.Keys...); err != nil {
 		return err
 	}
-	return d.Store.Rotated(a.Keys.Since)
+	return d.Store.Rotated(a.Keys.Version)
 }
 
 // ask asks another EDS server as a machine does that renews, by the certificate of this one.
-func (d *Door) ask(ctx context.Context, api string) (a joinclient.Answer, err error) {
+func (d *Door) ask(ctx context.Context, api string) (a joinclient.Response, err error) {
 	own, peers, err := d.Authority.certificate()
 	if err != nil {
 		return a, err

@@ -65,7 +65,7 @@ func TestKeysThatOperatorsReplaceLaterReachMachines(t *testing.T) {
 	s = serve(t, db, 1, nil)
 	s.ring.keys = []string{"by hand"}
 	later, refusal := stays.ask(s, joinclient.RenewPath, joinclient.Request{})
-	if refusal != "" || later.Keys.Since < a.Keys.Since || !slices.Equal(later.Keys.Keys, []string{"by hand"}) {
+	if refusal != "" || later.Keys.Version < a.Keys.Version || !slices.Equal(later.Keys.Keys, []string{"by hand"}) {
 		t.Errorf("after %+v the machine gets %+v %s", a.Keys, later.Keys, refusal)
 	}
 	if s.behind() {

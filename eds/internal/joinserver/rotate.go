@@ -15,7 +15,7 @@ func (d *Door) Revoke(key, by string) (Machine, error) {
 	d.changing.Lock()
 	defer d.changing.Unlock()
 	m, err := d.Store.Revoke(key, by, nil)
-	if m.Role.Member() {
+	if m.Role.HasGossipKeys() {
 		rotation := m.Rotation
 		if rotation != nil { // a machine that was revoked since has its key
 			_, rotation = d.Store.Since()
@@ -88,5 +88,5 @@ func texts(keys []Key) (texts []string) {
 func (d *Door) keys() (*joinclient.Keys, error) {
 	since, _ := d.Store.Since() // first: newer keys than that do no harm
 	list, err := d.Keys.List()
-	return &joinclient.Keys{Since: since, Keys: texts(list)}, err
+	return &joinclient.Keys{Version: since, Keys: texts(list)}, err
 }

@@ -79,7 +79,7 @@ type Server struct {
 	CA   *Authority
 
 	mu      sync.Mutex
-	answer  joinclient.Answer // but for what depends on the request
+	answer  joinclient.Response // but for what depends on the request
 	ago     time.Duration
 	lose    int
 	refusal string
@@ -110,8 +110,8 @@ func Start(t testing.TB, ca *Authority, leaf certs.Leaf) *Server {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	s.Addr = s.Listener.Addr().String()
-	s.answer = joinclient.Answer{Name: "web", Role: joinclient.Upstream, Fleet: "shop", CA: string(ca.PEM), EDSPublic: []string{"eds-public-key x"},
-		Keys: &joinclient.Keys{Since: 5, Keys: []string{Key(1), Key(2)}}, Servers: []joinclient.Server{{HTTP: s.Addr, XDS: "127.0.0.1:18000", Gossip: "127.0.0.1:7946"}}}
+	s.answer = joinclient.Response{Name: "web", Role: joinclient.Upstream, Fleet: "shop", CA: string(ca.PEM), EDSPublic: []string{"eds-public-key x"},
+		Keys: &joinclient.Keys{Version: 5, Keys: []string{Key(1), Key(2)}}, Servers: []joinclient.Server{{HTTP: s.Addr, XDS: "127.0.0.1:18000", Gossip: "127.0.0.1:7946"}}}
 	return s
 }
 
@@ -121,7 +121,7 @@ func Key(n byte) string {
 }
 
 // Set changes what the server answers.
-func (s *Server) Set(change func(a *joinclient.Answer)) {
+func (s *Server) Set(change func(a *joinclient.Response)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.answer)
@@ -179,10 +179,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if request.CSR != "" {
 		a.Certificate = s.CA.sign(request.CSR, s.ago)
 	}
-	if request.Port != 0 && a.Unreached == "" {
+	if request.Port != 0 && a.UnreachableReason == "" {
 		conn, err := net.Dial("tcp", netip.AddrPortFrom(netip.MustParseAddr(a.Address), request.Port).String()) // #nosec G704 -- a server of tests, which calls back as the real one does
 		if err != nil {
-			a.Unreached = err.Error()
+			a.UnreachableReason = err.Error()
 		} else {
 			_ = conn.Close()
 		}

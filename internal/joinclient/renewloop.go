@@ -11,34 +11,34 @@ import (
 )
 
 const (
-	renewEvery = 15 * time.Second // Short, so that a new gossip key reaches all members quickly. Jitter is added.
-	worthAWord = 4                // Consecutive failures before a warning. A server restart causes fewer.
+	renewInterval     = 15 * time.Second // Short, so that a new gossip key reaches all members quickly. Jitter is added.
+	warnAfterFailures = 4                // Consecutive failures before a warning. A server restart causes fewer.
 )
 
 // StartRenewing renews the machine's credentials periodically in the background. stop ends the renewals and waits for
 // them. It does nothing if the machine has not joined or this user cannot write to the directory.
-func (f Folder) Keep(logger *slog.Logger) (stop func()) {
-	if !f.Joined() || !f.writable() {
+func (f Dir) StartRenewing(logger *slog.Logger) (stop func()) {
+	if !f.Joined() || !f.isWritable() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var keeping sync.WaitGroup
-	keeping.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		r := newRenewer(f)
-		defer r.http.CloseIdleConnections()
+		defer r.transport.CloseIdleConnections()
 		// The machine was off. It cannot gossip until it has the pool's current key, so renew now.
-		if f.renewedBefore(2 * renewEvery) {
+		if f.notRenewedFor(2 * renewInterval) {
 			_, _ = r.renew(ctx) // After an error, the loop retries shortly.
 		}
-		keep(ctx, logger, func() error { _, err := r.renew(ctx); return err })
+		renewLoop(ctx, logger, func() error { _, err := r.renew(ctx); return err })
 	})
-	return func() { cancel(); keeping.Wait() }
+	return func() { cancel(); wg.Wait() }
 }
 
 // isWritable tests write access by trying it, because the file mode does not reflect a service's sandbox. It also
 // requires access to the lock file: if root joined, root's timer does the renewing, even if an EDS server's user can
 // write to the directory.
-func (f Folder) writable() bool {
+func (f Dir) isWritable() bool {
 	lock, err := f.openLock()
 	if err != nil {
 		return false
@@ -52,22 +52,22 @@ func (f Folder) writable() bool {
 	return os.Remove(temp.Name()) == nil
 }
 
-func keep(ctx context.Context, logger *slog.Logger, renew func() error) {
+func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 	for failed := 0; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(renewEvery*4/5 + rand.N(renewEvery*2/5)): // #nosec G404 -- it spreads load
+		case <-time.After(renewInterval*4/5 + rand.N(renewInterval*2/5)): // #nosec G404 -- it spreads load
 		}
 		switch err := renew(); {
 		case ctx.Err() != nil, errors.Is(err, ErrNotJoined): // The machine has left the fleet.
 			return
 		case err != nil:
-			if failed++; failed == worthAWord {
+			if failed++; failed == warnAfterFailures {
 				logger.Warn("the keys and certificates of this machine are not renewed", "err", err)
 			}
 			continue
-		case failed >= worthAWord:
+		case failed >= warnAfterFailures:
 			logger.Info("the keys and certificates of this machine are renewed again")
 		}
 		failed = 0

@@ -14,7 +14,7 @@ import (
 )
 
 // maxResponseSize limits how many bytes of a response are read.
-const maxAnswer = 1 << 20
+const maxResponseSize = 1 << 20
 
 // newRequest builds the HTTPS request that sends r to server, which is given as host:port.
 func newRequest(ctx context.Context, server, path string, r Request) (*http.Request, error) {
@@ -32,18 +32,18 @@ func newRequest(ctx context.Context, server, path string, r Request) (*http.Requ
 
 // readResponse decodes and validates a server's response. If the server rejected the request, the error is a
 // *client.Problem.
-func readAnswer(server string, resp *http.Response) (a Answer, err error) {
+func readResponse(server string, resp *http.Response) (a Response, err error) {
 	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	switch {
 	case err != nil:
-		return a, fmt.Errorf("%w from the EDS server at %s: %w", errLost, server, err)
+		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
 	case resp.StatusCode == http.StatusOK:
 		if err := json.Unmarshal(b, &a); err != nil {
 			return a, fmt.Errorf("the answer of the EDS server at %s cannot be read: %w", server, err)
 		}
-		a.Servers = slices.DeleteFunc(a.Servers, func(s Server) bool { return !s.usable() })
-		return a, a.check()
+		a.Servers = slices.DeleteFunc(a.Servers, func(s Server) bool { return !s.isValid() })
+		return a, a.validate()
 	}
 	p := &client.Problem{}
 	if json.Unmarshal(b, p) != nil || p.Detail == "" {
@@ -54,4 +54,4 @@ func readAnswer(server string, resp *http.Response) (a Answer, err error) {
 }
 
 // errNoResponse means that no response arrived, although the server may have processed the request.
-var errLost = errors.New("no answer")
+var errNoResponse = errors.New("no answer")

@@ -19,19 +19,19 @@ import (
 // Dir is the absolute path of the directory in which a machine stores the credentials and settings that it received
 // when it joined a fleet. The empty Dir means that there is none. Files in it are replaced atomically, because running
 // processes reload keys and certificates from them.
-type Folder string
+type Dir string
 
 // The files in a Dir. The machine counts as joined only while settingsFile exists, so joining writes it last and
 // leaving removes it first.
 const (
-	settingsFile  = "machine.yaml"
-	caFile        = "ca.pem"
-	certFile      = "machine.pem"
-	keyFile       = "machine-key.pem"
-	gossipFile    = "gossip.key"
-	publicFile    = "eds.pub"
-	authorityFile = "authority"
-	lockFile      = ".lock" // An empty file, owned by the user who maintains the directory.
+	settingsFile     = "machine.yaml"
+	caFile           = "ca.pem"
+	certFile         = "machine.pem"
+	keyFile          = "machine-key.pem"
+	gossipKeyFile    = "gossip.key"
+	edsPublicKeyFile = "eds.pub"
+	authorityFile    = "authority"
+	lockFile         = ".lock" // An empty file, owned by the user who maintains the directory.
 
 	envoyServersFile = "envoy-servers.json"
 	envoyCertFile    = "envoy-certificate.json"
@@ -39,10 +39,10 @@ const (
 )
 
 const (
-	systemFolder = "/etc/rollcall/machine"
-	group        = "rollcall"  // Members of this group may read the directory.
-	maxFile      = 1 << 20     // In bytes.
-	lockedFor    = time.Second // How long to wait for another process that is writing the files.
+	systemDir   = "/etc/rollcall/machine"
+	readerGroup = "rollcall"  // Members of this group may read the directory.
+	maxFileSize = 1 << 20     // In bytes.
+	lockTimeout = time.Second // How long to wait for another process that is writing the files.
 )
 
 // None is the flag value that disables the use of a directory.
@@ -51,30 +51,30 @@ const None = "none"
 // Find returns the directory for the current user. If given is not empty, it selects the directory, or none if it is
 // None. Otherwise root, and anyone else with write access, uses the system directory. Other users use their own, unless
 // only the system directory has joined and they can read it.
-func Find(given string) Folder {
+func Find(given string) Dir {
 	switch {
 	case given == None:
 		return ""
 	case given != "":
 		dir, err := filepath.Abs(given)
 		if err != nil {
-			return Folder(given)
+			return Dir(given)
 		}
-		return Folder(dir)
-	case os.Geteuid() == 0, syscall.Access(systemFolder, 2) == nil:
+		return Dir(dir)
+	case os.Geteuid() == 0, syscall.Access(systemDir, 2) == nil:
 		// 2 is W_OK. An EDS server's systemd unit has write access, for example.
-		return systemFolder
+		return systemDir
 	}
 	config, err := os.UserConfigDir()
-	own := Folder(filepath.Join(config, "rollcall", "machine"))
-	if err != nil || !own.Joined() && Folder(systemFolder).Joined() {
-		return systemFolder
+	userDir := Dir(filepath.Join(config, "rollcall", "machine"))
+	if err != nil || !userDir.Joined() && Dir(systemDir).Joined() {
+		return systemDir
 	}
-	return own
+	return userDir
 }
 
 // Joined reports whether the machine has joined a fleet. It returns false if this user cannot access the directory.
-func (f Folder) Joined() bool {
+func (f Dir) Joined() bool {
 	if f == "" {
 		return false
 	}
@@ -83,21 +83,21 @@ func (f Folder) Joined() bool {
 }
 
 // IsSystem reports whether f is the system-wide directory.
-func (f Folder) System() bool { return f == systemFolder }
+func (f Dir) IsSystem() bool { return f == systemDir }
 
-func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
+func (f Dir) path(name string) string { return filepath.Join(string(f), name) }
 
-func (f Folder) read(name string) ([]byte, error) { return reload.ReadFile(f.path(name), maxFile) }
+func (f Dir) read(name string) ([]byte, error) { return reload.ReadFile(f.path(name), maxFileSize) }
 
 // Authority returns the CA secrets that an EDS server on this machine needs to admit other machines. It returns nil if
 // the machine has a different role.
-func (f Folder) Authority() ([]byte, error) { return f.optional(authorityFile) }
+func (f Dir) Authority() ([]byte, error) { return f.readOptional(authorityFile) }
 
 // GossipKeys returns the contents of the gossip key file, which an EDS server on this machine uses as its initial keys.
 // It returns nil if there is no such file.
-func (f Folder) GossipKeys() ([]byte, error) { return f.optional(gossipFile) }
+func (f Dir) GossipKeys() ([]byte, error) { return f.readOptional(gossipKeyFile) }
 
-func (f Folder) optional(name string) ([]byte, error) {
+func (f Dir) readOptional(name string) ([]byte, error) {
 	b, err := f.read(name)
 	if f == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -106,7 +106,7 @@ func (f Folder) optional(name string) ([]byte, error) {
 }
 
 // create creates the directory if it does not exist. The OS packages create it at installation.
-func (f Folder) make() error {
+func (f Dir) create() error {
 	if f == "" {
 		return errors.New("no folder is given for what the machine gets: leave out --joined " + None)
 	}
@@ -119,7 +119,7 @@ func (f Folder) make() error {
 	if err := os.Mkdir(string(f), 0o700); err != nil {
 		return err
 	}
-	g, err := user.LookupGroup(group)
+	g, err := user.LookupGroup(readerGroup)
 	if err != nil {
 		return nil // The group does not exist.
 	}
@@ -130,7 +130,7 @@ func (f Folder) make() error {
 }
 
 // fileMode returns the mode for new files. They are group-readable only if the directory was set up for the group.
-func (f Folder) mode() (fs.FileMode, error) {
+func (f Dir) fileMode() (fs.FileMode, error) {
 	info, err := os.Stat(string(f))
 	if err != nil {
 		return 0, err
@@ -142,11 +142,11 @@ func (f Folder) mode() (fs.FileMode, error) {
 }
 
 // write replaces a file, unless it already has this content. Empty content removes the file.
-func (f Folder) write(name string, content []byte) error {
+func (f Dir) write(name string, content []byte) error {
 	if len(content) == 0 {
 		return f.remove(name)
 	}
-	if is, err := f.read(name); err == nil && bytes.Equal(is, content) {
+	if current, err := f.read(name); err == nil && bytes.Equal(current, content) {
 		return nil
 	}
 	return f.replace(name, content)
@@ -154,7 +154,7 @@ func (f Folder) write(name string, content []byte) error {
 
 // touch sets a file's modification time to now. Only the owner may do that, so a file written by another user, such as
 // root, is rewritten instead.
-func (f Folder) touch(name string, content []byte) error {
+func (f Dir) touch(name string, content []byte) error {
 	now := time.Now()
 	if err := os.Chtimes(f.path(name), now, now); !errors.Is(err, fs.ErrPermission) {
 		return err
@@ -162,8 +162,8 @@ func (f Folder) touch(name string, content []byte) error {
 	return f.replace(name, content)
 }
 
-func (f Folder) replace(name string, content []byte) error {
-	mode, err := f.mode()
+func (f Dir) replace(name string, content []byte) error {
+	mode, err := f.fileMode()
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (f Folder) replace(name string, content []byte) error {
 	return nil
 }
 
-func (f Folder) remove(name string) error {
+func (f Dir) remove(name string) error {
 	if err := os.Remove(f.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -191,7 +191,7 @@ func (f Folder) remove(name string) error {
 
 // Leave removes the files that Join wrote. Running processes keep the credentials that they have already loaded until
 // they exit.
-func (f Folder) Leave() error {
+func (f Dir) Leave() error {
 	unlock, err := f.lock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -204,7 +204,7 @@ func (f Folder) Leave() error {
 	entries, err := os.ReadDir(string(f))
 	errs = append(errs, err)
 	for _, e := range entries {
-		if isOurs(e.Name()) {
+		if isManagedFile(e.Name()) {
 			errs = append(errs, f.remove(e.Name()))
 		}
 	}
@@ -213,8 +213,8 @@ func (f Folder) Leave() error {
 }
 
 // isManagedFile reports whether name is one of a Dir's files, or a temporary file left by an interrupted write.
-func isOurs(name string) bool {
-	for _, file := range []string{caFile, certFile, keyFile, gossipFile, publicFile, authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile} {
+func isManagedFile(name string) bool {
+	for _, file := range []string{caFile, certFile, keyFile, gossipKeyFile, edsPublicKeyFile, authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile} {
 		if name == file || strings.HasPrefix(name, "."+file+"-") {
 			return true
 		}
@@ -224,13 +224,13 @@ func isOurs(name string) bool {
 
 // lock prevents other processes from writing the files until unlock is called. Users with read-only access cannot open
 // the lock file, so they cannot block writers.
-func (f Folder) lock() (unlock func(), err error) {
-	for until := time.Now().Add(lockedFor); ; time.Sleep(10 * time.Millisecond) {
+func (f Dir) lock() (unlock func(), err error) {
+	for until := time.Now().Add(lockTimeout); ; time.Sleep(10 * time.Millisecond) {
 		file, err := f.openLock()
 		if err != nil {
 			return nil, err
 		}
-		if syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && inPlace(file) { // #nosec G115 -- descriptors are small
+		if syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && isStillLinked(file) { // #nosec G115 -- descriptors are small
 			return func() { _ = file.Close() }, nil
 		}
 		_ = file.Close()
@@ -240,14 +240,14 @@ func (f Folder) lock() (unlock func(), err error) {
 	}
 }
 
-func (f Folder) openLock() (*os.File, error) {
+func (f Dir) openLock() (*os.File, error) {
 	return os.OpenFile(f.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 }
 
 // isStillLinked reports whether an open file is still at its path. Leave may have removed the lock file since it was
 // opened.
-func inPlace(file *os.File) bool {
+func isStillLinked(file *os.File) bool {
 	opened, err := file.Stat()
-	named, missing := os.Stat(file.Name())
-	return err == nil && missing == nil && os.SameFile(opened, named)
+	named, statErr := os.Stat(file.Name())
+	return err == nil && statErr == nil && os.SameFile(opened, named)
 }
