@@ -1,4 +1,5 @@
-// Package jointest has a server that lets machines in, as far as a machine sees that.
+// Package jointest provides a fake EDS server that answers join and renewal requests, for tests of package joinclient
+// and of the commands that use it.
 package jointest
 
 import (
@@ -26,16 +27,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-const life = 90 * 24 * time.Hour // of a machine's certificate
+const life = 90 * 24 * time.Hour // Lifetime of a machine's certificate.
 
-// Authority is a CA that signs what it is asked for.
+// Authority is a test CA that signs any request.
 type Authority struct {
 	*certs.CA
 	t    testing.TB
 	pair tls.Certificate
 }
 
-// NewAuthority makes one.
+// NewAuthority returns a new test CA.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
 	ca, err := certs.NewCA("fleet", 0)
@@ -49,12 +50,12 @@ func NewAuthority(t testing.TB) *Authority {
 	return &Authority{ca, t, pair}
 }
 
-// Token is that of an invitation.
+// Token returns an invitation token that pins this CA.
 func (a *Authority) Token() string {
 	return joinclient.Invitation{CA: sha256.Sum256(a.pair.Certificate[0]), Secret: [16]byte{1, 2, 3}}.String()
 }
 
-// sign returns a certificate for the key of a request, which began some time ago.
+// sign returns a certificate for the key in a CSR, backdated by ago.
 func (a *Authority) sign(request string, ago time.Duration) string {
 	block, _ := pem.Decode([]byte(request))
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
@@ -72,14 +73,14 @@ func (a *Authority) sign(request string, ago time.Duration) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// Server lets every machine in that shows a secret, or a certificate of its CA.
+// Server admits any machine that presents a non-empty secret or a certificate from its CA.
 type Server struct {
 	*httptest.Server
-	Addr string // host:port
+	Addr string // The server's host:port.
 	CA   *Authority
 
 	mu      sync.Mutex
-	answer  joinclient.Response // but for what depends on the request
+	answer  joinclient.Response // Template for responses. Fields that depend on the request are filled in by serve.
 	ago     time.Duration
 	lose    int
 	refusal string
@@ -87,10 +88,11 @@ type Server struct {
 	conns   map[string]bool
 }
 
-// Loopback is the certificate of a server on this machine.
+// Loopback describes a server certificate for 127.0.0.1.
 var Loopback = certs.Leaf{Name: "eds", Hosts: []string{"127.0.0.1"}}
 
-// Start starts a server that shows a certificate of ca, until the test ends. It lets upstreams in.
+// Start starts a server with a certificate from ca, and stops it when the test ends. By default, machines get the
+// upstream role.
 func Start(t testing.TB, ca *Authority, leaf certs.Leaf) *Server {
 	t.Helper()
 	cert, key, err := ca.Issue(leaf)
@@ -115,40 +117,40 @@ func Start(t testing.TB, ca *Authority, leaf certs.Leaf) *Server {
 	return s
 }
 
-// Key returns a gossip key.
+// Key returns a deterministic gossip key in base64, which is different for each n.
 func Key(n byte) string {
 	return base64.StdEncoding.EncodeToString([]byte(strings.Repeat(string(rune(n)), 32)))
 }
 
-// Set changes what the server answers.
+// Set modifies the template for the server's responses.
 func (s *Server) Set(change func(a *joinclient.Response)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.answer)
 }
 
-// Backdate has certificates begin some time ago.
+// Backdate makes the validity of new certificates start the given duration in the past.
 func (s *Server) Backdate(ago time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ago = ago
 }
 
-// Lose has the next n answers never arrive.
+// DropResponses makes the server abort the next n requests without a response.
 func (s *Server) Lose(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lose = n
 }
 
-// Refuse has the server let nobody in.
+// Refuse makes the server reject every request with the given reason.
 func (s *Server) Refuse(reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refusal = reason
 }
 
-// Asked returns what has arrived, and over how many connections.
+// Requests returns the requests received so far, and the number of connections that they used.
 func (s *Server) Asked() (requests []joinclient.Request, conns int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
