@@ -83,7 +83,7 @@ func TestInvitationInTheEnvironmentIsForTheFirstStart(t *testing.T) {
 			t.Errorf("%s: programs that it starts have the invitation", tt.line)
 		}
 	}
-	if asked, _ := s.Asked(); len(asked) != 1 {
+	if asked, _ := s.Requests(); len(asked) != 1 {
 		t.Errorf("the server was asked %d times", len(asked))
 	}
 }

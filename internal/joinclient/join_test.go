@@ -43,7 +43,7 @@ func files(t *testing.T, f joinclient.Dir) (names []string) {
 
 // asked returns how often a server was asked.
 func asked(s *jointest.Server) int {
-	requests, _ := s.Asked()
+	requests, _ := s.Requests()
 	return len(requests)
 }
 
@@ -99,7 +99,7 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 			if err != nil || has.Get("server") != "https://"+s.Addr || has.Get("key") != filepath.Join(string(f), "machine-key.pem") || (has.Get("join") != "") != role.HasGossipKeys() || (has.Get("ip") != "") != (role == joinclient.EDS) {
 				t.Errorf("its settings are %q, %v", has, err)
 			}
-			if asked, _ := s.Asked(); asked[0].Name != "shelf" || asked[0].Port == 0 {
+			if asked, _ := s.Requests(); asked[0].Name != "shelf" || asked[0].Port == 0 {
 				t.Errorf("it asks %+v", asked)
 			}
 			if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); !errors.Is(err, joinclient.ErrJoined) {
@@ -140,12 +140,12 @@ func TestOnlyTheServerOfTheInvitationGetsTheSecret(t *testing.T) {
 func TestLostAnswerIsAskedForAgain(t *testing.T) {
 	s, f := newServer(t), newFolder(t)
 	for _, lost := range []int{2, 1} { // a process asks twice
-		s.Lose(lost)
+		s.DropResponses(lost)
 		if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); (err == nil) != (lost == 1) || f.Joined() != (lost == 1) {
 			t.Fatalf("with %d answers lost: %v", lost, err)
 		}
 	}
-	asked, _ := s.Asked()
+	asked, _ := s.Requests()
 	if len(asked) != 4 {
 		t.Fatalf("the server is asked %d times", len(asked))
 	}

@@ -80,7 +80,7 @@ func TestCertificateIsRenewedAfterAThirdOfItsLife(t *testing.T) {
 		before := f.Until()
 		s.Backdate(0)
 		r, err := f.Renew(t.Context())
-		requests, _ := s.Asked()
+		requests, _ := s.Requests()
 		asked := requests[1]
 		if err != nil || (asked.CSR != "") != renewed || r.CertExpiry.After(before) != renewed || asked.Secret != "" {
 			t.Errorf("after %s: it asks %+v, and has one until %s, %v", began, asked, r.CertExpiry, err)
@@ -139,7 +139,7 @@ func TestConnectionIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, conns := s.Asked(); conns != 2 { // one to join
+	if _, conns := s.Requests(); conns != 2 { // one to join
 		t.Errorf("there were %d connections", conns)
 	}
 	s.CloseClientConnections()
@@ -180,11 +180,11 @@ func TestMachineThatJoinsAgainGetsWhatItIsNow(t *testing.T) {
 	if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); err != nil {
 		t.Fatal(err)
 	}
-	_, before := s.Asked()
+	_, before := s.Requests()
 	if err := renew(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, conns := s.Asked(); conns != before+1 {
+	if _, conns := s.Requests(); conns != before+1 {
 		t.Errorf("it renews over the connection of before")
 	}
 }

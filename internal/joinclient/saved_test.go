@@ -29,7 +29,7 @@ func TestMachineRenewsHoweverItsFilesAreSaved(t *testing.T) {
 			}
 		}
 		_, err := f.Renew(t.Context())
-		if requests, _ := s.Asked(); err != nil || requests[len(requests)-1].CSR == "" {
+		if requests, _ := s.Requests(); err != nil || requests[len(requests)-1].CSR == "" {
 			t.Errorf("%s: it has no new certificate: %v", variant, err)
 		}
 	}

@@ -27,7 +27,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-const life = 90 * 24 * time.Hour // Lifetime of a machine's certificate.
+const certLifetime = 90 * 24 * time.Hour // Lifetime of a machine's certificate.
 
 // Authority is a test CA that signs any request.
 type Authority struct {
@@ -64,7 +64,7 @@ func (a *Authority) sign(request string, ago time.Duration) string {
 		return ""
 	}
 	from := time.Now().Add(-ago)
-	template := &x509.Certificate{SerialNumber: big.NewInt(from.UnixNano()), Subject: pkix.Name{CommonName: "machine"}, NotBefore: from, NotAfter: from.Add(life),
+	template := &x509.Certificate{SerialNumber: big.NewInt(from.UnixNano()), Subject: pkix.Name{CommonName: "machine"}, NotBefore: from, NotAfter: from.Add(certLifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.pair.Leaf, csr.PublicKey, a.pair.PrivateKey)
 	if err != nil {
@@ -79,13 +79,13 @@ type Server struct {
 	Addr string // The server's host:port.
 	CA   *Authority
 
-	mu      sync.Mutex
-	answer  joinclient.Response // Template for responses. Fields that depend on the request are filled in by serve.
-	ago     time.Duration
-	lose    int
-	refusal string
-	asked   []joinclient.Request
-	conns   map[string]bool
+	mu       sync.Mutex
+	response joinclient.Response // Template for responses. Fields that depend on the request are filled in by serve.
+	backdate time.Duration
+	toDrop   int
+	refusal  string
+	requests []joinclient.Request
+	conns    map[string]bool
 }
 
 // Loopback describes a server certificate for 127.0.0.1.
@@ -112,7 +112,7 @@ func Start(t testing.TB, ca *Authority, leaf certs.Leaf) *Server {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	s.Addr = s.Listener.Addr().String()
-	s.answer = joinclient.Response{Name: "web", Role: joinclient.Upstream, Fleet: "shop", CA: string(ca.PEM), EDSPublic: []string{"eds-public-key x"},
+	s.response = joinclient.Response{Name: "web", Role: joinclient.Upstream, Fleet: "shop", CA: string(ca.PEM), EDSPublic: []string{"eds-public-key x"},
 		Keys: &joinclient.Keys{Version: 5, Keys: []string{Key(1), Key(2)}}, Servers: []joinclient.Server{{HTTP: s.Addr, XDS: "127.0.0.1:18000", Gossip: "127.0.0.1:7946"}}}
 	return s
 }
@@ -126,21 +126,21 @@ func Key(n byte) string {
 func (s *Server) Set(change func(a *joinclient.Response)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	change(&s.answer)
+	change(&s.response)
 }
 
 // Backdate makes the validity of new certificates start the given duration in the past.
 func (s *Server) Backdate(ago time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ago = ago
+	s.backdate = ago
 }
 
 // DropResponses makes the server abort the next n requests without a response.
-func (s *Server) Lose(n int) {
+func (s *Server) DropResponses(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lose = n
+	s.toDrop = n
 }
 
 // Refuse makes the server reject every request with the given reason.
@@ -151,10 +151,10 @@ func (s *Server) Refuse(reason string) {
 }
 
 // Requests returns the requests received so far, and the number of connections that they used.
-func (s *Server) Asked() (requests []joinclient.Request, conns int) {
+func (s *Server) Requests() (requests []joinclient.Request, conns int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append(requests, s.asked...), len(s.conns)
+	return append(requests, s.requests...), len(s.conns)
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
@@ -164,9 +164,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
 		s.CA.t.Errorf("the request is no JSON: %v", err)
 	}
-	s.asked, s.conns[r.RemoteAddr] = append(s.asked, request), true
-	if s.lose > 0 {
-		s.lose--
+	s.requests, s.conns[r.RemoteAddr] = append(s.requests, request), true
+	if s.toDrop > 0 {
+		s.toDrop--
 		panic(http.ErrAbortHandler)
 	}
 	known := r.URL.Path == joinclient.JoinPath && request.Secret != "" || r.URL.Path == joinclient.RenewPath && len(r.TLS.VerifiedChains) > 0
@@ -176,10 +176,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"title": "Forbidden", "detail": s.refusal + " "})
 		return
 	}
-	a := s.answer
+	a := s.response
 	a.Address = netip.MustParseAddrPort(r.RemoteAddr).Addr().String()
 	if request.CSR != "" {
-		a.Certificate = s.CA.sign(request.CSR, s.ago)
+		a.Certificate = s.CA.sign(request.CSR, s.backdate)
 	}
 	if request.Port != 0 && a.UnreachableReason == "" {
 		conn, err := net.Dial("tcp", netip.AddrPortFrom(netip.MustParseAddr(a.Address), request.Port).String()) // #nosec G704 -- a server of tests, which calls back as the real one does
