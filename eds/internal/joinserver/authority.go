@@ -1,10 +1,13 @@
-// Package joinserver lets machines into the fleet. An operator makes an invitation; whoever shows its token gets a certificate of the
-// fleet's own CA, and what else its role may have. EDS servers share which machines have joined, so that a revoked one is refused by
-// all of them.
+// Package joinserver admits machines to the fleet. It is the server side of package joinclient, and runs in each EDS
+// server behind the HTTP API. An operator creates an invitation, and a machine that presents its token gets a
+// certificate from the fleet's own CA, along with the keys that its role allows. EDS servers replicate the list of
+// machines by anti-entropy, so that all of them reject a revoked machine. Conflicts are resolved by last-writer-wins,
+// except that a revocation always wins.
 //
-// Only checksums of invitations are stored. A second machine with the name of another one gets a part of its key added, so that
-// the audit tells them apart. A server takes machines only where it has no certificates of another CA, which could sign the id
-// of one. A revocation is in force also while the disk is full, or another server renews the machine's certificate.
+// Only hashes of invitation secrets are stored. If a machine asks for a name that is taken, part of its key ID is
+// appended, so that the audit log can tell the two apart. A server admits machines only if it trusts no certificates
+// from another CA, which could otherwise sign a machine's identity. A revocation takes effect even if the disk is full,
+// or if another server renews the machine's certificate at the same time.
 package joinserver
 
 import (
@@ -30,47 +33,49 @@ import (
 const (
 	day      = 24 * time.Hour
 	caLife   = 10 * 365 * day
-	leafLife = 90 * day // of machines and of servers, which renew theirs after a third of it
-	early    = day      // for machines whose clocks are behind
+	leafLife = 90 * day // For machines and servers, which renew after a third of it.
+	early    = day      // Certificates are backdated for machines whose clocks are behind.
 
-	// caLast is how long before its end a CA gets a successor. Machines trust that once they have renewed, and it signs nothing before.
+	// caRenewBefore is how long before its expiry a CA gets a successor. The successor signs nothing until every
+	// machine has renewed and therefore trusts it.
 	caLast = 365 * day
 )
 
-// ca is a CA on disk, and for other EDS servers.
+// storedCA is a CA as it is stored on disk and sent to other EDS servers.
 type ca struct {
 	Cert []byte `json:"Cert"`
-	Key  []byte `json:"Key"` // PEM
+	Key  []byte `json:"Key"` // Both fields are in PEM.
 }
 
-// secrets are what EDS servers alone have.
+// secrets holds the private keys that only EDS servers have.
 type secrets struct {
 	CAs []ca   `json:"cas"`
-	EDS []byte `json:"eds"` // the seed of the key with which EDS servers sign
+	EDS []byte `json:"eds"` // Seed of the Ed25519 key with which EDS servers sign.
 }
 
-// Authority has the CAs of a fleet, which sign the certificates of its EDS servers and of its machines. Any goroutine may call its
-// methods.
+// Authority manages a fleet's CAs, which sign the certificates of its EDS servers and machines. There is more than one
+// while an expiring CA is being replaced. Its methods are safe for concurrent use.
 type Authority struct {
 	db database.Transactor
 
-	mu   sync.Mutex // guards the fields below
+	mu   sync.Mutex // Guards the fields below.
 	cas  []*certs.CA
 	eds  ed25519.PrivateKey
-	own  *tls.Certificate // of this server; nil: to be made
-	leaf certs.Leaf       // what is to be own
+	own  *tls.Certificate // This server's certificate. Nil until it is first needed.
+	leaf certs.Leaf       // Template for serverCert.
 }
 
-// secretsTable has one document.
+// secretsTable has a single record, under secretsKey.
 var secretsTable = database.Table[secrets]{Bucket: "authority"}
 
 const theSecrets = "secrets"
 
-// ErrOtherFleet is returned for a database with the CA of another fleet than the one that the machine has joined.
+// ErrOtherFleet means that the database contains the CA of a different fleet than the one that this machine has joined.
 var ErrOtherFleet = errors.New("it has the CA of another fleet than the one that this machine has joined")
 
-// OpenAuthority returns the authority on disk. Where there is none, it begins with that of another server, given as Share returns it, or
-// with a new one. Hosts are where others reach this server.
+// OpenAuthority loads the authority from db. given holds another server's secrets as returned by Export, and is merged
+// in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
+// addresses at which others reach this server.
 func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
 	a := &Authority{db: db, leaf: certs.Leaf{Name: "rollcall eds", ID: idOf(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Life: leafLife, Early: early}}
 	var stored []secrets
@@ -111,7 +116,7 @@ func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Autho
 	return a, a.found(time.Now())
 }
 
-// found makes a CA. The caller holds mu, or is alone.
+// createCA creates and saves a new CA. The caller must hold mu or have exclusive access.
 func (a *Authority) found(now time.Time) error {
 	c, err := certs.NewCA("rollcall "+now.UTC().Format(time.DateOnly), caLife)
 	if err != nil {
@@ -121,7 +126,8 @@ func (a *Authority) found(now time.Time) error {
 	return a.save()
 }
 
-// add takes what is new in s, and reports whether any of it was known. The caller holds mu, or is alone.
+// add adds the CAs in s that are new, and reports whether s also had a known one. The caller must hold mu or have
+// exclusive access.
 func (a *Authority) add(s secrets) (shared bool, err error) {
 	var read []*certs.CA
 	for _, c := range s.CAs {
@@ -164,15 +170,15 @@ func (a *Authority) save() error {
 	return nil
 }
 
-// Share returns what another EDS server needs. It is as secret as the CA's key, which is in it.
+// Export returns the secrets that another EDS server needs. The result includes the CAs' private keys.
 func (a *Authority) Share() []byte {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	b, _ := json.Marshal(a.secrets()) // never fails: it is text
+	b, _ := json.Marshal(a.secrets()) // Marshalling byte slices cannot fail.
 	return b
 }
 
-// Merge takes what another EDS server has shared, and reports whether any of it was new.
+// Merge adds the CAs that another EDS server exported, and reports whether any were new.
 func (a *Authority) Merge(b []byte) (news bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -194,7 +200,8 @@ func (a *Authority) merge(b []byte) (shared bool, err error) {
 	return shared, nil
 }
 
-// Renew gives the oldest CA a successor in time. It has one caller at a time.
+// Renew drops expired CAs, and creates a successor if the newest CA expires within caRenewBefore. It must not be called
+// concurrently with itself.
 func (a *Authority) Renew(now time.Time) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -206,8 +213,9 @@ func (a *Authority) Renew(now time.Time) error {
 	return a.found(now)
 }
 
-// signer returns the CA that signs: the newest one that all machines know, since they have renewed their certificates since it was made. If
-// all of those have ended, since a clock was wrong or the server was off, it is the newest one. The caller holds mu.
+// signer returns the CA to sign with. That is the newest unexpired one that has existed for a whole certificate
+// lifetime, because every machine has renewed since and so trusts it. Failing that, it is the oldest unexpired one. If
+// all have expired, because a clock was wrong or the server was off, it is the newest. The caller must hold mu.
 func (a *Authority) signer(now time.Time) *certs.CA {
 	for _, c := range slices.Backward(a.cas) {
 		if now.Sub(c.Certificate().NotBefore) > early+leafLife && now.Before(c.Certificate().NotAfter) {
@@ -222,7 +230,7 @@ func (a *Authority) signer(now time.Time) *certs.CA {
 	return a.cas[len(a.cas)-1]
 }
 
-// Key returns the key with which EDS servers sign.
+// SigningKey returns the key with which EDS servers sign their gossip.
 func (a *Authority) Key() ed25519.PrivateKey {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -240,25 +248,27 @@ func (a *Authority) PEM() []byte {
 	return all
 }
 
-// root returns the certificate of the CA that signs at present.
+// signerCertificate returns the certificate of the CA that currently signs.
 func (a *Authority) root() *x509.Certificate {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.signer(time.Now()).Certificate()
 }
 
-// Succession returns when the CA that signs ends, and from when on its successor signs; zero times while it has none.
+// Succession returns when the signing CA expires and when its successor takes over. Both are zero if no replacement is
+// in progress.
 func (a *Authority) Succession(now time.Time) (ends, next time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	signer, last := a.signer(now).Certificate(), a.cas[len(a.cas)-1].Certificate()
-	if signer == last || now.Add(caLast).Before(signer.NotAfter) { // two servers may each have made a successor
+	// Two servers may each have created a successor, so a newer CA alone does not mean a replacement.
+	if signer == last || now.Add(caLast).Before(signer.NotAfter) {
 		return ends, next
 	}
 	return signer.NotAfter, last.NotBefore.Add(early + leafLife)
 }
 
-// Sign returns the certificate of a machine, as a chain in PEM, and when it ends.
+// Sign issues a machine's certificate. It returns the PEM chain and its expiry time.
 func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, until time.Time, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -268,7 +278,8 @@ func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, u
 	return chain, now.Add(leafLife), err
 }
 
-// certificate returns that of this server, with its CA's: machines that join know that one alone.
+// certificate returns this server's certificate, which it renews when due, and the pool of CAs for verifying peers. The
+// chain includes the CA's certificate, because a joining machine knows only its hash.
 func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -277,7 +288,8 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	for _, c := range a.cas {
 		peers.AddCert(c.Certificate())
 	}
-	if a.own != nil && now.After(a.own.Leaf.NotBefore) && now.Before(a.own.Leaf.NotAfter.Add(-leafLife*2/3)) { // by the wall clock, as clients do
+	// This compares wall clock times, as clients do.
+	if a.own != nil && now.After(a.own.Leaf.NotBefore) && now.Before(a.own.Leaf.NotAfter.Add(-leafLife*2/3)) {
 		return a.own, peers, nil
 	}
 	signer := a.signer(now)

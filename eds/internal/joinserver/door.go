@@ -30,35 +30,36 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
 )
 
-// Options are the parts of a Door; all are required.
+// Options holds the dependencies of a Handler. All of them are required.
 type Options struct {
 	*Gate
 	Fleet     string
-	Servers   func() []joinclient.Server // that are known, this one first
+	Servers   func() []joinclient.Server // Returns the known EDS servers, starting with this one.
 	Keys      Keys
-	EDSPublic []string // lines for --eds-pub
-	Known     []string // APIs of EDS servers that were there when this machine ran last
+	EDSPublic []string // The EDS servers' public keys, as lines of an --eds-pub file.
+	Known     []string // API addresses of the EDS servers that were known before this server restarted.
 	Logger    *slog.Logger
 }
 
-// Keys are the pool's.
+// Keyring gives access to the pool's gossip keys.
 type Keys interface {
-	List() ([]Key, error) // the one to encrypt with first
+	List() ([]Key, error) // Returns the keys, primary first.
 	Replace(keys ...string) error
-	New() (Key, error) // not added
+	New() (Key, error) // Generates a key without adding it.
 }
 
-// Key is a gossip key.
+// Key is a gossip key and its fingerprint.
 type Key struct{ Fingerprint, Text string }
 
-// Door is where machines come in, and come back for new certificates and keys.
+// Handler serves the requests with which machines join the fleet and renew their certificates and keys. It also creates
+// invitations and revokes machines.
 type Door struct {
 	Options
-	refusals *ratelimit.Table // lines of the log about them
-	changing sync.Mutex       // Keys
+	refusals *ratelimit.Table // Rate-limits the log lines about rejected requests.
+	changing sync.Mutex       // Serialises changes to Keys.
 }
 
-// NewDoor returns a Door.
+// NewHandler returns a Handler. Call Run to start its background work.
 func NewDoor(o Options) *Door { return &Door{Options: o, refusals: ratelimit.New(1, 5)} }
 
 const (
@@ -67,7 +68,7 @@ const (
 	reachWait = time.Second
 )
 
-// Invite makes an invitation that lasts from now on, and returns its token.
+// Invite creates an invitation that is valid for ttl, and returns its token.
 func (d *Door) Invite(i Invitation, lasts time.Duration) (token string, made Invitation, err error) {
 	if here := d.Servers()[0]; here.HTTP == "" || here.XDS == "" {
 		return "", made, problem.Errorf(http.StatusConflict, "no other machine reaches this server: start it with --http and --xds at the address of --ip, or without them")
@@ -79,16 +80,16 @@ func (d *Door) Invite(i Invitation, lasts time.Duration) (token string, made Inv
 	return joinclient.Invitation{CA: sha256.Sum256(d.Authority.root().Raw), Secret: secret}.String(), made, nil
 }
 
-// Asker returns the key of the machine from which a request comes; "" if it comes without a certificate.
+// CallerKey returns the key ID of the machine that sent r, or "" if r has no verified client certificate.
 func Asker(r *http.Request) string {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return ""
 	}
-	key, _ := keyOf(r.TLS.PeerCertificates[0].PublicKey) // the Gate has refused other kinds
+	key, _ := keyOf(r.TLS.PeerCertificates[0].PublicKey) // CertVerifier has already rejected other types of key.
 	return key
 }
 
-// Join answers a machine that shows the token of an invitation.
+// Join handles a join request, which is authenticated by an invitation's secret.
 func (d *Door) Join(w http.ResponseWriter, r *http.Request) error {
 	asked, public, from, err := read(r)
 	if err != nil {
@@ -121,7 +122,8 @@ func (d *Door) Join(w http.ResponseWriter, r *http.Request) error {
 	return d.answer(w, r, asking{Machine: m, public: public, port: asked.Port})
 }
 
-// Renew answers a machine by its certificate. It gets another one if it asks for that.
+// Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
+// the request has a CSR.
 func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
 	_, public, from, err := read(r)
 	if err != nil {
@@ -140,9 +142,10 @@ func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
 	}
 	m.Address = from
 	if known := d.Store.machine(m.Key); known.Key != "" {
-		known.Role, known.Address = m.Role, from // the role is the one that the CA has signed
+		known.Role, known.Address = m.Role, from // The role in the signed certificate is authoritative.
 		m = known
-	} else if public == nil && !server { // the database here is an older one: without the machine, nobody could revoke it
+	} else if public == nil && !server {
+		// This database predates the machine. Add it, because otherwise nobody could revoke it.
 		if m, err = d.Store.Joined(m); err != nil {
 			return fullOr(err)
 		}
@@ -150,7 +153,7 @@ func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
 	return d.answer(w, r, asking{Machine: m, public: public, server: server})
 }
 
-// read returns what a request has, and its sender.
+// parseRequest decodes a request. It also returns the public key in its CSR, if there is one, and the sender's address.
 func read(r *http.Request) (asked joinclient.Request, public *ecdsa.PublicKey, from netip.Addr, err error) {
 	if from, err = sender.Address(r); err != nil {
 		return asked, nil, from, err
@@ -175,7 +178,8 @@ func read(r *http.Request) (asked joinclient.Request, public *ecdsa.PublicKey, f
 	return asked, public, from, nil
 }
 
-// requested returns the key in a certificate request, of which its sender has the private part. Nothing else in it counts.
+// publicKeyFromCSR returns the public key in a CSR, after verifying that the sender has the private key. Everything
+// else in the CSR is ignored.
 func requested(csr string) (*ecdsa.PublicKey, error) {
 	block, _ := pem.Decode([]byte(csr))
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
@@ -186,13 +190,14 @@ func requested(csr string) (*ecdsa.PublicKey, error) {
 		return nil, err
 	}
 	public, ok := request.PublicKey.(*ecdsa.PublicKey)
-	if !ok { // before the signature: that of a huge key of RSA takes long to check
+	if !ok { // Check the type first, because verifying a huge RSA key's signature is slow.
 		return nil, errors.New("the key is none of ECDSA")
 	}
 	return public, request.CheckSignature()
 }
 
-// nameOf returns a name that can stand in an id, a log and a command.
+// sanitizeName returns a version of the requested name that is safe in a SPIFFE ID, a log line and a command. If
+// nothing usable remains, it returns the address.
 func nameOf(wanted string, from netip.Addr) string {
 	name := strings.Map(func(r rune) rune {
 		if r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '.' || r == '_') {
@@ -200,14 +205,15 @@ func nameOf(wanted string, from netip.Addr) string {
 		}
 		return -1
 	}, wanted)
-	name = strings.TrimLeft(name, "-") // or it would be a flag
+	name = strings.TrimLeft(name, "-") // A leading dash would look like a flag.
 	if name = name[:min(len(name), maxName)]; strings.Trim(name, ".-_") == "" {
 		return from.String()
 	}
 	return name
 }
 
-// machineOf returns what a certificate says of its machine, and whether it is the one of an EDS server's port.
+// machineFromCert returns the machine that a certificate describes. server is true if it is an EDS server's own
+// certificate.
 func machineOf(cert *x509.Certificate) (m Machine, server, ok bool) {
 	if len(cert.URIs) != 1 {
 		return m, false, false
@@ -221,15 +227,16 @@ func machineOf(cert *x509.Certificate) (m Machine, server, ok bool) {
 	return m, parts[2] == "", true
 }
 
-// asking is a machine that is to be answered.
+// requester is an authenticated machine that is waiting for a response.
 type asking struct {
 	Machine
-	public *ecdsa.PublicKey // for which it wants a certificate; nil: it has one
-	port   uint16           // at which it is to be reached; 0: none
-	server bool             // it is an EDS server itself, not the machine of one
+	public *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
+	port   uint16           // The port for the reachability test, or 0 to skip it.
+	server bool             // The request is from an EDS server process, not from the machine that it runs on.
 }
 
-// answer writes what the role of a machine may have. With a public key it signs a certificate, and notes when that ends.
+// respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
+// records its expiry.
 func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err error) {
 	m := who.Machine
 	a := joinclient.Response{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
@@ -249,7 +256,8 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 			return err
 		}
 	}
-	// After the keys were read: a new one is there only once the machine that is not to have it is revoked.
+	// Check this after reading the keys. A new key is added only after the revocation that caused it, so a revoked
+	// machine can never receive it.
 	if d.Store.IsRevoked(m.Key) {
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
@@ -269,7 +277,8 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 	return json.NewEncoder(w).Encode(a)
 }
 
-// withItself returns servers with the one that is to run on the machine of another EDS server: its commands are to ask that first.
+// withLocalServerFirst returns servers starting with the EDS server on the given machine, so that commands there
+// contact it first. If that server is not running yet, it is added with the default ports.
 func withItself(machine netip.Addr, servers []joinclient.Server) []joinclient.Server {
 	at := func(port uint16) string { return netip.AddrPortFrom(machine, port).String() }
 	own := joinclient.Server{HTTP: at(8080), XDS: at(18000), Gossip: at(7946)}
@@ -281,7 +290,7 @@ func withItself(machine netip.Addr, servers []joinclient.Server) []joinclient.Se
 	return append([]joinclient.Server{own}, slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == own })...)
 }
 
-// reach returns why this server does not reach a machine at the address from which it has come; "" if it does.
+// checkReachable connects to addr. It returns the reason for a failure, or "" on success.
 func reach(ctx context.Context, addr netip.AddrPort) string {
 	ctx, cancel := context.WithTimeout(ctx, reachWait)
 	defer cancel()
@@ -289,10 +298,11 @@ func reach(ctx context.Context, addr netip.AddrPort) string {
 	if err != nil {
 		return fmt.Sprintf("connecting to %s: %v", net.JoinHostPort(addr.Addr().String(), strconv.Itoa(int(addr.Port()))), err)
 	}
-	_ = c.Close() // nothing was sent
+	_ = c.Close() // Nothing was sent, so the error does not matter.
 	return ""
 }
 
+// withStatusIfFull converts ErrFull to an HTTP 507 problem, and returns other errors unchanged.
 func fullOr(err error) error {
 	if errors.Is(err, ErrFull) {
 		return problem.Errorf(http.StatusInsufficientStorage, "%v", err)

@@ -16,18 +16,20 @@ import (
 )
 
 const (
-	askEvery = time.Second // other servers for a key that they have, and this one lacks; after failures in longer and longer steps
+	// How often to check for a gossip key that this server lacks. It is also the initial backoff.
+	askEvery = time.Second
 	askLeast = time.Minute
-	askMost  = 5 * time.Second // for one answer
-	maxHeard = 16 << 20        // bytes of it, with all machines that there may be
+	askMost  = 5 * time.Second // Timeout of one request to another server.
+	maxHeard = 16 << 20        // In bytes. It allows for a list of maxMachines machines.
 
-	// lostEvery is how often a server is asked that gossip does not show: if it was this one that was cut off, the pool may have another
-	// key by now.
+	// lostPeerInterval is how often to query a server that is missing from gossip. If this server is the one that was
+	// cut off, the pool may have rotated its key in the meantime.
 	lostEvery = 15 * time.Second
 	mostKnown = 16
 )
 
-// Run gets the keys that other EDS servers have made since, and looks after the CA, until ctx ends.
+// Run fetches the gossip keys that other EDS servers have rotated in, and performs hourly maintenance, until ctx is
+// done.
 func (d *Door) Run(ctx context.Context) {
 	looking, asking := time.NewTicker(time.Hour), time.NewTicker(askEvery)
 	defer looking.Stop()
@@ -45,6 +47,7 @@ func (d *Door) Run(ctx context.Context) {
 	}
 }
 
+// maintain renews the CA, purges expired machines and syncs with every other EDS server.
 func (d *Door) look(ctx context.Context) {
 	if err := errors.Join(d.Authority.Renew(time.Now()), d.Store.Forget(time.Now())); err != nil {
 		d.Logger.Error("the fleet's CA and its machines cannot be looked after: look at the disk of --data-dir", "err", err)
@@ -56,14 +59,14 @@ func (d *Door) look(ctx context.Context) {
 	}
 }
 
-// follower looks for the newest keys. Run owns it.
+// keySyncer makes sure that this server has the gossip keys from the latest rotation. Only Run uses it.
 type follower struct {
 	*Door
-	known []string  // APIs of all EDS servers that were seen, the one to ask next first
-	asked time.Time // one of them that gossip does not show
+	known []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
+	asked time.Time // When a server that is missing from gossip was last queried.
 
-	next  time.Time     // when to ask for a key again that did not come
-	pause time.Duration // until then
+	next  time.Time     // When to retry fetching a missing key.
+	pause time.Duration // The current retry delay.
 }
 
 func (f *follower) follow(ctx context.Context, now time.Time) {
@@ -89,7 +92,8 @@ func (f *follower) follow(ctx context.Context, now time.Time) {
 	}
 }
 
-// fetch gets the keys of a rotation from the server that has made it, or from another one.
+// fetch obtains the keys of rotation r from the server that performed it, or else from any other. It retries with
+// exponential backoff.
 func (f *follower) fetch(ctx context.Context, now time.Time, r *Rotation) {
 	if now.Before(f.next) {
 		return
@@ -114,7 +118,7 @@ func (f *follower) fetch(ctx context.Context, now time.Time, r *Rotation) {
 	f.next = now.Add(f.pause)
 }
 
-// catchUp takes the keys, the CAs and the revoked machines of another EDS server.
+// syncFrom copies the gossip keys, CAs and revocations from another EDS server.
 func (d *Door) catchUp(ctx context.Context, api string) error {
 	a, err := d.ask(ctx, api)
 	if err == nil {
@@ -123,12 +127,15 @@ func (d *Door) catchUp(ctx context.Context, api string) error {
 	if err != nil || a.Keys == nil {
 		return err
 	}
-	if len(a.Revoked) > 0 { // before the keys: gossip may bring them later than they come to renew
+	// Apply revocations before keys. Otherwise a revoked machine could renew here and get the new key before gossip
+	// delivers its revocation.
+	if len(a.Revoked) > 0 {
 		revoked, err := Decode(a.Revoked)
 		if err != nil {
 			return err
 		}
-		if _, err := d.Store.Merge(revoked); err != nil { // they are refused anyway
+		// The revocations take effect even if they cannot be written.
+		if _, err := d.Store.Merge(revoked); err != nil {
 			d.Logger.Warn("the database cannot be written", "err", err)
 		}
 	}
@@ -143,7 +150,7 @@ func (d *Door) catchUp(ctx context.Context, api string) error {
 	return d.Store.Rotated(a.Keys.Version)
 }
 
-// ask asks another EDS server as a machine does that renews, by the certificate of this one.
+// queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
 func (d *Door) ask(ctx context.Context, api string) (a joinclient.Response, err error) {
 	own, peers, err := d.Authority.certificate()
 	if err != nil {

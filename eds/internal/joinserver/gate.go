@@ -8,20 +8,23 @@ import (
 	"sync"
 )
 
-// conns are the open connections of machines, so that a revoked one is cut off whatever it does there.
+// connRegistry tracks each machine's open connections, so that revoking a machine can close them whatever their
+// protocol.
 type conns struct {
 	mu   sync.Mutex
-	open map[string]map[*conn]bool // by the keys of machines
+	open map[string]map[*conn]bool // Connections by machine key ID.
 }
 
-// Gate stands before the ports: it knows machines by their certificates, and cuts off revoked ones.
+// CertVerifier secures the server's ports. It authenticates machines by their client certificates, and rejects and
+// disconnects revoked ones.
 type Gate struct {
 	Authority *Authority
 	Store     *Store
 	conns     conns
 }
 
-// Listener returns lis with connections that are closed once their machine is revoked. TLS has to come next.
+// Listener wraps lis so that a machine's connections are closed when it is revoked. The TLS layer must wrap the result
+// directly.
 func (g *Gate) Listener(lis net.Listener) net.Listener { return listener{lis, &g.conns} }
 
 type listener struct {
@@ -42,19 +45,19 @@ type conn struct {
 	net.Conn
 	all *conns
 
-	// Guarded by all.mu.
-	key    string // of the machine
+	// Guarded by registry.mu.
+	key    string // The machine's key ID.
 	closed bool
 }
 
-// NetConn returns the connection below, as that of TLS does.
+// NetConn returns the underlying connection, like the method of tls.Conn.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
-// belongs notes whose connection c is.
+// register records that c belongs to the machine with the given key ID.
 func (c *conn) belongs(key string) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	if c.closed { // while the client was shaking hands
+	if c.closed { // The connection was closed during the handshake.
 		return
 	}
 	if c.all.open == nil {
@@ -78,7 +81,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseWrite lets net/http say that it is done before it closes on what the client still sends.
+// CloseWrite lets net/http half-close the connection, so that a client that is still sending receives the response.
 func (c *conn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
@@ -86,7 +89,7 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Run cuts off machines as they are revoked, until ctx ends.
+// Run closes the connections of machines as they are revoked, until ctx is done.
 func (g *Gate) Run(ctx context.Context) {
 	for {
 		select {
@@ -98,7 +101,7 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
-// cut closes the connections of the machines that out names.
+// closeRevoked closes the connections of every machine for which isRevoked returns true.
 func (a *conns) cut(out func(key string) bool) {
 	a.mu.Lock()
 	var closing []*conn
@@ -111,13 +114,14 @@ func (a *conns) cut(out func(key string) bool) {
 	}
 	a.mu.Unlock()
 	for _, c := range closing {
-		_ = c.Conn.Close() // its owner closes it again, and notes that it is gone
+		_ = c.Conn.Close() // The connection's owner will call Close too, which unregisters it.
 	}
 }
 
 var errRevoked = errors.New("this machine was revoked: `rollcall leave` removes what it has of it")
 
-// TLS returns the configuration of a port that shows the fleet's certificate, and takes those of its machines.
+// TLS returns the TLS configuration for a port. It presents this server's certificate from the fleet's CA, and accepts
+// the certificates of machines that are not revoked.
 func (g *Gate) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		own, peers, err := g.Authority.certificate()
@@ -126,7 +130,7 @@ func (g *Gate) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 		}
 		return &tls.Config{
 			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{*own}, ClientAuth: auth, ClientCAs: peers,
-			SessionTicketsDisabled: true, // with one, a revoked machine could come back
+			SessionTicketsDisabled: true, // A revoked machine could otherwise resume a session.
 			VerifyConnection: func(state tls.ConnectionState) error {
 				if len(state.PeerCertificates) == 0 {
 					return nil
@@ -136,7 +140,8 @@ func (g *Gate) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 					return err
 				}
 				if c, ok := hello.Conn.(*conn); ok {
-					c.belongs(key) // before the question, so that cut finds it
+					// Register before the check, so that a concurrent revocation finds the connection.
+					c.belongs(key)
 				}
 				if g.Store.IsRevoked(key) {
 					return errRevoked

@@ -15,36 +15,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// Invitation lets machines in. Only the server that made it takes its token, so that nobody uses it twice at servers that do not see
-// each other.
+// Invitation authorises machines to join. Only the server that created it accepts its token, so that it cannot be used
+// twice at servers that are partitioned from each other.
 type Invitation struct {
-	ID    string          `json:"ID"` // for people: the first letters of the secret's checksum
+	ID    string          `json:"ID"` // For display: the first characters of the secret's hash.
 	Role  joinclient.Role `json:"Role"`
-	By    string          `json:"By"`              // who made it
-	Maker string          `json:"Maker,omitempty"` // the key of that one's machine; "": none
+	By    string          `json:"By"`              // Who created the invitation.
+	Maker string          `json:"Maker,omitempty"` // Key ID of the creator's machine, if any.
 	Until time.Time       `json:"Until"`
-	Most  int             `json:"Most"`          // uses
-	From  netip.Addr      `json:"From,omitzero"` // the one machine that may use it; zero: any
+	Most  int             `json:"Most"`          // Limit on the number of machines.
+	From  netip.Addr      `json:"From,omitzero"` // If set, only the machine at this address may use the invitation.
 	Used  []Use           `json:"Used"`
 }
 
-// Use is a machine that has shown the token.
+// Use records that a machine has redeemed an invitation.
 type Use struct {
-	Key     string     `json:"Key"` // of the machine, which may ask again: the answer may have been lost
+	// The machine's key ID. The same key may redeem the invitation again, in case the response was lost.
+	Key     string     `json:"Key"`
 	Name    string     `json:"Name"`
 	Address netip.Addr `json:"Address"`
 	At      time.Time  `json:"At"`
 }
 
-// The limits of an invitation.
+// Defaults and limits for invitations.
 const (
 	DefaultFor = time.Hour
-	EDSFor     = 10 * time.Minute // at most, for the role that gets the CA's key
+	EDSFor     = 10 * time.Minute // Short, because the EDS role receives the CA's private key.
 	mostFor    = 30 * day
 	mostUses   = 1000
 )
 
-// Check returns what is wrong with an invitation that is to last for so long.
+// Check returns an error if the invitation or its ttl is not allowed.
 func (i Invitation) Check(lasts time.Duration) error {
 	switch {
 	case !slices.Contains(joinclient.Roles, i.Role):
@@ -61,18 +62,18 @@ func (i Invitation) Check(lasts time.Duration) error {
 	return nil
 }
 
-// ErrFull is returned when there is no room for another invitation or machine.
+// ErrFull means that the limit on invitations or machines has been reached.
 var ErrFull = errors.New("there are too many already")
 
-// Invite makes an invitation that lasts from now on, and returns its secret. Only the checksum of that is kept.
+// Invite creates an invitation that is valid for ttl, and returns its secret. Only the secret's hash is stored.
 func (s *Store) Invite(i Invitation, lasts time.Duration) (secret [16]byte, made Invitation, err error) {
-	_, _ = rand.Read(secret[:]) // never fails
+	_, _ = rand.Read(secret[:]) // crypto/rand.Read never fails.
 	now := time.Now()
 	key := checksum(secret[:])
 	i.ID, i.Until = key[:6], now.Add(lasts).UTC()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	late := day // until then, whoever comes late is told so
+	late := day // Expired invitations are kept this long, so that a late caller gets a helpful error.
 	if len(s.invited) >= mostInvitations {
 		late = 0
 	}
@@ -99,7 +100,7 @@ func checksum(secret []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// keep writes an invitation to disk. The caller holds mu.
+// saveInvitation writes an invitation to disk and deletes the expired ones. The caller must hold mu.
 func (s *Store) keep(key string, i Invitation, ended ...string) error {
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		return invitationTable.Write(tx, map[string]Invitation{key: i}, ended)
@@ -111,14 +112,15 @@ func (s *Store) keep(key string, i Invitation, ended ...string) error {
 	return nil
 }
 
-// Refused says why a token does not count. Whoever sees that has the token, and may know.
+// RejectedError explains why a token was not accepted. It is safe to show to the caller, who has the token.
 type Refused string
 
 func (r Refused) Error() string { return string(r) }
 
 const another = "run `rollcall invite` again"
 
-// Use notes that a machine has shown the secret of an invitation, on disk before it returns, and returns what the machine is called.
+// Redeem checks an invitation's secret and records the use on disk. It returns the invitation and the name assigned to
+// the machine.
 func (s *Store) Use(secret []byte, u Use) (i Invitation, name string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +144,8 @@ func (s *Store) Use(secret []byte, u Use) (i Invitation, name string, err error)
 		last := i.Used[len(i.Used)-1]
 		return i, "", Refused(fmt.Sprintf("the invitation was used, by %s at %s, on %s: if that is none of yours, `rollcall machines revoke %[1]s`; %[4]s",
 			last.Name, last.Address, last.At.Format(time.RFC3339), another))
-	case slices.ContainsFunc(i.Used, func(was Use) bool { return s.IsRevoked(was.Key) }): // it would come back with another key
+	case slices.ContainsFunc(i.Used, func(was Use) bool { return s.IsRevoked(was.Key) }):
+		// The revoked machine knows the token, and could rejoin with a new key.
 		return i, "", Refused("the invitation has ended, since a machine that has its token was revoked: " + another)
 	case len(s.machines) >= mostMachines:
 		return i, "", fmt.Errorf("%w: %d machines", ErrFull, mostMachines)

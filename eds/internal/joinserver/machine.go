@@ -17,29 +17,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// Machine is one that has joined. It is immutable.
+// Machine is the replicated record of a machine that has joined. It is immutable.
 type Machine struct {
-	Key        string          `json:"Key"` // the checksum of its public key
+	Key        string          `json:"Key"` // The key ID, which is a hash of the machine's public key.
 	Name       string          `json:"Name"`
 	Role       joinclient.Role `json:"Role"`
-	Address    netip.Addr      `json:"Address"`    // from which it came last
-	Invitation string          `json:"Invitation"` // by which it has joined: its first letters, and who made it
+	Address    netip.Addr      `json:"Address"`    // The address that it last connected from.
+	Invitation string          `json:"Invitation"` // The ID and creator of the invitation that it used.
 	Joined     time.Time       `json:"Joined"`
-	Until      time.Time       `json:"Until"`              // when its certificate ends
-	Revoked    time.Time       `json:"Revoked,omitzero"`   // when it was revoked
-	By         string          `json:"By,omitempty"`       // who did that
-	Rotation   *Rotation       `json:"Rotation,omitempty"` // what followed
+	Until      time.Time       `json:"Until"`              // When its certificate expires.
+	Revoked    time.Time       `json:"Revoked,omitzero"`   // When it was revoked, or zero.
+	By         string          `json:"By,omitempty"`       // Who revoked it.
+	Rotation   *Rotation       `json:"Rotation,omitempty"` // The gossip key rotation that the revocation caused.
 	Stamp      replica.Stamp   `json:"Stamp"`
 }
 
-// Rotation is a new gossip key, since a revoked machine has the others.
+// Rotation describes a gossip key that was added because a revoked machine knows the previous ones.
 type Rotation struct {
-	Fingerprint string `json:"Fingerprint"` // of the new key
-	API         string `json:"API"`         // the EDS server that has made it, and gives it to the others
-	Since       int64  `json:"Since"`       // when, in milliseconds since 1970, and after all earlier ones even if a clock is wrong
+	Fingerprint string `json:"Fingerprint"` // Fingerprint of the new key.
+	// API address of the EDS server that created the key, from which the others fetch it.
+	API string `json:"API"`
+	// Creation time in Unix milliseconds, but always higher than earlier rotations even if a clock is wrong.
+	Since int64 `json:"Since"`
 }
 
-// keyOf names a public key.
+// keyID returns the identifier of an ECDSA public key, which is a truncated SHA-256 hash.
 func keyOf(public any) (string, error) {
 	ec, ok := public.(*ecdsa.PublicKey)
 	if !ok {
@@ -53,10 +55,10 @@ func keyOf(public any) (string, error) {
 	return hex.EncodeToString(sum[:16]), nil
 }
 
-// shortKey tells machines of one name apart.
+// shortKey abbreviates a key ID, to distinguish machines that have the same name.
 func shortKey(key string) string { return key[:min(8, len(key))] }
 
-// Version implements share.Record.
+// Version implements antientropy.Record.
 func (m Machine) Version() (id string, made replica.Stamp) {
 	return replica.FormatID(m.hash()), m.Stamp
 }
@@ -66,10 +68,10 @@ func (m Machine) hash() uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Length implements share.Record.
+// Length implements antientropy.Record.
 func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.By) }
 
-// Later implements share.Record.
+// Later implements antientropy.Record.
 func (m Machine) Later() bool { return false }
 
 func (m Machine) check() error {
@@ -79,10 +81,11 @@ func (m Machine) check() error {
 	return errors.Join(m.Stamp.Check(), fleet.CheckText("name", m.Name))
 }
 
-// Encode writes machines for another EDS server.
+// Encode serialises machines for another EDS server.
 func Encode(list []Machine) ([]byte, error) { return json.Marshal(list) }
 
-// Decode reads machines of another EDS server. The error names those that are left out.
+// Decode parses the machines that another EDS server sent. It skips invalid records, and returns the valid ones along
+// with an error that describes the first few invalid ones.
 func Decode(b []byte) ([]Machine, error) {
 	var sent []json.RawMessage
 	if err := json.Unmarshal(b, &sent); err != nil {

@@ -7,17 +7,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// EDS is the role of an EDS server's own certificate.
+// EDS is the role in an EDS server's own certificate.
 const EDS = joinclient.EDS
 
-// ids begins the SPIFFE ids of machines that have joined. The role, the name and a part of the key's checksum follow.
+// spiffePrefix starts the SPIFFE ID of every machine. It is followed by the role, the name and the abbreviated key ID.
 const ids = "spiffe://rollcall/machine/"
 
 func idOf(role joinclient.Role, name, key string) string {
 	return ids + string(role) + "/" + name + "/" + key
 }
 
-// Identify returns the identity of a machine by the SPIFFE id of its certificate; false for another id.
+// Identify returns a machine's identity and permissions, given the SPIFFE ID in its certificate. It returns false if
+// the ID is not a machine's.
 func Identify(id string) (auth.Identity, bool) {
 	rest, ok := strings.CutPrefix(id, ids)
 	role, rest, _ := strings.Cut(rest, "/")

@@ -9,15 +9,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// Revoke has all EDS servers refuse the certificate of a machine, and end its connections. If it has the pool's keys, there is a new one,
-// which the others get as they renew. Operators then have it used, and the old ones removed. What failed is made up for by another call.
+// Revoke makes all EDS servers reject a machine's certificate and close its connections. If the machine had the gossip
+// keys, Revoke also adds a new key, which other machines receive when they renew. An operator then makes that key
+// primary and removes the old ones. If a step fails, calling Revoke again completes it.
 func (d *Door) Revoke(key, by string) (Machine, error) {
 	d.changing.Lock()
 	defer d.changing.Unlock()
 	m, err := d.Store.Revoke(key, by, nil)
 	if m.Role.HasGossipKeys() {
 		rotation := m.Rotation
-		if rotation != nil { // a machine that was revoked since has its key
+		// Use the latest rotation, because a machine that was revoked since then knows this rotation's key.
+		if rotation != nil {
 			_, rotation = d.Store.Since()
 		}
 		rotation, failed := d.rotate(rotation)
@@ -36,7 +38,7 @@ func (d *Door) Revoke(key, by string) (Machine, error) {
 	return m, nil
 }
 
-// rotate adds a new key to those of the pool, unless the one of r is there. The caller holds changing.
+// rotate adds a new gossip key, unless r is not nil and its key is already present. The caller must hold keysMu.
 func (d *Door) rotate(r *Rotation) (*Rotation, error) {
 	list, err := d.Keys.List()
 	if err != nil || r != nil && has(list, r.Fingerprint) {
@@ -55,12 +57,13 @@ func (d *Door) rotate(r *Rotation) (*Rotation, error) {
 	}
 	r = &Rotation{Fingerprint: made.Fingerprint, API: d.Servers()[0].HTTP, Since: max(time.Now().UnixMilli(), had+1)}
 	if err := d.Store.Rotated(r.Since); err != nil {
-		d.Logger.Warn("the database cannot be written", "err", err) // Run notes it later
+		d.Logger.Warn("the database cannot be written", "err", err) // Run records the version later.
 	}
 	return r, nil
 }
 
-// Revoking reports whether this server still sends with another key than the one of the last revocation. d may be nil.
+// IsRotationPending reports whether this server has the key from the latest revocation but does not encrypt with it
+// yet. d may be nil.
 func (d *Door) Revoking() bool {
 	if d == nil {
 		return false
@@ -84,9 +87,9 @@ func texts(keys []Key) (texts []string) {
 	return texts
 }
 
-// keys returns those for members, and which change of them this server has.
+// currentKeys returns the gossip keys and their version, for a response to a machine.
 func (d *Door) keys() (*joinclient.Keys, error) {
-	since, _ := d.Store.Since() // first: newer keys than that do no harm
+	since, _ := d.Store.Since() // Read the version first. Keys that are newer than the version are harmless.
 	list, err := d.Keys.List()
 	return &joinclient.Keys{Version: since, Keys: texts(list)}, err
 }

@@ -20,44 +20,48 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// The limits of a Store.
+// Limits of a Store. A machine's record is kept for machineRetention after its certificate expires.
 const (
 	mostMachines    = 20_000
-	mostInvitations = 1000 // that have not ended
+	mostInvitations = 1000 // Counts only unexpired invitations.
 	keepMachine     = 30 * day
 )
 
-// Store has the machines of all EDS servers, and the invitations of this one. Any goroutine may call its methods.
+// Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
+// server created. Its methods are safe for concurrent use.
 type Store struct {
 	db      database.Transactor
 	made    latest.Signal
 	revoked latest.Signal
-	out     sync.Map // the keys of revoked machines: each handshake asks for them, and mu may wait for the disk
+	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held during disk
+	// writes.
+	out sync.Map
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // Guards the fields below.
 	clock    replica.Clock
-	machines map[string]Machine // by key
+	machines map[string]Machine // By key ID.
 	sums     replica.Digest
+	// Local changes that have not been sent to other servers yet.
 	fresh    []Machine
-	invited  map[string]Invitation // by the checksum of the secret
-	rotation *Rotation             // the newest one of any server; nil: none
-	since    int64                 // Rotation.Since of the keys that this server has
+	invited  map[string]Invitation // By hash of the secret.
+	rotation *Rotation             // The latest rotation by any server, or nil.
+	since    int64                 // Rotation.Version of the gossip keys that this server has.
 }
 
 var (
 	machineTable    = database.Table[Machine]{Bucket: "machines"}
 	invitationTable = database.Table[Invitation]{Bucket: "invitations"}
-	sinceTable      = database.Table[int64]{Bucket: "machine_keys"} // has one document
+	sinceTable      = database.Table[int64]{Bucket: "machine_keys"} // It has a single record, under keysVersionKey.
 )
 
 const theSince = "since"
 
-// BucketNames returns the names of the buckets of this package in a database.
+// BucketNames returns the names of the database buckets that this package uses.
 func BucketNames() []string {
 	return []string{secretsTable.Bucket, machineTable.Bucket, invitationTable.Bucket, sinceTable.Bucket}
 }
 
-// NewStore returns a Store with what is on disk. Unreadable is called for each record there that is skipped.
+// NewStore loads a Store from db. It skips records that cannot be read, and calls unreadable for each.
 func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) (*Store, error) {
 	s := &Store{db: db, made: latest.NewSignal(), revoked: latest.NewSignal(), machines: make(map[string]Machine), invited: make(map[string]Invitation)}
 	s.clock.Server = self
@@ -83,10 +87,10 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 	return s, nil
 }
 
-// Unreadable is the kind of a machine or an invitation on disk that cannot be read.
+// Unreadable is the kind that NewStore reports for a machine or invitation that cannot be read.
 const Unreadable = "machine"
 
-// put replaces what is known of a machine. The caller holds mu, or is alone.
+// put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
 	if was, known := s.machines[m.Key]; known {
 		s.sums[byte(was.hash())] ^= sumOf(was)
@@ -108,8 +112,9 @@ func sumOf(m Machine) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// save writes machines, and forgets those whose certificates have ended long ago. Who is revoked is refused even if the disk fails: the error
-// is then an override.ErrUnwritten. The caller holds mu.
+// save writes the changed machines, and purges those whose certificates expired more than machineRetention ago. If the
+// write fails, revocations still take effect in memory, and the error wraps replica.ErrUnwritten. The caller must hold
+// mu.
 func (s *Store) save(now time.Time, changed ...Machine) error {
 	put, gone := make(map[string]Machine, len(changed)), []string(nil)
 	for _, m := range changed {
@@ -140,14 +145,14 @@ func (s *Store) save(now time.Time, changed ...Machine) error {
 	return err
 }
 
-// Forget forgets machines whose certificates have ended long ago.
+// PurgeExpired deletes the machines whose certificates expired more than machineRetention ago.
 func (s *Store) Forget(now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.save(now)
 }
 
-// change writes a change that is made here, and shares it. The caller holds mu.
+// commitLocal stamps and saves a change made at this server, and queues it for replication. The caller must hold mu.
 func (s *Store) change(now time.Time, m Machine) error {
 	m.Stamp = s.clock.Next(now)
 	err := s.save(now, m)
@@ -159,7 +164,7 @@ func (s *Store) change(now time.Time, m Machine) error {
 	return err
 }
 
-// Machines returns all that have joined, by name.
+// Machines returns all machines, including revoked ones, sorted by name.
 func (s *Store) Machines() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,14 +176,15 @@ func (s *Store) Machines() []Machine {
 	return list
 }
 
-// machine returns what is known of a machine; the zero Machine for one that is not known.
+// machine returns the machine with the given key ID, or the zero Machine if it is unknown.
 func (s *Store) machine(key string) Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.machines[key]
 }
 
-// free returns a name for a machine that none of the others has: in the audit each one is somebody else. The caller holds mu.
+// uniqueName returns name, with the abbreviated key ID appended if another active machine already uses it, so that the
+// audit log can tell machines apart. The caller must hold mu.
 func (s *Store) free(name, key string) string {
 	for _, m := range s.machines {
 		if m.Name == name && m.Key != key && m.Revoked.IsZero() && time.Now().Before(m.Until) {
@@ -188,7 +194,8 @@ func (s *Store) free(name, key string) string {
 	return name
 }
 
-// Joined notes a machine that has a new certificate, and returns what is known of it then.
+// Upsert records a machine that has joined or got a new certificate, and returns the stored record. It leaves a revoked
+// machine unchanged.
 func (s *Store) Joined(m Machine) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,12 +210,14 @@ func (s *Store) Joined(m Machine) (Machine, error) {
 	return s.machines[m.Key], err
 }
 
-// Find returns the machines that somebody means by a name, or by the beginning of a key: revoked ones only if there is no other.
+// Find returns the machines that match a name, or a key ID prefix of at least six characters. It returns revoked
+// machines only if no others match.
 func (s *Store) Find(name string) (found []Machine) {
 	var revoked []Machine
 	for _, m := range s.Machines() {
 		switch {
-		case m.Key == name: // which no machine can take from another one by its name
+		case m.Key == name:
+			// A full key ID always wins, so a machine cannot shadow another by using its key ID as a name.
 			return []Machine{m}
 		case m.Name != name && (len(name) < 6 || !strings.HasPrefix(m.Key, name)):
 		case m.Revoked.IsZero():
@@ -223,7 +232,7 @@ func (s *Store) Find(name string) (found []Machine) {
 	return found
 }
 
-// Revoke notes who has revoked a machine, and what followed.
+// Revoke marks a machine as revoked by the given operator, and records the resulting rotation if r is not nil.
 func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,14 +245,16 @@ func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	return s.machines[key], err
 }
 
-// Since returns which rotation of the pool's keys this server has, as Rotation.Since, and the newest one of any server; nil: there was none.
+// KeysVersion returns the Rotation.Version of the gossip keys that this server has, and the latest rotation by any
+// server, which is nil if there has been none.
 func (s *Store) Since() (has int64, newest *Rotation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.since, s.rotation
 }
 
-// Rotated notes which rotation this server has. It counts even if the disk fails.
+// SetKeysVersion records the version of the gossip keys that this server has. It never lowers the version, and takes
+// effect in memory even if the write fails.
 func (s *Store) Rotated(since int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,28 +266,28 @@ func (s *Store) Rotated(since int64) error {
 	return nil
 }
 
-// IsRevoked reports whether the machine with a key was revoked. It waits for nothing.
+// IsRevoked reports whether the machine with the given key ID is revoked. It never blocks.
 func (s *Store) IsRevoked(key string) bool {
 	_, revoked := s.out.Load(key)
 	return revoked
 }
 
-// Revoked receives after a machine was revoked, at any server.
+// Revoked returns a channel that receives a value after a machine is revoked at any server.
 func (s *Store) Revoked() <-chan struct{} { return s.revoked }
 
-// What share.Store asks for.
+// The methods below implement antientropy.Store.
 
-// Server returns the id in the stamps of this store.
+// Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.clock.Server }
 
-// Digest has checksums of all machines.
+// Digest returns the checksums of all machines, by bucket.
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sums
 }
 
-// Held returns the machines in the buckets that wanted selects, unsorted.
+// Held returns the machines in the buckets that wanted selects, in no particular order.
 func (s *Store) Held(wanted func(bucket byte) bool) (held []Machine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -288,11 +299,12 @@ func (s *Store) Held(wanted func(bucket byte) bool) (held []Machine) {
 	return held
 }
 
-// Restamp does nothing: no server refuses a stamp that is ahead, and the next one is later.
+// Restamp does nothing. No server rejects a machine's stamp for being in the future, and the next stamp is always
+// later.
 func (s *Store) Restamp() {}
 
-// Merge takes machines of other servers, of which the latest for each key counts. A revoked one stays revoked, whatever another server has
-// changed meanwhile.
+// Merge applies machines from other servers, using last-writer-wins for each key. The exception is that a revoked
+// machine stays revoked, regardless of concurrent changes at other servers.
 func (s *Store) Merge(others []Machine) (news []Machine, err error) {
 	now := time.Now()
 	s.mu.Lock()
@@ -329,16 +341,17 @@ func (s *Store) Merge(others []Machine) (news []Machine, err error) {
 	return news, err
 }
 
-// revokedAs returns m, which was changed where nobody knew yet that it is revoked, as a later version.
+// mergeRevocation returns m with the revocation copied from revoked, and a new stamp. It resolves a change to m that
+// was made by a server that did not know of the revocation yet.
 func (s *Store) revokedAs(revoked, m Machine, now time.Time) Machine {
 	m.Revoked, m.By, m.Rotation, m.Stamp = revoked.Revoked, revoked.By, revoked.Rotation, s.clock.Next(now)
 	return m
 }
 
-// Made receives after a machine has changed at this server.
+// Made returns a channel that receives a value after a machine is changed at this server.
 func (s *Store) Made() <-chan struct{} { return s.made }
 
-// TakeMade returns the changes since the last call.
+// TakeMade returns the local changes since the previous call.
 func (s *Store) TakeMade() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
