@@ -55,7 +55,7 @@ const keyFileName = "gossip.key"
 
 // openCertVerifier opens the fleet's CA and the store of joined machines. It generates any missing keys and adds them
 // to opts. It returns nil if machines do not join by invitation.
-func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onUnreadable func(kind string)) (*joinserver.Gate, error) {
+func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onUnreadable func(kind string)) (*joinserver.CertVerifier, error) {
 	if !opts.Machines.Join {
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onU
 		return nil, err
 	}
 	if opts.Trust.EDSKey == nil {
-		opts.Trust.EDSKey = authority.Key()
+		opts.Trust.EDSKey = authority.SigningKey()
 	}
 	if opts.KeyFile == "" && len(opts.Keys) == 0 {
 		opts.KeyFile = filepath.Join(opts.DataDir, keyFileName)
@@ -79,7 +79,7 @@ func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onU
 			return nil, err
 		}
 	}
-	return &joinserver.Gate{Authority: authority, Store: store}, nil
+	return &joinserver.CertVerifier{Authority: authority, Store: store}, nil
 }
 
 // certificateHosts returns the addresses and host names that an EDS server's certificate must cover.
@@ -130,7 +130,7 @@ func makeKeyFile(path string, given []byte) error {
 
 // openJoinHandler returns the handler through which machines join, its background components, and the receiver for
 // other servers' messages about machines. If verifier is nil, the handler is nil and the receiver does nothing.
-func openJoinHandler(opts Options, verifier *joinserver.Gate, selfAddrs joinclient.Server, otherServers *peers.Peers, pool *gossip.Pool) (*joinserver.Door, []component, func(from *fleet.Member, b []byte)) {
+func openJoinHandler(opts Options, verifier *joinserver.CertVerifier, selfAddrs joinclient.Server, otherServers *peers.Peers, pool *gossip.Pool) (*joinserver.Handler, []component, func(from *fleet.Member, b []byte)) {
 	if verifier == nil {
 		return nil, nil, func(*fleet.Member, []byte) {}
 	}
@@ -138,8 +138,8 @@ func openJoinHandler(opts Options, verifier *joinserver.Gate, selfAddrs joinclie
 	for _, key := range opts.Trust.edsKeys() {
 		public = append(public, keyfile.EDSPublicLine(key))
 	}
-	joinHandler := joinserver.NewDoor(joinserver.Options{
-		Gate: verifier, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, Known: opts.Machines.Known, Logger: opts.Logger,
+	joinHandler := joinserver.NewHandler(joinserver.Options{
+		CertVerifier: verifier, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, RememberedServers: opts.Machines.Known, Logger: opts.Logger,
 		Servers: func() []joinclient.Server { return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...) },
 	})
 	replicator := antientropy.New(antientropy.Options[joinserver.Machine]{
@@ -155,14 +155,14 @@ func openJoinHandler(opts Options, verifier *joinserver.Gate, selfAddrs joinclie
 }
 
 // inviteOwnMachine creates an invitation for this server's own machine and passes it to Machines.Here.
-func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver.Door) {
+func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver.Handler) {
 	if opts.Machines.Here == nil {
 		return
 	}
 	server := joinHandler.Servers()[0].HTTP
 	// If there is no address, other machines cannot reach this server, which Invite reports.
 	addr, _ := netip.ParseAddrPort(server)
-	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, By: override.Itself, Most: 1, From: addr.Addr()}, joinserver.EDSFor)
+	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, CreatedBy: override.Itself, MaxUses: 1, From: addr.Addr()}, joinserver.MaxEDSInvitationTTL)
 	if err != nil {
 		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
 		return

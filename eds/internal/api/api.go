@@ -127,7 +127,7 @@ type Options struct {
 	TimeSeries     *timeseries.Figures                         // Each service's statistics for the last hour.
 	CertReports    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
 	Keys           Keyring
-	JoinServer     *joinserver.Door    // JoinServer admits new machines. It is nil if this server has no CA.
+	JoinServer     *joinserver.Handler // JoinServer admits new machines. It is nil if this server has no CA.
 	Metrics        http.Handler        // The handler of GET /metrics.
 	OnLimitReached func(reason string) // OnLimitReached is called with one of LimitReasons when a request hits a limit.
 	Logger         *slog.Logger

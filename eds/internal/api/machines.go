@@ -33,10 +33,10 @@ func (a *apiHandler) requireJoinServer(h handler) handler {
 
 func viewMachine(m joinserver.Machine) client.Machine {
 	v := client.Machine{
-		Name: m.Name, Key: m.Key, Role: string(m.Role), Address: m.Address.String(), Invitation: m.Invitation, Joined: m.Joined, Until: m.Until, RevokedBy: m.By,
+		Name: m.Name, Key: m.Key, Role: string(m.Role), Address: m.Address.String(), Invitation: m.Invitation, Joined: m.JoinedAt, Until: m.CertExpiry, RevokedBy: m.RevokedBy,
 	}
-	if !m.Revoked.IsZero() {
-		v.Revoked = &m.Revoked
+	if !m.RevokedAt.IsZero() {
+		v.Revoked = &m.RevokedAt
 	}
 	return v
 }
@@ -62,10 +62,10 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
 		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(req.Role), joinclient.Upstream), By: by, Maker: joinserver.Asker(r), Most: cmp.Or(req.Uses, 1)}
-	ttl := joinserver.DefaultFor
+	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(req.Role), joinclient.Upstream), CreatedBy: by, CreatorKey: joinserver.CallerKey(r), MaxUses: cmp.Or(req.Uses, 1)}
+	ttl := joinserver.DefaultInvitationTTL
 	if i.Role == joinclient.EDS {
-		ttl = joinserver.EDSFor
+		ttl = joinserver.MaxEDSInvitationTTL
 	}
 	if req.For != "" {
 		if ttl, err = parseDuration(req.For); err != nil {
@@ -90,7 +90,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusCreated, client.Invitation{
-		ID: i.ID, Token: token, Server: a.JoinServer.Servers()[0].HTTP, Role: string(i.Role), Uses: i.Most, Until: i.Until.Truncate(time.Second),
+		ID: i.ID, Token: token, Server: a.JoinServer.Servers()[0].HTTP, Role: string(i.Role), Uses: i.MaxUses, Until: i.ExpiresAt.Truncate(time.Second),
 	})
 }
 

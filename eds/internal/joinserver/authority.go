@@ -31,26 +31,26 @@ import (
 )
 
 const (
-	day      = 24 * time.Hour
-	caLife   = 10 * 365 * day
-	leafLife = 90 * day // For machines and servers, which renew after a third of it.
-	early    = day      // Certificates are backdated for machines whose clocks are behind.
+	day          = 24 * time.Hour
+	caLifetime   = 10 * 365 * day
+	leafLifetime = 90 * day // For machines and servers, which renew after a third of it.
+	backdate     = day      // Certificates are backdated for machines whose clocks are behind.
 
 	// caRenewBefore is how long before its expiry a CA gets a successor. The successor signs nothing until every
 	// machine has renewed and therefore trusts it.
-	caLast = 365 * day
+	caRenewBefore = 365 * day
 )
 
 // storedCA is a CA as it is stored on disk and sent to other EDS servers.
-type ca struct {
+type storedCA struct {
 	Cert []byte `json:"Cert"`
 	Key  []byte `json:"Key"` // Both fields are in PEM.
 }
 
 // secrets holds the private keys that only EDS servers have.
 type secrets struct {
-	CAs []ca   `json:"cas"`
-	EDS []byte `json:"eds"` // Seed of the Ed25519 key with which EDS servers sign.
+	CAs        []storedCA `json:"cas"`
+	EDSKeySeed []byte     `json:"eds"` // Seed of the Ed25519 key with which EDS servers sign.
 }
 
 // Authority manages a fleet's CAs, which sign the certificates of its EDS servers and machines. There is more than one
@@ -58,17 +58,17 @@ type secrets struct {
 type Authority struct {
 	db database.Transactor
 
-	mu   sync.Mutex // Guards the fields below.
-	cas  []*certs.CA
-	eds  ed25519.PrivateKey
-	own  *tls.Certificate // This server's certificate. Nil until it is first needed.
-	leaf certs.Leaf       // Template for serverCert.
+	mu         sync.Mutex // Guards the fields below.
+	cas        []*certs.CA
+	signingKey ed25519.PrivateKey
+	serverCert *tls.Certificate // This server's certificate. Nil until it is first needed.
+	serverLeaf certs.Leaf       // Template for serverCert.
 }
 
 // secretsTable has a single record, under secretsKey.
 var secretsTable = database.Table[secrets]{Bucket: "authority"}
 
-const theSecrets = "secrets"
+const secretsKey = "secrets"
 
 // ErrOtherFleet means that the database contains the CA of a different fleet than the one that this machine has joined.
 var ErrOtherFleet = errors.New("it has the CA of another fleet than the one that this machine has joined")
@@ -77,7 +77,7 @@ var ErrOtherFleet = errors.New("it has the CA of another fleet than the one that
 // in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
 // addresses at which others reach this server.
 func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
-	a := &Authority{db: db, leaf: certs.Leaf{Name: "rollcall eds", ID: idOf(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Life: leafLife, Early: early}}
+	a := &Authority{db: db, serverLeaf: certs.Leaf{Name: "rollcall eds", ID: spiffeID(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Life: leafLifetime, Early: backdate}}
 	var stored []secrets
 	err := db.View(func(tx *bbolt.Tx) error {
 		var unreadable error
@@ -94,8 +94,8 @@ func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Autho
 	}
 	before := len(a.cas)
 	if len(given) > 0 {
-		shared, err := a.merge(given)
-		if err == nil && before > 0 && !shared {
+		overlaps, err := a.merge(given)
+		if err == nil && before > 0 && !overlaps {
 			err = ErrOtherFleet
 		}
 		if err != nil {
@@ -112,13 +112,13 @@ func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Autho
 	if err != nil {
 		return nil, fmt.Errorf("make the key of the EDS servers: %w", err)
 	}
-	a.eds = key
-	return a, a.found(time.Now())
+	a.signingKey = key
+	return a, a.createCA(time.Now())
 }
 
 // createCA creates and saves a new CA. The caller must hold mu or have exclusive access.
-func (a *Authority) found(now time.Time) error {
-	c, err := certs.NewCA("rollcall "+now.UTC().Format(time.DateOnly), caLife)
+func (a *Authority) createCA(now time.Time) error {
+	c, err := certs.NewCA("rollcall "+now.UTC().Format(time.DateOnly), caLifetime)
 	if err != nil {
 		return err
 	}
@@ -128,41 +128,41 @@ func (a *Authority) found(now time.Time) error {
 
 // add adds the CAs in s that are new, and reports whether s also had a known one. The caller must hold mu or have
 // exclusive access.
-func (a *Authority) add(s secrets) (shared bool, err error) {
+func (a *Authority) add(s secrets) (overlaps bool, err error) {
 	var read []*certs.CA
 	for _, c := range s.CAs {
 		if slices.ContainsFunc(a.cas, func(have *certs.CA) bool { return bytes.Equal(have.PEM, c.Cert) }) {
-			shared = true
+			overlaps = true
 			continue
 		}
 		parsed, err := certs.ParseCA(c.Cert, c.Key)
 		if err != nil {
-			return shared, err
+			return overlaps, err
 		}
 		read = append(read, parsed)
 	}
-	if len(s.EDS) != ed25519.SeedSize {
-		return shared, errors.New("the key of the EDS servers is missing")
+	if len(s.EDSKeySeed) != ed25519.SeedSize {
+		return overlaps, errors.New("the key of the EDS servers is missing")
 	}
 	a.cas = append(a.cas, read...)
 	slices.SortFunc(a.cas, func(a, b *certs.CA) int { return a.Certificate().NotAfter.Compare(b.Certificate().NotAfter) })
-	if a.eds == nil {
-		a.eds = ed25519.NewKeyFromSeed(s.EDS)
+	if a.signingKey == nil {
+		a.signingKey = ed25519.NewKeyFromSeed(s.EDSKeySeed)
 	}
-	return shared, nil
+	return overlaps, nil
 }
 
 func (a *Authority) secrets() secrets {
-	s := secrets{EDS: a.eds.Seed()}
+	s := secrets{EDSKeySeed: a.signingKey.Seed()}
 	for _, c := range a.cas {
-		s.CAs = append(s.CAs, ca{c.PEM, c.KeyPEM})
+		s.CAs = append(s.CAs, storedCA{c.PEM, c.KeyPEM})
 	}
 	return s
 }
 
 func (a *Authority) save() error {
 	err := a.db.Update(func(tx *bbolt.Tx) error {
-		return secretsTable.Write(tx, map[string]secrets{theSecrets: a.secrets()}, nil)
+		return secretsTable.Write(tx, map[string]secrets{secretsKey: a.secrets()}, nil)
 	})
 	if err != nil {
 		return fmt.Errorf("write the fleet's CA to the database: %w", err)
@@ -171,7 +171,7 @@ func (a *Authority) save() error {
 }
 
 // Export returns the secrets that another EDS server needs. The result includes the CAs' private keys.
-func (a *Authority) Share() []byte {
+func (a *Authority) Export() []byte {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	b, _ := json.Marshal(a.secrets()) // Marshalling byte slices cannot fail.
@@ -179,7 +179,7 @@ func (a *Authority) Share() []byte {
 }
 
 // Merge adds the CAs that another EDS server exported, and reports whether any were new.
-func (a *Authority) Merge(b []byte) (news bool, err error) {
+func (a *Authority) Merge(b []byte) (changed bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := len(a.cas)
@@ -189,15 +189,15 @@ func (a *Authority) Merge(b []byte) (news bool, err error) {
 	return true, a.save()
 }
 
-func (a *Authority) merge(b []byte) (shared bool, err error) {
+func (a *Authority) merge(b []byte) (overlaps bool, err error) {
 	var s secrets
 	if err = json.Unmarshal(b, &s); err == nil {
-		shared, err = a.add(s)
+		overlaps, err = a.add(s)
 	}
 	if err != nil {
 		return false, fmt.Errorf("read the CA of another EDS server: %w", err)
 	}
-	return shared, nil
+	return overlaps, nil
 }
 
 // Renew drops expired CAs, and creates a successor if the newest CA expires within caRenewBefore. It must not be called
@@ -207,10 +207,10 @@ func (a *Authority) Renew(now time.Time) error {
 	defer a.mu.Unlock()
 	last := a.cas[len(a.cas)-1]
 	a.cas = slices.DeleteFunc(a.cas, func(c *certs.CA) bool { return now.After(c.Certificate().NotAfter) && c != last })
-	if now.Add(caLast).Before(last.Certificate().NotAfter) {
+	if now.Add(caRenewBefore).Before(last.Certificate().NotAfter) {
 		return nil
 	}
-	return a.found(now)
+	return a.createCA(now)
 }
 
 // signer returns the CA to sign with. That is the newest unexpired one that has existed for a whole certificate
@@ -218,7 +218,7 @@ func (a *Authority) Renew(now time.Time) error {
 // all have expired, because a clock was wrong or the server was off, it is the newest. The caller must hold mu.
 func (a *Authority) signer(now time.Time) *certs.CA {
 	for _, c := range slices.Backward(a.cas) {
-		if now.Sub(c.Certificate().NotBefore) > early+leafLife && now.Before(c.Certificate().NotAfter) {
+		if now.Sub(c.Certificate().NotBefore) > backdate+leafLifetime && now.Before(c.Certificate().NotAfter) {
 			return c
 		}
 	}
@@ -231,10 +231,10 @@ func (a *Authority) signer(now time.Time) *certs.CA {
 }
 
 // SigningKey returns the key with which EDS servers sign their gossip.
-func (a *Authority) Key() ed25519.PrivateKey {
+func (a *Authority) SigningKey() ed25519.PrivateKey {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.eds
+	return a.signingKey
 }
 
 // PEM returns the certificates of all CAs.
@@ -249,7 +249,7 @@ func (a *Authority) PEM() []byte {
 }
 
 // signerCertificate returns the certificate of the CA that currently signs.
-func (a *Authority) root() *x509.Certificate {
+func (a *Authority) signerCertificate() *x509.Certificate {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.signer(time.Now()).Certificate()
@@ -262,10 +262,10 @@ func (a *Authority) Succession(now time.Time) (ends, next time.Time) {
 	defer a.mu.Unlock()
 	signer, last := a.signer(now).Certificate(), a.cas[len(a.cas)-1].Certificate()
 	// Two servers may each have created a successor, so a newer CA alone does not mean a replacement.
-	if signer == last || now.Add(caLast).Before(signer.NotAfter) {
+	if signer == last || now.Add(caRenewBefore).Before(signer.NotAfter) {
 		return ends, next
 	}
-	return signer.NotAfter, last.NotBefore.Add(early + leafLife)
+	return signer.NotAfter, last.NotBefore.Add(backdate + leafLifetime)
 }
 
 // Sign issues a machine's certificate. It returns the PEM chain and its expiry time.
@@ -273,9 +273,9 @@ func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, u
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	l.Life, l.Early = leafLife, early
+	l.Life, l.Early = leafLifetime, backdate
 	chain, err = a.signer(now).Sign(l, public)
-	return chain, now.Add(leafLife), err
+	return chain, now.Add(leafLifetime), err
 }
 
 // certificate returns this server's certificate, which it renews when due, and the pool of CAs for verifying peers. The
@@ -289,11 +289,11 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 		peers.AddCert(c.Certificate())
 	}
 	// This compares wall clock times, as clients do.
-	if a.own != nil && now.After(a.own.Leaf.NotBefore) && now.Before(a.own.Leaf.NotAfter.Add(-leafLife*2/3)) {
-		return a.own, peers, nil
+	if a.serverCert != nil && now.After(a.serverCert.Leaf.NotBefore) && now.Before(a.serverCert.Leaf.NotAfter.Add(-leafLifetime*2/3)) {
+		return a.serverCert, peers, nil
 	}
 	signer := a.signer(now)
-	cert, key, err := signer.Issue(a.leaf)
+	cert, key, err := signer.Issue(a.serverLeaf)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -301,6 +301,6 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	a.own = &pair
-	return a.own, peers, nil
+	a.serverCert = &pair
+	return a.serverCert, peers, nil
 }

@@ -34,11 +34,11 @@ func TestMachineWhoseClockIsBehindTrustsANewFleet(t *testing.T) {
 // The clock of a machine without a battery begins in the past, and is then set.
 func TestCertificatesFromBeforeTheClockWasSetAreReplaced(t *testing.T) {
 	a := openAuthority(t, nil)
-	a.leaf.Life = -time.Hour
+	a.serverLeaf.Life = -time.Hour
 	if _, _, err := a.certificate(); err != nil {
 		t.Fatal(err)
 	}
-	a.leaf.Life = leafLife
+	a.serverLeaf.Life = leafLifetime
 	if own, _, err := a.certificate(); err != nil || time.Now().After(own.Leaf.NotAfter) {
 		t.Errorf("the server shows a certificate that has ended, %v", err)
 	}
@@ -48,10 +48,10 @@ func TestCertificatesFromBeforeTheClockWasSetAreReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.cas = []*certs.CA{ended}
-	if err := a.Renew(time.Now()); err != nil || time.Now().After(a.root().NotAfter) {
+	if err := a.Renew(time.Now()); err != nil || time.Now().After(a.signerCertificate().NotAfter) {
 		t.Errorf("a CA signs that has ended, %v", err)
 	}
-	if err := a.Renew(time.Now().Add(2 * caLife)); err != nil || len(a.cas) == 0 {
+	if err := a.Renew(time.Now().Add(2 * caLifetime)); err != nil || len(a.cas) == 0 {
 		t.Errorf("after all CAs have ended there are %d, %v", len(a.cas), err)
 	}
 }
@@ -62,10 +62,10 @@ func TestDatabaseOfAnotherFleetIsNotMixedIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenAuthority(db, another.Share(), nil); !errors.Is(err, ErrOtherFleet) {
+	if _, err := OpenAuthority(db, another.Export(), nil); !errors.Is(err, ErrOtherFleet) {
 		t.Errorf("the machine has joined another fleet: %v", err)
 	}
-	if again, err := OpenAuthority(db, a.Share(), nil); err != nil || !bytes.Equal(again.PEM(), a.PEM()) {
+	if again, err := OpenAuthority(db, a.Export(), nil); err != nil || !bytes.Equal(again.PEM(), a.PEM()) {
 		t.Errorf("the machine is in the same fleet: %v", err)
 	}
 }
@@ -77,21 +77,21 @@ func TestAuthorityLastsAndIsReplacedBeforeItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := OpenAuthority(db, nil, nil)
-	if err != nil || !bytes.Equal(a.PEM(), again.PEM()) || !again.Key().Equal(a.Key()) {
+	if err != nil || !bytes.Equal(a.PEM(), again.PEM()) || !again.SigningKey().Equal(a.SigningKey()) {
 		t.Errorf("after a restart the CA is another one, %v", err)
 	}
-	first := a.root()
+	first := a.signerCertificate()
 	if err := a.Renew(time.Now()); err != nil || len(a.cas) != 1 {
 		t.Errorf("%d CAs, %v", len(a.cas), err)
 	}
-	later := time.Now().Add(caLife - caLast + day)
+	later := time.Now().Add(caLifetime - caRenewBefore + day)
 	if err := a.Renew(later); err != nil || len(a.cas) != 2 {
 		t.Fatalf("a year before its end there are %d CAs, %v", len(a.cas), err)
 	}
 	if !a.signer(time.Now()).Certificate().Equal(first) {
 		t.Error("the new CA signs before machines know it")
 	}
-	if !a.signer(time.Now().Add(leafLife + day)).Certificate().Equal(a.cas[1].Certificate()) {
+	if !a.signer(time.Now().Add(leafLifetime + day)).Certificate().Equal(a.cas[1].Certificate()) {
 		t.Error("the new CA does not sign once all have renewed")
 	}
 }
@@ -103,11 +103,11 @@ func TestEndOfTheCAIsKnownFromAYearBeforeUntilItsSuccessorSigns(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := a.root()
+		first := a.signerCertificate()
 		for _, step := range []struct {
 			after time.Duration
 			ends  bool
-		}{{caLife - caLast - day, false}, {2 * day, true}, {leafLife - day, true}, {2 * day, false}} {
+		}{{caLifetime - caRenewBefore - day, false}, {2 * day, true}, {leafLifetime - day, true}, {2 * day, false}} {
 			time.Sleep(step.after)
 			err := a.Renew(time.Now())
 			ends, next := a.Succession(time.Now())

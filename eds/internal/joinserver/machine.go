@@ -24,10 +24,10 @@ type Machine struct {
 	Role       joinclient.Role `json:"Role"`
 	Address    netip.Addr      `json:"Address"`    // The address that it last connected from.
 	Invitation string          `json:"Invitation"` // The ID and creator of the invitation that it used.
-	Joined     time.Time       `json:"Joined"`
-	Until      time.Time       `json:"Until"`              // When its certificate expires.
-	Revoked    time.Time       `json:"Revoked,omitzero"`   // When it was revoked, or zero.
-	By         string          `json:"By,omitempty"`       // Who revoked it.
+	JoinedAt   time.Time       `json:"Joined"`
+	CertExpiry time.Time       `json:"Until"`              // When its certificate expires.
+	RevokedAt  time.Time       `json:"Revoked,omitzero"`   // When it was revoked, or zero.
+	RevokedBy  string          `json:"By,omitempty"`       // Who revoked it.
 	Rotation   *Rotation       `json:"Rotation,omitempty"` // The gossip key rotation that the revocation caused.
 	Stamp      replica.Stamp   `json:"Stamp"`
 }
@@ -38,11 +38,11 @@ type Rotation struct {
 	// API address of the EDS server that created the key, from which the others fetch it.
 	API string `json:"API"`
 	// Creation time in Unix milliseconds, but always higher than earlier rotations even if a clock is wrong.
-	Since int64 `json:"Since"`
+	Version int64 `json:"Since"`
 }
 
 // keyID returns the identifier of an ECDSA public key, which is a truncated SHA-256 hash.
-func keyOf(public any) (string, error) {
+func keyID(public any) (string, error) {
 	ec, ok := public.(*ecdsa.PublicKey)
 	if !ok {
 		return "", errors.New("the key is none of ECDSA")
@@ -69,12 +69,12 @@ func (m Machine) hash() uint64 {
 }
 
 // Length implements antientropy.Record.
-func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.By) }
+func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) }
 
 // Later implements antientropy.Record.
 func (m Machine) Later() bool { return false }
 
-func (m Machine) check() error {
+func (m Machine) validate() error {
 	if m.Key == "" || m.Name == "" || len(m.Key) > 64 {
 		return errors.New("it has no key or no name")
 	}
@@ -96,7 +96,7 @@ func Decode(b []byte) ([]Machine, error) {
 		var m Machine
 		err := json.Unmarshal(b, &m)
 		if err == nil {
-			err = m.check()
+			err = m.validate()
 		}
 		if err != nil {
 			refused = append(refused, fmt.Errorf("machine %d of another server: %w", i, err))

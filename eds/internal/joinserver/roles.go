@@ -11,16 +11,16 @@ import (
 const EDS = joinclient.EDS
 
 // spiffePrefix starts the SPIFFE ID of every machine. It is followed by the role, the name and the abbreviated key ID.
-const ids = "spiffe://rollcall/machine/"
+const spiffePrefix = "spiffe://rollcall/machine/"
 
-func idOf(role joinclient.Role, name, key string) string {
-	return ids + string(role) + "/" + name + "/" + key
+func spiffeID(role joinclient.Role, name, key string) string {
+	return spiffePrefix + string(role) + "/" + name + "/" + key
 }
 
 // Identify returns a machine's identity and permissions, given the SPIFFE ID in its certificate. It returns false if
 // the ID is not a machine's.
 func Identify(id string) (auth.Identity, bool) {
-	rest, ok := strings.CutPrefix(id, ids)
+	rest, ok := strings.CutPrefix(id, spiffePrefix)
 	role, rest, _ := strings.Cut(rest, "/")
 	name, _, _ := strings.Cut(rest, "/")
 	if !ok || name == "" {

@@ -12,20 +12,20 @@ import (
 // Revoke makes all EDS servers reject a machine's certificate and close its connections. If the machine had the gossip
 // keys, Revoke also adds a new key, which other machines receive when they renew. An operator then makes that key
 // primary and removes the old ones. If a step fails, calling Revoke again completes it.
-func (d *Door) Revoke(key, by string) (Machine, error) {
-	d.changing.Lock()
-	defer d.changing.Unlock()
+func (d *Handler) Revoke(key, by string) (Machine, error) {
+	d.keysMu.Lock()
+	defer d.keysMu.Unlock()
 	m, err := d.Store.Revoke(key, by, nil)
 	if m.Role.HasGossipKeys() {
 		rotation := m.Rotation
 		// Use the latest rotation, because a machine that was revoked since then knows this rotation's key.
 		if rotation != nil {
-			_, rotation = d.Store.Since()
+			_, rotation = d.Store.KeysVersion()
 		}
-		rotation, failed := d.rotate(rotation)
-		if failed != nil {
-			d.Logger.Error("a revoked machine still has the pool's key", "name", m.Name, "key", m.Key, "err", failed)
-			return m, problem.Errorf(http.StatusInsufficientStorage, "%s is refused from now on, and still has the pool's key, since a new one cannot be written: mend that, and revoke it again: %v", m.Name, failed)
+		rotation, rotateErr := d.rotate(rotation)
+		if rotateErr != nil {
+			d.Logger.Error("a revoked machine still has the pool's key", "name", m.Name, "key", m.Key, "err", rotateErr)
+			return m, problem.Errorf(http.StatusInsufficientStorage, "%s is refused from now on, and still has the pool's key, since a new one cannot be written: mend that, and revoke it again: %v", m.Name, rotateErr)
 		}
 		if rotation != m.Rotation {
 			m, err = d.Store.Revoke(key, by, rotation)
@@ -39,24 +39,24 @@ func (d *Door) Revoke(key, by string) (Machine, error) {
 }
 
 // rotate adds a new gossip key, unless r is not nil and its key is already present. The caller must hold keysMu.
-func (d *Door) rotate(r *Rotation) (*Rotation, error) {
+func (d *Handler) rotate(r *Rotation) (*Rotation, error) {
 	list, err := d.Keys.List()
-	if err != nil || r != nil && has(list, r.Fingerprint) {
+	if err != nil || r != nil && hasKey(list, r.Fingerprint) {
 		return r, err
 	}
-	made, err := d.Keys.New()
+	key, err := d.Keys.New()
 	if err == nil {
-		err = d.Keys.Replace(texts(append(list, made))...)
+		err = d.Keys.Replace(keyTexts(append(list, key))...)
 	}
 	if err != nil {
 		return nil, err
 	}
-	had, newest := d.Store.Since()
+	version, newest := d.Store.KeysVersion()
 	if newest != nil {
-		had = max(had, newest.Since)
+		version = max(version, newest.Version)
 	}
-	r = &Rotation{Fingerprint: made.Fingerprint, API: d.Servers()[0].HTTP, Since: max(time.Now().UnixMilli(), had+1)}
-	if err := d.Store.Rotated(r.Since); err != nil {
+	r = &Rotation{Fingerprint: key.Fingerprint, API: d.Servers()[0].HTTP, Version: max(time.Now().UnixMilli(), version+1)}
+	if err := d.Store.SetKeysVersion(r.Version); err != nil {
 		d.Logger.Warn("the database cannot be written", "err", err) // Run records the version later.
 	}
 	return r, nil
@@ -64,23 +64,23 @@ func (d *Door) rotate(r *Rotation) (*Rotation, error) {
 
 // IsRotationPending reports whether this server has the key from the latest revocation but does not encrypt with it
 // yet. d may be nil.
-func (d *Door) Revoking() bool {
+func (d *Handler) IsRotationPending() bool {
 	if d == nil {
 		return false
 	}
-	_, r := d.Store.Since()
+	_, r := d.Store.KeysVersion()
 	if r == nil {
 		return false
 	}
 	list, err := d.Keys.List()
-	return err == nil && len(list) > 1 && has(list[1:], r.Fingerprint)
+	return err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint)
 }
 
-func has(keys []Key, fingerprint string) bool {
+func hasKey(keys []Key, fingerprint string) bool {
 	return slices.ContainsFunc(keys, func(k Key) bool { return k.Fingerprint == fingerprint })
 }
 
-func texts(keys []Key) (texts []string) {
+func keyTexts(keys []Key) (texts []string) {
 	for _, key := range keys {
 		texts = append(texts, key.Text)
 	}
@@ -88,8 +88,8 @@ func texts(keys []Key) (texts []string) {
 }
 
 // currentKeys returns the gossip keys and their version, for a response to a machine.
-func (d *Door) keys() (*joinclient.Keys, error) {
-	since, _ := d.Store.Since() // Read the version first. Keys that are newer than the version are harmless.
+func (d *Handler) currentKeys() (*joinclient.Keys, error) {
+	version, _ := d.Store.KeysVersion() // Read the version first. Keys that are newer than the version are harmless.
 	list, err := d.Keys.List()
-	return &joinclient.Keys{Version: since, Keys: texts(list)}, err
+	return &joinclient.Keys{Version: version, Keys: keyTexts(list)}, err
 }

@@ -22,48 +22,48 @@ import (
 
 // Limits of a Store. A machine's record is kept for machineRetention after its certificate expires.
 const (
-	mostMachines    = 20_000
-	mostInvitations = 1000 // Counts only unexpired invitations.
-	keepMachine     = 30 * day
+	maxMachines      = 20_000
+	maxInvitations   = 1000 // Counts only unexpired invitations.
+	machineRetention = 30 * day
 )
 
 // Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
 // server created. Its methods are safe for concurrent use.
 type Store struct {
-	db      database.Transactor
-	made    latest.Signal
-	revoked latest.Signal
+	db          database.Transactor
+	outboxReady latest.Signal
+	revoked     latest.Signal
 	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held during disk
 	// writes.
-	out sync.Map
+	revokedKeys sync.Map
 
 	mu       sync.Mutex // Guards the fields below.
 	clock    replica.Clock
 	machines map[string]Machine // By key ID.
-	sums     replica.Digest
+	digest   replica.Digest
 	// Local changes that have not been sent to other servers yet.
-	fresh    []Machine
-	invited  map[string]Invitation // By hash of the secret.
-	rotation *Rotation             // The latest rotation by any server, or nil.
-	since    int64                 // Rotation.Version of the gossip keys that this server has.
+	outbox      []Machine
+	invitations map[string]Invitation // By hash of the secret.
+	rotation    *Rotation             // The latest rotation by any server, or nil.
+	keysVersion int64                 // Rotation.Version of the gossip keys that this server has.
 }
 
 var (
-	machineTable    = database.Table[Machine]{Bucket: "machines"}
-	invitationTable = database.Table[Invitation]{Bucket: "invitations"}
-	sinceTable      = database.Table[int64]{Bucket: "machine_keys"} // It has a single record, under keysVersionKey.
+	machineTable     = database.Table[Machine]{Bucket: "machines"}
+	invitationTable  = database.Table[Invitation]{Bucket: "invitations"}
+	keysVersionTable = database.Table[int64]{Bucket: "machine_keys"} // It has a single record, under keysVersionKey.
 )
 
-const theSince = "since"
+const keysVersionKey = "since"
 
 // BucketNames returns the names of the database buckets that this package uses.
 func BucketNames() []string {
-	return []string{secretsTable.Bucket, machineTable.Bucket, invitationTable.Bucket, sinceTable.Bucket}
+	return []string{secretsTable.Bucket, machineTable.Bucket, invitationTable.Bucket, keysVersionTable.Bucket}
 }
 
 // NewStore loads a Store from db. It skips records that cannot be read, and calls unreadable for each.
 func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) (*Store, error) {
-	s := &Store{db: db, made: latest.NewSignal(), revoked: latest.NewSignal(), machines: make(map[string]Machine), invited: make(map[string]Invitation)}
+	s := &Store{db: db, outboxReady: latest.NewSignal(), revoked: latest.NewSignal(), machines: make(map[string]Machine), invitations: make(map[string]Invitation)}
 	s.clock.Server = self
 	skip := func(err error) {
 		logger.Error("ignoring a machine or an invitation that cannot be read from disk", "err", err)
@@ -71,15 +71,15 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 	}
 	err := db.View(func(tx *bbolt.Tx) error {
 		err := machineTable.Read(tx, func(_ string, m Machine) error {
-			if err := m.check(); err != nil {
+			if err := m.validate(); err != nil {
 				return err
 			}
 			s.put(m)
 			return nil
 		}, skip)
 		return cmp.Or(err,
-			invitationTable.Read(tx, func(key string, i Invitation) error { s.invited[key] = i; return nil }, skip),
-			sinceTable.Read(tx, func(_ string, since int64) error { s.since = since; return nil }, skip))
+			invitationTable.Read(tx, func(key string, i Invitation) error { s.invitations[key] = i; return nil }, skip),
+			keysVersionTable.Read(tx, func(_ string, version int64) error { s.keysVersion = version; return nil }, skip))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read machines: %w", err)
@@ -92,22 +92,22 @@ const Unreadable = "machine"
 
 // put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
-	if was, known := s.machines[m.Key]; known {
-		s.sums[byte(was.hash())] ^= sumOf(was)
+	if prev, known := s.machines[m.Key]; known {
+		s.digest[byte(prev.hash())] ^= recordChecksum(prev)
 	}
 	s.machines[m.Key] = m
-	s.sums[byte(m.hash())] ^= sumOf(m)
+	s.digest[byte(m.hash())] ^= recordChecksum(m)
 	s.clock.Observe(m.Stamp)
-	if m.Rotation != nil && (s.rotation == nil || m.Rotation.Since > s.rotation.Since) {
+	if m.Rotation != nil && (s.rotation == nil || m.Rotation.Version > s.rotation.Version) {
 		s.rotation = m.Rotation
 	}
-	if !m.Revoked.IsZero() {
-		s.out.Store(m.Key, true)
+	if !m.RevokedAt.IsZero() {
+		s.revokedKeys.Store(m.Key, true)
 		s.revoked.Set()
 	}
 }
 
-func sumOf(m Machine) uint64 {
+func recordChecksum(m Machine) uint64 {
 	sum := sha256.Sum256([]byte(m.Key + "\x00" + m.Stamp.String()))
 	return binary.BigEndian.Uint64(sum[:])
 }
@@ -116,29 +116,29 @@ func sumOf(m Machine) uint64 {
 // write fails, revocations still take effect in memory, and the error wraps replica.ErrUnwritten. The caller must hold
 // mu.
 func (s *Store) save(now time.Time, changed ...Machine) error {
-	put, gone := make(map[string]Machine, len(changed)), []string(nil)
+	put, expired := make(map[string]Machine, len(changed)), []string(nil)
 	for _, m := range changed {
 		put[m.Key] = m
 	}
 	for key, m := range s.machines {
-		if now.Sub(m.Until) > keepMachine && put[key].Key == "" {
-			gone = append(gone, key)
+		if now.Sub(m.CertExpiry) > machineRetention && put[key].Key == "" {
+			expired = append(expired, key)
 		}
 	}
-	if len(put)+len(gone) == 0 {
+	if len(put)+len(expired) == 0 {
 		return nil
 	}
-	err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, gone) })
+	err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, expired) })
 	if err != nil {
-		gone, err = nil, fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
+		expired, err = nil, fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
-	for _, key := range gone {
-		s.sums[byte(s.machines[key].hash())] ^= sumOf(s.machines[key])
+	for _, key := range expired {
+		s.digest[byte(s.machines[key].hash())] ^= recordChecksum(s.machines[key])
 		delete(s.machines, key)
-		s.out.Delete(key)
+		s.revokedKeys.Delete(key)
 	}
 	for _, m := range changed {
-		if err == nil || !m.Revoked.IsZero() {
+		if err == nil || !m.RevokedAt.IsZero() {
 			s.put(m)
 		}
 	}
@@ -146,21 +146,21 @@ func (s *Store) save(now time.Time, changed ...Machine) error {
 }
 
 // PurgeExpired deletes the machines whose certificates expired more than machineRetention ago.
-func (s *Store) Forget(now time.Time) error {
+func (s *Store) PurgeExpired(now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.save(now)
 }
 
 // commitLocal stamps and saves a change made at this server, and queues it for replication. The caller must hold mu.
-func (s *Store) change(now time.Time, m Machine) error {
+func (s *Store) commitLocal(now time.Time, m Machine) error {
 	m.Stamp = s.clock.Next(now)
 	err := s.save(now, m)
-	if err != nil && m.Revoked.IsZero() {
+	if err != nil && m.RevokedAt.IsZero() {
 		return err
 	}
-	s.fresh = append(s.fresh, m)
-	s.made.Set()
+	s.outbox = append(s.outbox, m)
+	s.outboxReady.Set()
 	return err
 }
 
@@ -185,9 +185,9 @@ func (s *Store) machine(key string) Machine {
 
 // uniqueName returns name, with the abbreviated key ID appended if another active machine already uses it, so that the
 // audit log can tell machines apart. The caller must hold mu.
-func (s *Store) free(name, key string) string {
+func (s *Store) uniqueName(name, key string) string {
 	for _, m := range s.machines {
-		if m.Name == name && m.Key != key && m.Revoked.IsZero() && time.Now().Before(m.Until) {
+		if m.Name == name && m.Key != key && m.RevokedAt.IsZero() && time.Now().Before(m.CertExpiry) {
 			return name + "-" + shortKey(key)
 		}
 	}
@@ -196,17 +196,17 @@ func (s *Store) free(name, key string) string {
 
 // Upsert records a machine that has joined or got a new certificate, and returns the stored record. It leaves a revoked
 // machine unchanged.
-func (s *Store) Joined(m Machine) (Machine, error) {
+func (s *Store) Upsert(m Machine) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was, known := s.machines[m.Key]
+	prev, known := s.machines[m.Key]
 	switch {
-	case !was.Revoked.IsZero():
-		return was, nil
-	case !known && len(s.machines) >= mostMachines:
-		return m, fmt.Errorf("%w: %d machines", ErrFull, mostMachines)
+	case !prev.RevokedAt.IsZero():
+		return prev, nil
+	case !known && len(s.machines) >= maxMachines:
+		return m, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}
-	err := s.change(time.Now(), m)
+	err := s.commitLocal(time.Now(), m)
 	return s.machines[m.Key], err
 }
 
@@ -220,7 +220,7 @@ func (s *Store) Find(name string) (found []Machine) {
 			// A full key ID always wins, so a machine cannot shadow another by using its key ID as a name.
 			return []Machine{m}
 		case m.Name != name && (len(name) < 6 || !strings.HasPrefix(m.Key, name)):
-		case m.Revoked.IsZero():
+		case m.RevokedAt.IsZero():
 			found = append(found, m)
 		default:
 			revoked = append(revoked, m)
@@ -237,29 +237,31 @@ func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, m := time.Now(), s.machines[key]
-	if m.Revoked.IsZero() {
-		m.Revoked, m.By = now.UTC(), by
+	if m.RevokedAt.IsZero() {
+		m.RevokedAt, m.RevokedBy = now.UTC(), by
 	}
 	m.Rotation = cmp.Or(r, m.Rotation)
-	err := s.change(now, m)
+	err := s.commitLocal(now, m)
 	return s.machines[key], err
 }
 
 // KeysVersion returns the Rotation.Version of the gossip keys that this server has, and the latest rotation by any
 // server, which is nil if there has been none.
-func (s *Store) Since() (has int64, newest *Rotation) {
+func (s *Store) KeysVersion() (version int64, newest *Rotation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.since, s.rotation
+	return s.keysVersion, s.rotation
 }
 
 // SetKeysVersion records the version of the gossip keys that this server has. It never lowers the version, and takes
 // effect in memory even if the write fails.
-func (s *Store) Rotated(since int64) error {
+func (s *Store) SetKeysVersion(version int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.since = max(s.since, since)
-	err := s.db.Update(func(tx *bbolt.Tx) error { return sinceTable.Write(tx, map[string]int64{theSince: s.since}, nil) })
+	s.keysVersion = max(s.keysVersion, version)
+	err := s.db.Update(func(tx *bbolt.Tx) error {
+		return keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil)
+	})
 	if err != nil {
 		return fmt.Errorf("write which keys this server has: %w", err)
 	}
@@ -268,7 +270,7 @@ func (s *Store) Rotated(since int64) error {
 
 // IsRevoked reports whether the machine with the given key ID is revoked. It never blocks.
 func (s *Store) IsRevoked(key string) bool {
-	_, revoked := s.out.Load(key)
+	_, revoked := s.revokedKeys.Load(key)
 	return revoked
 }
 
@@ -284,7 +286,7 @@ func (s *Store) Server() uuid.UUID { return s.clock.Server }
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sums
+	return s.digest
 }
 
 // Held returns the machines in the buckets that wanted selects, in no particular order.
@@ -305,26 +307,26 @@ func (s *Store) Restamp() {}
 
 // Merge applies machines from other servers, using last-writer-wins for each key. The exception is that a revoked
 // machine stays revoked, regardless of concurrent changes at other servers.
-func (s *Store) Merge(others []Machine) (news []Machine, err error) {
+func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	latest, made := make(map[string]Machine), []Machine(nil)
+	latest, resolved := make(map[string]Machine), []Machine(nil)
 	for _, m := range others {
-		was, known := latest[m.Key]
+		prev, known := latest[m.Key]
 		if !known {
-			was, known = s.machines[m.Key]
+			prev, known = s.machines[m.Key]
 		}
 		s.clock.Observe(m.Stamp)
-		later := !known || m.Stamp.Compare(was.Stamp) > 0
+		later := !known || m.Stamp.Compare(prev.Stamp) > 0
 		switch {
-		case now.Sub(m.Until) > keepMachine, !known && len(s.machines)+len(latest) >= mostMachines:
-		case known && later && m.Revoked.IsZero() && !was.Revoked.IsZero():
-			made = append(made, s.revokedAs(was, m, now))
-			latest[m.Key] = made[len(made)-1]
-		case known && !later && !m.Revoked.IsZero() && was.Revoked.IsZero():
-			made = append(made, s.revokedAs(m, was, now))
-			latest[m.Key] = made[len(made)-1]
+		case now.Sub(m.CertExpiry) > machineRetention, !known && len(s.machines)+len(latest) >= maxMachines:
+		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
+			resolved = append(resolved, s.mergeRevocation(prev, m, now))
+			latest[m.Key] = resolved[len(resolved)-1]
+		case known && !later && !m.RevokedAt.IsZero() && prev.RevokedAt.IsZero():
+			resolved = append(resolved, s.mergeRevocation(m, prev, now))
+			latest[m.Key] = resolved[len(resolved)-1]
 		case later:
 			latest[m.Key] = m
 		}
@@ -332,30 +334,30 @@ func (s *Store) Merge(others []Machine) (news []Machine, err error) {
 	if len(latest) == 0 {
 		return nil, nil
 	}
-	news = slices.Collect(maps.Values(latest))
-	err = s.save(now, news...)
-	if len(made) > 0 {
-		s.fresh = append(s.fresh, made...)
-		s.made.Set()
+	changed = slices.Collect(maps.Values(latest))
+	err = s.save(now, changed...)
+	if len(resolved) > 0 {
+		s.outbox = append(s.outbox, resolved...)
+		s.outboxReady.Set()
 	}
-	return news, err
+	return changed, err
 }
 
 // mergeRevocation returns m with the revocation copied from revoked, and a new stamp. It resolves a change to m that
 // was made by a server that did not know of the revocation yet.
-func (s *Store) revokedAs(revoked, m Machine, now time.Time) Machine {
-	m.Revoked, m.By, m.Rotation, m.Stamp = revoked.Revoked, revoked.By, revoked.Rotation, s.clock.Next(now)
+func (s *Store) mergeRevocation(revoked, m Machine, now time.Time) Machine {
+	m.RevokedAt, m.RevokedBy, m.Rotation, m.Stamp = revoked.RevokedAt, revoked.RevokedBy, revoked.Rotation, s.clock.Next(now)
 	return m
 }
 
 // Made returns a channel that receives a value after a machine is changed at this server.
-func (s *Store) Made() <-chan struct{} { return s.made }
+func (s *Store) Made() <-chan struct{} { return s.outboxReady }
 
 // TakeMade returns the local changes since the previous call.
 func (s *Store) TakeMade() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	made := s.fresh
-	s.fresh = nil
+	made := s.outbox
+	s.outbox = nil
 	return made
 }

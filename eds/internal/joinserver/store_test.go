@@ -45,7 +45,7 @@ func newStore(t *testing.T, db database.Transactor, self byte) *Store {
 
 func (s *Store) joins(t *testing.T, key, name string) Machine {
 	t.Helper()
-	m, err := s.Joined(Machine{Key: key, Name: name, Role: joinclient.Envoy, Until: time.Now().Add(time.Hour)})
+	m, err := s.Upsert(Machine{Key: key, Name: name, Role: joinclient.Envoy, CertExpiry: time.Now().Add(time.Hour)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,10 +69,10 @@ func TestRevokedMachineStaysOutWhateverElseChanges(t *testing.T) {
 			}
 			time.Sleep(2 * time.Millisecond) // The clock must advance, so that the renewal gets a later timestamp.
 			renewed := there.joins(t, "key", "web")
-			if _, err := third.Merge(order(renewed, revoked, older)); err != nil || !third.IsRevoked("key") || third.machine("key").Revoked.IsZero() {
+			if _, err := third.Merge(order(renewed, revoked, older)); err != nil || !third.IsRevoked("key") || third.machine("key").RevokedAt.IsZero() {
 				t.Errorf("the third server lets it in: %+v, %v", third.machine("key"), err)
 			}
-			if _, err := there.Merge([]Machine{revoked}); err != nil || there.machine("key").By != "alice" || len(there.TakeMade()) == 0 {
+			if _, err := there.Merge([]Machine{revoked}); err != nil || there.machine("key").RevokedBy != "alice" || len(there.TakeMade()) == 0 {
 				t.Errorf("the server that has renewed it lets it in: %+v, %v", there.machine("key"), err)
 			}
 		})
@@ -95,7 +95,7 @@ func TestRevokedMachineIsOutAlthoughTheDiskIsFull(t *testing.T) {
 	if _, err := there.Revoke("other", "alice", nil); !errors.Is(err, replica.ErrUnwritten) || !there.IsRevoked("other") || len(there.TakeMade()) == 0 {
 		t.Errorf("revoked here: %t, %v", there.IsRevoked("other"), err)
 	}
-	if _, err := there.Joined(Machine{Key: "new", Name: "late"}); err == nil || there.machine("new").Key != "" {
+	if _, err := there.Upsert(Machine{Key: "new", Name: "late"}); err == nil || there.machine("new").Key != "" {
 		t.Errorf("a machine has joined that is not on disk: %v", err)
 	}
 }
@@ -133,7 +133,7 @@ func TestMachineIsFoundByItsName(t *testing.T) {
 			t.Errorf("%s: %v, want %s", name, found, want)
 		}
 	}
-	if name := s.free("web", "dddddddddd"); name != "web-dddddddd" {
+	if name := s.uniqueName("web", "dddddddddd"); name != "web-dddddddd" {
 		t.Errorf("another machine is called %s, too", name)
 	}
 }

@@ -10,40 +10,42 @@ import (
 
 // connRegistry tracks each machine's open connections, so that revoking a machine can close them whatever their
 // protocol.
-type conns struct {
-	mu   sync.Mutex
-	open map[string]map[*conn]bool // Connections by machine key ID.
+type connRegistry struct {
+	mu    sync.Mutex
+	byKey map[string]map[*trackedConn]bool // Connections by machine key ID.
 }
 
 // CertVerifier secures the server's ports. It authenticates machines by their client certificates, and rejects and
 // disconnects revoked ones.
-type Gate struct {
+type CertVerifier struct {
 	Authority *Authority
 	Store     *Store
-	conns     conns
+	conns     connRegistry
 }
 
 // Listener wraps lis so that a machine's connections are closed when it is revoked. The TLS layer must wrap the result
 // directly.
-func (g *Gate) Listener(lis net.Listener) net.Listener { return listener{lis, &g.conns} }
+func (g *CertVerifier) Listener(lis net.Listener) net.Listener {
+	return trackingListener{lis, &g.conns}
+}
 
-type listener struct {
+type trackingListener struct {
 	net.Listener
-	all *conns
+	registry *connRegistry
 }
 
 // Accept implements net.Listener.
-func (l listener) Accept() (net.Conn, error) {
+func (l trackingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &conn{Conn: c, all: l.all}, nil
+	return &trackedConn{Conn: c, registry: l.registry}, nil
 }
 
-type conn struct {
+type trackedConn struct {
 	net.Conn
-	all *conns
+	registry *connRegistry
 
 	// Guarded by registry.mu.
 	key    string // The machine's key ID.
@@ -51,38 +53,38 @@ type conn struct {
 }
 
 // NetConn returns the underlying connection, like the method of tls.Conn.
-func (c *conn) NetConn() net.Conn { return c.Conn }
+func (c *trackedConn) NetConn() net.Conn { return c.Conn }
 
 // register records that c belongs to the machine with the given key ID.
-func (c *conn) belongs(key string) {
-	c.all.mu.Lock()
-	defer c.all.mu.Unlock()
+func (c *trackedConn) register(key string) {
+	c.registry.mu.Lock()
+	defer c.registry.mu.Unlock()
 	if c.closed { // The connection was closed during the handshake.
 		return
 	}
-	if c.all.open == nil {
-		c.all.open = make(map[string]map[*conn]bool)
+	if c.registry.byKey == nil {
+		c.registry.byKey = make(map[string]map[*trackedConn]bool)
 	}
-	if c.all.open[key] == nil {
-		c.all.open[key] = make(map[*conn]bool)
+	if c.registry.byKey[key] == nil {
+		c.registry.byKey[key] = make(map[*trackedConn]bool)
 	}
 	c.key = key
-	c.all.open[key][c] = true
+	c.registry.byKey[key][c] = true
 }
 
 // Close implements net.Conn.
-func (c *conn) Close() error {
-	c.all.mu.Lock()
+func (c *trackedConn) Close() error {
+	c.registry.mu.Lock()
 	c.closed = true
-	if delete(c.all.open[c.key], c); len(c.all.open[c.key]) == 0 {
-		delete(c.all.open, c.key)
+	if delete(c.registry.byKey[c.key], c); len(c.registry.byKey[c.key]) == 0 {
+		delete(c.registry.byKey, c.key)
 	}
-	c.all.mu.Unlock()
+	c.registry.mu.Unlock()
 	return c.Conn.Close()
 }
 
 // CloseWrite lets net/http half-close the connection, so that a client that is still sending receives the response.
-func (c *conn) CloseWrite() error {
+func (c *trackedConn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
 	}
@@ -90,23 +92,23 @@ func (c *conn) CloseWrite() error {
 }
 
 // Run closes the connections of machines as they are revoked, until ctx is done.
-func (g *Gate) Run(ctx context.Context) {
+func (g *CertVerifier) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.Store.Revoked():
-			g.conns.cut(g.Store.IsRevoked)
+			g.conns.closeRevoked(g.Store.IsRevoked)
 		}
 	}
 }
 
 // closeRevoked closes the connections of every machine for which isRevoked returns true.
-func (a *conns) cut(out func(key string) bool) {
+func (a *connRegistry) closeRevoked(isRevoked func(key string) bool) {
 	a.mu.Lock()
-	var closing []*conn
-	for key, list := range a.open {
-		if out(key) {
+	var closing []*trackedConn
+	for key, list := range a.byKey {
+		if isRevoked(key) {
 			for c := range list {
 				closing = append(closing, c)
 			}
@@ -122,26 +124,26 @@ var errRevoked = errors.New("this machine was revoked: `rollcall leave` removes 
 
 // TLS returns the TLS configuration for a port. It presents this server's certificate from the fleet's CA, and accepts
 // the certificates of machines that are not revoked.
-func (g *Gate) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
+func (g *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		own, peers, err := g.Authority.certificate()
+		cert, peers, err := g.Authority.certificate()
 		if err != nil {
 			return nil, err
 		}
 		return &tls.Config{
-			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{*own}, ClientAuth: auth, ClientCAs: peers,
+			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{*cert}, ClientAuth: auth, ClientCAs: peers,
 			SessionTicketsDisabled: true, // A revoked machine could otherwise resume a session.
 			VerifyConnection: func(state tls.ConnectionState) error {
 				if len(state.PeerCertificates) == 0 {
 					return nil
 				}
-				key, err := keyOf(state.PeerCertificates[0].PublicKey)
+				key, err := keyID(state.PeerCertificates[0].PublicKey)
 				if err != nil {
 					return err
 				}
-				if c, ok := hello.Conn.(*conn); ok {
+				if c, ok := hello.Conn.(*trackedConn); ok {
 					// Register before the check, so that a concurrent revocation finds the connection.
-					c.belongs(key)
+					c.register(key)
 				}
 				if g.Store.IsRevoked(key) {
 					return errRevoked

@@ -72,7 +72,7 @@ func (r *ring) Replace(keys ...string) error {
 // server is an EDS server as far as machines see it when they join.
 type server struct {
 	*testing.T
-	*Door
+	*Handler
 	ring *ring
 	at   string // ip:port
 }
@@ -89,7 +89,7 @@ func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *s
 		t.Fatal(err)
 	}
 	s := &server{T: t, ring: &ring{keys: []string{"old"}}}
-	gate := &Gate{Authority: a, Store: store}
+	gate := &CertVerifier{Authority: a, Store: store}
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer := map[string]func(http.ResponseWriter, *http.Request) error{joinclient.JoinPath: s.Join, joinclient.RenewPath: s.Renew, "/": func(w http.ResponseWriter, r *http.Request) error {
 			<-r.Context().Done()
@@ -105,7 +105,7 @@ func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *s
 		}
 	}))
 	s.at = web.Listener.Addr().String()
-	s.Door = NewDoor(Options{Gate: gate, Fleet: "rollcall", Keys: s.ring, Logger: logger, Servers: func() []joinclient.Server { return []joinclient.Server{{HTTP: s.at, XDS: s.at}} }})
+	s.Handler = NewHandler(Options{CertVerifier: gate, Fleet: "rollcall", Keys: s.ring, Logger: logger, Servers: func() []joinclient.Server { return []joinclient.Server{{HTTP: s.at, XDS: s.at}} }})
 	web.Listener = tls.NewListener(gate.Listener(web.Listener), gate.TLS(tls.VerifyClientCertIfGiven, "http/1.1"))
 	web.Config.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelDebug)
 	web.Start()
@@ -116,13 +116,13 @@ func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *s
 // invite returns the secret of an invitation.
 func (s *server) invite(i Invitation) string {
 	s.Helper()
-	i.By, i.Most = "alice", max(i.Most, 1)
+	i.CreatedBy, i.MaxUses = "alice", max(i.MaxUses, 1)
 	token, _, err := s.Invite(i, time.Hour)
 	if err != nil {
 		s.Fatal(err)
 	}
 	read, err := joinclient.ParseInvitation(token)
-	if err != nil || !read.Trusts(s.Authority.root().Raw) {
+	if err != nil || !read.Trusts(s.Authority.signerCertificate().Raw) {
 		s.Fatalf("the token %s names another CA, %v", token, err)
 	}
 	return base64.RawURLEncoding.EncodeToString(read.Secret[:])
@@ -227,7 +227,7 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 // A database may be a backup from before a machine has joined: it has to be listed, or it could not be revoked.
 func TestMachineIsWhatItsCertificateSays(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	restored := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	restored := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	m := newMachine(t)
 	m.join(s, s.invite(Invitation{Role: joinclient.Envoy}))
 	if a, refusal := m.ask(restored, joinclient.RenewPath, joinclient.Request{}); refusal != "" || a.Role != joinclient.Envoy || len(restored.Store.Machines()) != 1 {
@@ -235,13 +235,13 @@ func TestMachineIsWhatItsCertificateSays(t *testing.T) {
 	}
 	other := restored.Store.Machines()[0]
 	other.Role = joinclient.EDS // as a database says
-	if _, err := restored.Store.Joined(other); err != nil {
+	if _, err := restored.Store.Upsert(other); err != nil {
 		t.Fatal(err)
 	}
 	if a, refusal := m.ask(restored, joinclient.RenewPath, joinclient.Request{}); refusal != "" || a.Authority != nil || a.Keys != nil {
 		t.Errorf("a machine for Envoys gets %+v %s", a, refusal)
 	}
-	if _, err := restored.Door.ask(t.Context(), s.at); err != nil {
+	if _, err := restored.Handler.queryPeer(t.Context(), s.at); err != nil {
 		t.Fatal(err)
 	}
 	if n := len(s.Store.Machines()); n != 1 {
@@ -254,10 +254,10 @@ func TestNoMachineHasANameThatStandsForSomethingElse(t *testing.T) {
 	for wanted, want := range map[string]string{
 		"web-1": "web-1", "": "fd00::5", "..": "fd00::5", "--yes": "yes", "a/eds/b": "aedsb", "w\u202eeb\n": "web", "\u00fcber": "ber", strings.Repeat("x", 99): strings.Repeat("x", 63),
 	} {
-		if name := nameOf(wanted, from); name != want {
+		if name := sanitizeName(wanted, from); name != want {
 			t.Errorf("%q becomes %q, want %q", wanted, name, want)
 		}
-		id := idOf(joinclient.Upstream, nameOf(wanted, from), "0123abcd")
+		id := spiffeID(joinclient.Upstream, sanitizeName(wanted, from), "0123abcd")
 		if who, ok := Identify(id); !ok || who.Role != auth.Machine || who.Name != want {
 			t.Errorf("%s is %+v", id, who)
 		}
@@ -267,7 +267,7 @@ func TestNoMachineHasANameThatStandsForSomethingElse(t *testing.T) {
 func TestServerThatNoMachineReachesInvitesNone(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	s.Servers = func() []joinclient.Server { return []joinclient.Server{{XDS: s.at}} }
-	if token, _, err := s.Invite(Invitation{Role: joinclient.Envoy, Most: 1}, time.Hour); err == nil || token != "" {
+	if token, _, err := s.Invite(Invitation{Role: joinclient.Envoy, MaxUses: 1}, time.Hour); err == nil || token != "" {
 		t.Errorf("it makes an invitation to a server without an address: %v", err)
 	}
 }
@@ -275,7 +275,7 @@ func TestServerThatNoMachineReachesInvitesNone(t *testing.T) {
 func TestTokenCountsAsOftenAsItIsFor(t *testing.T) {
 	db := databasetest.New(t)
 	s := serve(t, db, 1, nil)
-	secret := s.invite(Invitation{Role: joinclient.Envoy, Most: 2})
+	secret := s.invite(Invitation{Role: joinclient.Envoy, MaxUses: 2})
 	first := newMachine(t)
 	for range 3 { // an answer may be lost
 		if _, refusal := first.join(s, secret); refusal != "" {
@@ -296,12 +296,12 @@ func TestTokenCountsAsOftenAsItIsFor(t *testing.T) {
 
 func TestTokenIsRefusedWithTheReason(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	other := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	late := s.invite(Invitation{Role: joinclient.Envoy})
 	s.Store.mu.Lock()
-	for key, i := range s.Store.invited {
-		i.Until = time.Now().Add(-time.Minute)
-		s.Store.invited[key] = i
+	for key, i := range s.Store.invitations {
+		i.ExpiresAt = time.Now().Add(-time.Minute)
+		s.Store.invitations[key] = i
 	}
 	s.Store.mu.Unlock()
 	for _, tt := range []struct {
@@ -326,7 +326,7 @@ func TestRevokedMachineIsCutOffAndRefused(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { s.Gate.Run(ctx) })
+	running.Go(func() { s.CertVerifier.Run(ctx) })
 	defer running.Wait()
 	defer stop()
 	m, stays := newMachine(t), newMachine(t)
@@ -339,7 +339,7 @@ func TestRevokedMachineIsCutOffAndRefused(t *testing.T) {
 	defer conn.Close()
 	fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: eds\r\n\r\n")
 
-	key, _ := keyOf(&m.key.PublicKey)
+	key, _ := keyID(&m.key.PublicKey)
 	revoked, err := s.Revoke(key, "alice")
 	if err != nil || revoked.Rotation == nil || revoked.Rotation.Fingerprint != "of new 1" {
 		t.Fatalf("%+v, %v", revoked, err)
@@ -368,10 +368,10 @@ func isTimeout(err error) bool {
 
 func TestOtherServerRefusesTheMachineAndGetsTheNewKey(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	other := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	m := newMachine(t)
 	m.join(s, s.invite(Invitation{Role: joinclient.Upstream}))
-	key, _ := keyOf(&m.key.PublicKey)
+	key, _ := keyID(&m.key.PublicKey)
 	if _, err := s.Revoke(key, "alice"); err != nil {
 		t.Fatal(err)
 	}
@@ -389,9 +389,9 @@ func TestOtherServerRefusesTheMachineAndGetsTheNewKey(t *testing.T) {
 	if _, refusal := m.ask(other, joinclient.RenewPath, joinclient.Request{}); refusal == "" {
 		t.Error("the other server lets it in")
 	}
-	f := follower{Door: other.Door}
-	f.follow(t.Context(), time.Now())
-	if keys, _ := other.ring.List(); !has(keys, "of new 1") || other.behind() {
+	f := keySyncer{Handler: other.Handler}
+	f.sync(t.Context(), time.Now())
+	if keys, _ := other.ring.List(); !hasKey(keys, "of new 1") || other.behind() {
 		t.Errorf("it has %v", keys)
 	}
 }

@@ -32,17 +32,17 @@ import (
 
 // Options holds the dependencies of a Handler. All of them are required.
 type Options struct {
-	*Gate
-	Fleet     string
-	Servers   func() []joinclient.Server // Returns the known EDS servers, starting with this one.
-	Keys      Keys
-	EDSPublic []string // The EDS servers' public keys, as lines of an --eds-pub file.
-	Known     []string // API addresses of the EDS servers that were known before this server restarted.
-	Logger    *slog.Logger
+	*CertVerifier
+	Fleet             string
+	Servers           func() []joinclient.Server // Returns the known EDS servers, starting with this one.
+	Keys              Keyring
+	EDSPublic         []string // The EDS servers' public keys, as lines of an --eds-pub file.
+	RememberedServers []string // API addresses of the EDS servers that were known before this server restarted.
+	Logger            *slog.Logger
 }
 
 // Keyring gives access to the pool's gossip keys.
-type Keys interface {
+type Keyring interface {
 	List() ([]Key, error) // Returns the keys, primary first.
 	Replace(keys ...string) error
 	New() (Key, error) // Generates a key without adding it.
@@ -53,90 +53,92 @@ type Key struct{ Fingerprint, Text string }
 
 // Handler serves the requests with which machines join the fleet and renew their certificates and keys. It also creates
 // invitations and revokes machines.
-type Door struct {
+type Handler struct {
 	Options
-	refusals *ratelimit.Table // Rate-limits the log lines about rejected requests.
-	changing sync.Mutex       // Serialises changes to Keys.
+	rejectionLogRate *ratelimit.Table // Rate-limits the log lines about rejected requests.
+	keysMu           sync.Mutex       // Serialises changes to Keys.
 }
 
 // NewHandler returns a Handler. Call Run to start its background work.
-func NewDoor(o Options) *Door { return &Door{Options: o, refusals: ratelimit.New(1, 5)} }
+func NewHandler(o Options) *Handler {
+	return &Handler{Options: o, rejectionLogRate: ratelimit.New(1, 5)}
+}
 
 const (
-	maxBody   = 64 << 10
-	maxName   = 63
-	reachWait = time.Second
+	maxBodySize         = 64 << 10
+	maxNameLen          = 63
+	reachabilityTimeout = time.Second
 )
 
 // Invite creates an invitation that is valid for ttl, and returns its token.
-func (d *Door) Invite(i Invitation, lasts time.Duration) (token string, made Invitation, err error) {
+func (d *Handler) Invite(i Invitation, ttl time.Duration) (token string, created Invitation, err error) {
 	if here := d.Servers()[0]; here.HTTP == "" || here.XDS == "" {
-		return "", made, problem.Errorf(http.StatusConflict, "no other machine reaches this server: start it with --http and --xds at the address of --ip, or without them")
+		return "", created, problem.Errorf(http.StatusConflict, "no other machine reaches this server: start it with --http and --xds at the address of --ip, or without them")
 	}
-	secret, made, err := d.Store.Invite(i, lasts)
+	secret, created, err := d.Store.Invite(i, ttl)
 	if err != nil {
-		return "", made, fullOr(err)
+		return "", created, withStatusIfFull(err)
 	}
-	return joinclient.Invitation{CA: sha256.Sum256(d.Authority.root().Raw), Secret: secret}.String(), made, nil
+	return joinclient.Invitation{CA: sha256.Sum256(d.Authority.signerCertificate().Raw), Secret: secret}.String(), created, nil
 }
 
 // CallerKey returns the key ID of the machine that sent r, or "" if r has no verified client certificate.
-func Asker(r *http.Request) string {
+func CallerKey(r *http.Request) string {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return ""
 	}
-	key, _ := keyOf(r.TLS.PeerCertificates[0].PublicKey) // CertVerifier has already rejected other types of key.
+	key, _ := keyID(r.TLS.PeerCertificates[0].PublicKey) // CertVerifier has already rejected other types of key.
 	return key
 }
 
 // Join handles a join request, which is authenticated by an invitation's secret.
-func (d *Door) Join(w http.ResponseWriter, r *http.Request) error {
-	asked, public, from, err := read(r)
+func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
+	request, public, from, err := parseRequest(r)
 	if err != nil {
 		return err
 	}
-	secret, err := base64.RawURLEncoding.DecodeString(asked.Secret)
+	secret, err := base64.RawURLEncoding.DecodeString(request.Secret)
 	if err != nil {
 		return problem.Errorf(http.StatusBadRequest, "secret is not in base64: copy the whole line that `rollcall invite` has printed")
 	}
 	if public == nil {
 		return problem.Errorf(http.StatusBadRequest, "csr is missing")
 	}
-	key, err := keyOf(public)
+	key, err := keyID(public)
 	if err != nil {
 		return problem.Errorf(http.StatusBadRequest, "csr: %v", err)
 	}
-	m := Machine{Key: key, Name: nameOf(asked.Name, from), Address: from, Joined: time.Now().UTC()}
-	invitation, name, err := d.Store.Use(secret, Use{Key: key, Name: m.Name, Address: from, At: m.Joined})
-	if refused, ok := errors.AsType[Refused](err); ok {
-		if ok, leftOut := d.refusals.Allow(fleet.Party(from), m.Joined); ok {
+	m := Machine{Key: key, Name: sanitizeName(request.Name, from), Address: from, JoinedAt: time.Now().UTC()}
+	invitation, name, err := d.Store.Redeem(secret, Use{Key: key, Name: m.Name, Address: from, At: m.JoinedAt})
+	if refused, ok := errors.AsType[RejectedError](err); ok {
+		if ok, leftOut := d.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
 			d.Logger.Warn("a machine was not let in", "name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
 		}
 		return problem.Errorf(http.StatusForbidden, "%s", refused)
 	}
 	if err != nil {
-		return fullOr(err)
+		return withStatusIfFull(err)
 	}
-	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.By
+	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
 	d.Logger.Info("a machine joins", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
-	return d.answer(w, r, asking{Machine: m, public: public, port: asked.Port})
+	return d.respond(w, r, requester{Machine: m, public: public, port: request.Port})
 }
 
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
 // the request has a CSR.
-func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
-	_, public, from, err := read(r)
+func (d *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
+	_, public, from, err := parseRequest(r)
 	if err != nil {
 		return err
 	}
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-		return problem.Errorf(http.StatusUnauthorized, "a machine renews by the certificate that it has: if that has ended, `rollcall leave` there, and %s", another)
+		return problem.Errorf(http.StatusUnauthorized, "a machine renews by the certificate that it has: if that has ended, `rollcall leave` there, and %s", inviteAgainHint)
 	}
-	shown := r.TLS.PeerCertificates[0]
-	if public != nil && !public.Equal(shown.PublicKey) {
+	cert := r.TLS.PeerCertificates[0]
+	if public != nil && !public.Equal(cert.PublicKey) {
 		return problem.Errorf(http.StatusForbidden, "csr is for another key than that of the machine's certificate")
 	}
-	m, server, ok := machineOf(shown)
+	m, server, ok := machineFromCert(cert)
 	if !ok {
 		return problem.Errorf(http.StatusForbidden, "the certificate is none of a machine that has joined")
 	}
@@ -146,41 +148,41 @@ func (d *Door) Renew(w http.ResponseWriter, r *http.Request) error {
 		m = known
 	} else if public == nil && !server {
 		// This database predates the machine. Add it, because otherwise nobody could revoke it.
-		if m, err = d.Store.Joined(m); err != nil {
-			return fullOr(err)
+		if m, err = d.Store.Upsert(m); err != nil {
+			return withStatusIfFull(err)
 		}
 	}
-	return d.answer(w, r, asking{Machine: m, public: public, server: server})
+	return d.respond(w, r, requester{Machine: m, public: public, server: server})
 }
 
 // parseRequest decodes a request. It also returns the public key in its CSR, if there is one, and the sender's address.
-func read(r *http.Request) (asked joinclient.Request, public *ecdsa.PublicKey, from netip.Addr, err error) {
+func parseRequest(r *http.Request) (request joinclient.Request, public *ecdsa.PublicKey, from netip.Addr, err error) {
 	if from, err = sender.Address(r); err != nil {
-		return asked, nil, from, err
+		return request, nil, from, err
 	}
 	if r.TLS == nil {
-		return asked, nil, from, problem.Errorf(http.StatusForbidden, "a machine joins over TLS")
+		return request, nil, from, problem.Errorf(http.StatusForbidden, "a machine joins over TLS")
 	}
-	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
+	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodySize))
 	if err == nil {
-		err = json.Unmarshal(b, &asked)
+		err = json.Unmarshal(b, &request)
 	}
 	switch {
 	case err != nil:
-		return asked, nil, from, problem.Errorf(http.StatusBadRequest, "the request cannot be read: %v", err)
-	case asked.CSR == "":
-		return asked, nil, from, nil
+		return request, nil, from, problem.Errorf(http.StatusBadRequest, "the request cannot be read: %v", err)
+	case request.CSR == "":
+		return request, nil, from, nil
 	}
-	public, err = requested(asked.CSR)
+	public, err = publicKeyFromCSR(request.CSR)
 	if err != nil {
-		return asked, nil, from, problem.Errorf(http.StatusBadRequest, "csr: %v", err)
+		return request, nil, from, problem.Errorf(http.StatusBadRequest, "csr: %v", err)
 	}
-	return asked, public, from, nil
+	return request, public, from, nil
 }
 
 // publicKeyFromCSR returns the public key in a CSR, after verifying that the sender has the private key. Everything
 // else in the CSR is ignored.
-func requested(csr string) (*ecdsa.PublicKey, error) {
+func publicKeyFromCSR(csr string) (*ecdsa.PublicKey, error) {
 	block, _ := pem.Decode([]byte(csr))
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
 		return nil, errors.New("it is no certificate request in PEM")
@@ -198,7 +200,7 @@ func requested(csr string) (*ecdsa.PublicKey, error) {
 
 // sanitizeName returns a version of the requested name that is safe in a SPIFFE ID, a log line and a command. If
 // nothing usable remains, it returns the address.
-func nameOf(wanted string, from netip.Addr) string {
+func sanitizeName(wanted string, from netip.Addr) string {
 	name := strings.Map(func(r rune) rune {
 		if r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '.' || r == '_') {
 			return r
@@ -206,7 +208,7 @@ func nameOf(wanted string, from netip.Addr) string {
 		return -1
 	}, wanted)
 	name = strings.TrimLeft(name, "-") // A leading dash would look like a flag.
-	if name = name[:min(len(name), maxName)]; strings.Trim(name, ".-_") == "" {
+	if name = name[:min(len(name), maxNameLen)]; strings.Trim(name, ".-_") == "" {
 		return from.String()
 	}
 	return name
@@ -214,21 +216,21 @@ func nameOf(wanted string, from netip.Addr) string {
 
 // machineFromCert returns the machine that a certificate describes. server is true if it is an EDS server's own
 // certificate.
-func machineOf(cert *x509.Certificate) (m Machine, server, ok bool) {
+func machineFromCert(cert *x509.Certificate) (m Machine, server, ok bool) {
 	if len(cert.URIs) != 1 {
 		return m, false, false
 	}
-	parts := strings.Split(strings.TrimPrefix(cert.URIs[0].String(), ids), "/")
-	key, err := keyOf(cert.PublicKey)
+	parts := strings.Split(strings.TrimPrefix(cert.URIs[0].String(), spiffePrefix), "/")
+	key, err := keyID(cert.PublicKey)
 	if _, known := Identify(cert.URIs[0].String()); !known || len(parts) != 3 || err != nil {
 		return m, false, false
 	}
-	m = Machine{Key: key, Name: parts[1], Role: joinclient.Role(parts[0]), Joined: cert.NotBefore.Add(early).UTC(), Until: cert.NotAfter.UTC()}
+	m = Machine{Key: key, Name: parts[1], Role: joinclient.Role(parts[0]), JoinedAt: cert.NotBefore.Add(backdate).UTC(), CertExpiry: cert.NotAfter.UTC()}
 	return m, parts[2] == "", true
 }
 
 // requester is an authenticated machine that is waiting for a response.
-type asking struct {
+type requester struct {
 	Machine
 	public *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
 	port   uint16           // The port for the reachability test, or 0 to skip it.
@@ -237,22 +239,22 @@ type asking struct {
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
 // records its expiry.
-func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err error) {
+func (d *Handler) respond(w http.ResponseWriter, r *http.Request, who requester) (err error) {
 	m := who.Machine
 	a := joinclient.Response{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
 	if who.public != nil {
-		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: idOf(m.Role, m.Name, shortKey(m.Key))}, who.public)
+		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))}, who.public)
 		if err != nil {
 			return err
 		}
-		m.Until, a.Certificate = until.UTC(), string(chain)
-		if m, err = d.Store.Joined(m); err != nil {
-			return fullOr(err)
+		m.CertExpiry, a.Certificate = until.UTC(), string(chain)
+		if m, err = d.Store.Upsert(m); err != nil {
+			return withStatusIfFull(err)
 		}
 	}
 	a.CA = string(d.Authority.PEM())
 	if m.Role.HasGossipKeys() {
-		if a.Keys, err = d.keys(); err != nil {
+		if a.Keys, err = d.currentKeys(); err != nil {
 			return err
 		}
 	}
@@ -262,15 +264,15 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
 	if who.server {
-		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool { return m.Revoked.IsZero() })); err != nil {
+		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool { return m.RevokedAt.IsZero() })); err != nil {
 			return err
 		}
 	}
 	if m.Role == joinclient.EDS {
-		a.Authority, a.Servers = d.Authority.Share(), withItself(m.Address, a.Servers)
+		a.Authority, a.Servers = d.Authority.Export(), withLocalServerFirst(m.Address, a.Servers)
 	}
 	if who.port != 0 {
-		a.UnreachableReason = reach(r.Context(), netip.AddrPortFrom(m.Address, who.port))
+		a.UnreachableReason = checkReachable(r.Context(), netip.AddrPortFrom(m.Address, who.port))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
@@ -279,20 +281,20 @@ func (d *Door) answer(w http.ResponseWriter, r *http.Request, who asking) (err e
 
 // withLocalServerFirst returns servers starting with the EDS server on the given machine, so that commands there
 // contact it first. If that server is not running yet, it is added with the default ports.
-func withItself(machine netip.Addr, servers []joinclient.Server) []joinclient.Server {
+func withLocalServerFirst(machine netip.Addr, servers []joinclient.Server) []joinclient.Server {
 	at := func(port uint16) string { return netip.AddrPortFrom(machine, port).String() }
-	own := joinclient.Server{HTTP: at(8080), XDS: at(18000), Gossip: at(7946)}
+	local := joinclient.Server{HTTP: at(8080), XDS: at(18000), Gossip: at(7946)}
 	for _, s := range servers {
 		if addr, err := netip.ParseAddrPort(s.HTTP); err == nil && addr.Addr() == machine {
-			own = s
+			local = s
 		}
 	}
-	return append([]joinclient.Server{own}, slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == own })...)
+	return append([]joinclient.Server{local}, slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == local })...)
 }
 
 // checkReachable connects to addr. It returns the reason for a failure, or "" on success.
-func reach(ctx context.Context, addr netip.AddrPort) string {
-	ctx, cancel := context.WithTimeout(ctx, reachWait)
+func checkReachable(ctx context.Context, addr netip.AddrPort) string {
+	ctx, cancel := context.WithTimeout(ctx, reachabilityTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
 	if err != nil {
@@ -303,7 +305,7 @@ func reach(ctx context.Context, addr netip.AddrPort) string {
 }
 
 // withStatusIfFull converts ErrFull to an HTTP 507 problem, and returns other errors unchanged.
-func fullOr(err error) error {
+func withStatusIfFull(err error) error {
 	if errors.Is(err, ErrFull) {
 		return problem.Errorf(http.StatusInsufficientStorage, "%v", err)
 	}

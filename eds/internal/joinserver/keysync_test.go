@@ -12,8 +12,8 @@ import (
 
 // behind reports whether another server has newer keys.
 func (s *server) behind() bool {
-	has, newest := s.Store.Since()
-	return newest != nil && newest.Since > has
+	has, newest := s.Store.KeysVersion()
+	return newest != nil && newest.Version > has
 }
 
 // throwsOut has a machine join, and revokes it.
@@ -21,7 +21,7 @@ func (s *server) throwsOut() Machine {
 	s.Helper()
 	m := newMachine(s.T)
 	m.join(s, s.invite(Invitation{Role: joinclient.Upstream}))
-	key, _ := keyOf(&m.key.PublicKey)
+	key, _ := keyID(&m.key.PublicKey)
 	revoked, err := s.Revoke(key, "alice")
 	if err != nil {
 		s.Fatal(err)
@@ -47,11 +47,11 @@ func (s *server) keysAre(want ...string) {
 // The pool may have got another key while a server was off, or cut off: it cannot read gossip then.
 func TestServerThatWasOffGetsTheKeyThatThePoolHasByNow(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	off := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	off := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	s.throwsOut()
 	s.ring.keys = []string{"new 1"} // the operator's command has removed the old one
-	f := follower{Door: off.Door, known: []string{off.at, s.at}}
-	f.follow(t.Context(), time.Now())
+	f := keySyncer{Handler: off.Handler, known: []string{off.at, s.at}}
+	f.sync(t.Context(), time.Now())
 	off.keysAre("new 1")
 }
 
@@ -75,14 +75,14 @@ func TestKeysThatOperatorsReplaceLaterReachMachines(t *testing.T) {
 
 func TestRevokingAgainMakesUpForAKeyThatWasLost(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	other := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	m := s.throwsOut()
 	other.hears(s)
 	if !other.behind() {
 		t.Fatal("the other server does not know that there is a key")
 	}
 	again, err := other.Revoke(m.Key, "alice") // since the first server died with its key
-	if err != nil || again.Rotation.API != other.at || again.Rotation.Since <= m.Rotation.Since || other.behind() {
+	if err != nil || again.Rotation.API != other.at || again.Rotation.Version <= m.Rotation.Version || other.behind() {
 		t.Errorf("%+v after %+v, %v", again.Rotation, m.Rotation, err)
 	}
 	if twice, err := other.Revoke(m.Key, "alice"); err != nil || *twice.Rotation != *again.Rotation {
@@ -92,28 +92,28 @@ func TestRevokingAgainMakesUpForAKeyThatWasLost(t *testing.T) {
 
 func TestRevocationIsUnfinishedUntilItsKeyIsUsed(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	if s.Revoking() {
+	if s.IsRotationPending() {
 		t.Error("before any revocation")
 	}
-	if s.throwsOut(); !s.Revoking() {
+	if s.throwsOut(); !s.IsRotationPending() {
 		t.Error("not while the old key is the first one")
 	}
 	list, _ := s.Keys.List()
-	if err := s.Keys.Replace(list[len(list)-1].Text); err != nil || s.Revoking() {
+	if err := s.Keys.Replace(list[len(list)-1].Text); err != nil || s.IsRotationPending() {
 		t.Errorf("still with the new key alone: %v", err)
 	}
 }
 
 func TestEachRotationIsLaterThanTheOneBefore(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	other := serve(t, databasetest.New(t), 2, s.Authority.Share())
-	if err := s.Store.Rotated(time.Now().Add(time.Hour).UnixMilli()); err != nil { // the clock was an hour ahead
+	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
+	if err := s.Store.SetKeysVersion(time.Now().Add(time.Hour).UnixMilli()); err != nil { // the clock was an hour ahead
 		t.Fatal(err)
 	}
 	first := s.throwsOut()
 	other.hears(s)
 	second := other.throwsOut()
-	if second.Rotation.Since <= first.Rotation.Since {
+	if second.Rotation.Version <= first.Rotation.Version {
 		t.Errorf("%+v does not follow %+v", second.Rotation, first.Rotation)
 	}
 }
@@ -125,7 +125,7 @@ func (s *server) joins(secret string) (*machine, string) {
 	if _, refusal := m.join(s, secret); refusal != "" {
 		s.Fatal(refusal)
 	}
-	key, _ := keyOf(&m.key.PublicKey)
+	key, _ := keyID(&m.key.PublicKey)
 	return m, key
 }
 
@@ -140,12 +140,12 @@ func (s *server) revokes(key string) Machine {
 
 func TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	off := serve(t, databasetest.New(t), 2, s.Authority.Share())
+	off := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	m, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
 	off.hears(s)
 	s.revokes(key)
-	f := follower{Door: off.Door, known: []string{s.at}}
-	f.follow(t.Context(), time.Now())
+	f := keySyncer{Handler: off.Handler, known: []string{s.at}}
+	f.sync(t.Context(), time.Now())
 	off.keysAre("old", "new 1")
 	if a, refusal := m.ask(off, joinclient.RenewPath, joinclient.Request{}); refusal == "" {
 		t.Errorf("it gets %+v", a.Keys)
@@ -163,9 +163,9 @@ func TestMachineThatIsRevokedWhileItRenewsGetsNoKey(t *testing.T) {
 
 func TestRevokedMachineComesBackByNoTokenThatItHas(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	used, other := s.invite(Invitation{Role: joinclient.Operator, Most: 20}), s.invite(Invitation{Role: joinclient.Envoy})
+	used, other := s.invite(Invitation{Role: joinclient.Operator, MaxUses: 20}), s.invite(Invitation{Role: joinclient.Envoy})
 	_, key := s.joins(used)
-	made := s.invite(Invitation{Role: joinclient.Operator, Maker: key})
+	made := s.invite(Invitation{Role: joinclient.Operator, CreatorKey: key})
 	s.revokes(key)
 	for what, secret := range map[string]string{"used": used, "made": made} {
 		if _, refusal := newMachine(t).join(s, secret); !strings.Contains(refusal, "was revoked") {

@@ -1,0 +1,179 @@
+package joinserver
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+const (
+	// How often to check for a gossip key that this server lacks. It is also the initial backoff.
+	keySyncInterval     = time.Second
+	maxFetchBackoff     = time.Minute
+	peerRequestTimeout  = 5 * time.Second // Timeout of one request to another server.
+	maxPeerResponseSize = 16 << 20        // In bytes. It allows for a list of maxMachines machines.
+
+	// lostPeerInterval is how often to query a server that is missing from gossip. If this server is the one that was
+	// cut off, the pool may have rotated its key in the meantime.
+	lostPeerInterval = 15 * time.Second
+	maxKnownPeers    = 16
+)
+
+// Run fetches the gossip keys that other EDS servers have rotated in, and performs hourly maintenance, until ctx is
+// done.
+func (d *Handler) Run(ctx context.Context) {
+	maintenanceTicker, syncTicker := time.NewTicker(time.Hour), time.NewTicker(keySyncInterval)
+	defer maintenanceTicker.Stop()
+	defer syncTicker.Stop()
+	d.maintain(ctx)
+	for f := (keySyncer{Handler: d, known: slices.Clone(d.RememberedServers)}); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-maintenanceTicker.C:
+			d.maintain(ctx)
+		case now := <-syncTicker.C:
+			f.sync(ctx, now)
+		}
+	}
+}
+
+// maintain renews the CA, purges expired machines and syncs with every other EDS server.
+func (d *Handler) maintain(ctx context.Context) {
+	if err := errors.Join(d.Authority.Renew(time.Now()), d.Store.PurgeExpired(time.Now())); err != nil {
+		d.Logger.Error("the fleet's CA and its machines cannot be looked after: look at the disk of --data-dir", "err", err)
+	}
+	for _, s := range d.Servers()[1:] {
+		if err := d.syncFrom(ctx, s.HTTP); err != nil && ctx.Err() == nil {
+			d.Logger.Warn("another EDS server does not give its keys", "server", s.HTTP, "err", err)
+		}
+	}
+}
+
+// keySyncer makes sure that this server has the gossip keys from the latest rotation. Only Run uses it.
+type keySyncer struct {
+	*Handler
+	known             []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
+	lostPeerQueriedAt time.Time // When a server that is missing from gossip was last queried.
+
+	retryAt time.Time     // When to retry fetching a missing key.
+	backoff time.Duration // The current retry delay.
+}
+
+func (f *keySyncer) sync(ctx context.Context, now time.Time) {
+	inGossip := make(map[string]bool)
+	for _, s := range f.Servers() {
+		if inGossip[s.HTTP] = true; !slices.Contains(f.known, s.HTTP) {
+			f.known = append(f.known, s.HTTP)[max(0, len(f.known)+1-maxKnownPeers):]
+		}
+	}
+	if version, newest := f.Store.KeysVersion(); newest != nil && newest.Version > version {
+		f.fetch(ctx, now, newest)
+		return
+	}
+	f.backoff = 0
+	lost := slices.IndexFunc(f.known, func(api string) bool { return !inGossip[api] })
+	if lost < 0 || now.Sub(f.lostPeerQueriedAt) < lostPeerInterval {
+		return
+	}
+	api := f.known[lost]
+	f.lostPeerQueriedAt, f.known = now, append(slices.Delete(f.known, lost, lost+1), api)
+	if err := f.syncFrom(ctx, api); err != nil {
+		f.Logger.Debug("an EDS server that gossip does not show does not answer", "server", api, "err", err)
+	}
+}
+
+// fetch obtains the keys of rotation r from the server that performed it, or else from any other. It retries with
+// exponential backoff.
+func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
+	if now.Before(f.retryAt) {
+		return
+	}
+	list, err := f.Keys.List()
+	if err == nil && hasKey(list, r.Fingerprint) {
+		err = f.Store.SetKeysVersion(r.Version)
+	}
+	errs := []error{err}
+	for _, api := range append([]string{r.API}, f.known...) {
+		if version, _ := f.Store.KeysVersion(); version >= r.Version {
+			return
+		}
+		if api != f.Servers()[0].HTTP {
+			errs = append(errs, f.syncFrom(ctx, api))
+		}
+	}
+	if f.backoff = min(max(2*f.backoff, keySyncInterval), maxFetchBackoff); f.backoff == maxFetchBackoff && ctx.Err() == nil {
+		f.Logger.Warn("a machine was revoked, and no EDS server gives the key that replaces those it has", "key", r.Fingerprint, "err", errors.Join(errs...),
+			"do", "revoke it again: rollcall machines revoke")
+	}
+	f.retryAt = now.Add(f.backoff)
+}
+
+// syncFrom copies the gossip keys, CAs and revocations from another EDS server.
+func (d *Handler) syncFrom(ctx context.Context, api string) error {
+	a, err := d.queryPeer(ctx, api)
+	if err == nil {
+		_, err = d.Authority.Merge(a.Authority)
+	}
+	if err != nil || a.Keys == nil {
+		return err
+	}
+	// Apply revocations before keys. Otherwise a revoked machine could renew here and get the new key before gossip
+	// delivers its revocation.
+	if len(a.Revoked) > 0 {
+		revoked, err := Decode(a.Revoked)
+		if err != nil {
+			return err
+		}
+		// The revocations take effect even if they cannot be written.
+		if _, err := d.Store.Merge(revoked); err != nil {
+			d.Logger.Warn("the database cannot be written", "err", err)
+		}
+	}
+	d.keysMu.Lock()
+	defer d.keysMu.Unlock()
+	if version, _ := d.Store.KeysVersion(); a.Keys.Version <= version {
+		return nil
+	}
+	if err := d.Keys.Replace(a.Keys.Keys...); err != nil {
+		return err
+	}
+	return d.Store.SetKeysVersion(a.Keys.Version)
+}
+
+// queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
+func (d *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Response, err error) {
+	cert, peers, err := d.Authority.certificate()
+	if err != nil {
+		return a, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+api+joinclient.RenewPath, bytes.NewReader([]byte("{}")))
+	if err != nil {
+		return a, err
+	}
+	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: peers, Certificates: []tls.Certificate{*cert}}}
+	resp, err := transport.RoundTrip(request)
+	if err != nil {
+		return a, err
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponseSize))
+	if resp.StatusCode != http.StatusOK {
+		return a, errors.Join(fmt.Errorf("it answers %s: %.200s", resp.Status, b), err)
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &a)
+	}
+	return a, err
+}
