@@ -1,5 +1,6 @@
-// Package agentproto is what the agent of a machine and an EDS server tell each other over a request that stays open: lines of JSON.
-// The agent sends all that runs on its machine, says that this is all, and then what changes.
+// Package agentproto defines the protocol between a machine's agent and an EDS server: newline-delimited JSON in both
+// directions of a long-lived HTTP request. The agent first sends every endpoint on its machine, then an end-of-snapshot
+// marker, and after that only changes.
 package agentproto
 
 import (
@@ -14,32 +15,36 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// Path is that of the request, which is a POST. Its parameter ParamEngine names the container engine that the agent follows: a machine
-// may have several, each with an agent. ParamSession is a number that grows with each request of an agent: what arrives late of an
-// earlier one changes nothing.
+// The agent opens its stream with a POST to Path. ParamEngine identifies the container engine that the agent watches,
+// because a machine can have several engines, each with its own agent. ParamSession increases with each request of an
+// agent, so that the server can ignore lines that arrive late from an earlier request.
 const (
 	Path         = "/machine"
 	ParamEngine  = "engine"
 	ParamSession = "session"
 )
 
-// The tags that an agent gives its endpoints, unless their labels have others: by them operators find what runs on a machine.
+// An agent adds these tags to its endpoints, unless their labels already set them. Operators use them to find what runs
+// on a machine.
 const (
 	TagMachine   = "machine"
 	TagContainer = "container"
 )
 
-// maxLine is how long a line may be, in bytes: a pool may have a hundred EDS servers whose clients may have requests.
+// maxLine is the maximum length of a line, in bytes. A reply can list clients with requests in flight for each of a
+// hundred EDS servers.
 const maxLine = 64 << 10
 
-// EDS servers look at an endpoint seldom, since the agent does so often: at one of each machine in a second.
+// EDS servers probe an agent's endpoints rarely, because the agent already checks them often. The target is about one
+// probe per machine per second, within these limits.
 const (
 	seldom       = 10 * time.Second
 	seldomMost   = 10 * time.Minute
 	eachEndpoint = time.Second
 )
 
-// Interval is how often EDS servers look at each of so many endpoints. It changes in large steps, since each is news of all.
+// ProbeInterval returns how often EDS servers probe each endpoint of an agent that has the given number of endpoints.
+// The interval changes by doubling, because every change is an update to all of the agent's endpoints.
 func Interval(endpoints int) time.Duration {
 	every := seldom
 	for every < time.Duration(endpoints)*eachEndpoint && every < seldomMost {
@@ -48,51 +53,56 @@ func Interval(endpoints int) time.Duration {
 	return min(every, seldomMost)
 }
 
-// State is how an endpoint is.
+// State is the lifecycle state that an agent reports for an endpoint.
 type State string
 
-// The states. How healthy an endpoint is that runs, its metadata says.
+// The values of State. The health of a running endpoint is reported in its metadata.
 const (
-	Runs   State = ""
-	Starts State = "starts" // it runs, and its agent knows nothing else of it yet: what is registered stays
-	Ended  State = "ended"  // its process has
-	Leaves State = "leaves" // clients are to send it nothing new, and to finish what they have begun
-	All    State = "all"    // of no endpoint: what runs in the agent's engine has been sent
+	Runs State = ""
+	// The process runs, but the agent knows nothing else about it yet. An existing registration is kept.
+	Starts State = "starts"
+	Ended  State = "ended"  // The process has exited.
+	Leaves State = "leaves" // The endpoint is draining: clients should finish their requests and send no new ones.
+	All    State = "all"    // Not about an endpoint: the agent has sent everything that runs in its engine.
 )
 
-// Entry is what an agent says of an endpoint.
+// Entry is an agent's report about one endpoint.
 type Entry struct {
 	Addr     netip.AddrPort  `json:"addr,omitzero"`
 	State    State           `json:"state,omitempty"`
-	Instance string          `json:"instance,omitempty"` // another one after each start of the program
-	Meta     json.RawMessage `json:"meta,omitempty"`     // as fleet.Encode has it
+	Instance string          `json:"instance,omitempty"` // Changes each time the process starts.
+	Meta     json.RawMessage `json:"meta,omitempty"`     // Encoded by fleet.Encode.
 }
 
-// Said is what an EDS server answers about an endpoint.
+// Reply is an EDS server's answer about one endpoint.
 type Said struct {
 	Addr     netip.AddrPort `json:"addr,omitzero"`
 	Instance string         `json:"instance,omitempty"`
 	Served   bool           `json:"served,omitempty"`
-	Cause    string         `json:"cause,omitempty"`  // why it is not
-	Ended    bool           `json:"ended,omitempty"`  // with Cause: this instance was to leave, and serves again only as another one
-	Gone     bool           `json:"gone,omitempty"`   // no client has a request there any more, by what they report
-	Behind   string         `json:"behind,omitempty"` // who has
+	Cause    string         `json:"cause,omitempty"` // Why the endpoint is not served.
+	// Set with Cause if this instance was told to drain. Only a new instance will be served again.
+	Ended bool `json:"ended,omitempty"`
+	// According to their reports, no client has a request in flight to the endpoint.
+	Gone   bool   `json:"gone,omitempty"`
+	Behind string `json:"behind,omitempty"` // Describes the clients that the drain is still waiting for.
 
-	// Session is about no endpoint: the number of a later request, since which the clock of the machine may have gone back.
+	// Session is set in a reply that is not about an endpoint. It is a session number higher than the agent's current
+	// one, which can happen if the machine's clock was set back.
 	Session int64 `json:"session,omitempty"`
 
-	// Unsure are clients that may have some although none is reported, with Gone: the machine sees their connections.
+	// Unsure is set with Gone. It lists clients that may have unreported requests in flight. The agent can check,
+	// because their connections are visible on its machine.
 	Unsure []openconns.Clients `json:"unsure,omitempty"`
 }
 
-// Writer writes lines. Any goroutine may call it.
+// Writer writes JSON lines. It is safe for concurrent use.
 type Writer struct {
 	To io.Writer
 
 	mu sync.Mutex
 }
 
-// Write writes a line with v.
+// Write encodes v as one line.
 func (w *Writer) Write(v any) error {
 	line, err := json.Marshal(v)
 	if err != nil {
@@ -104,7 +114,8 @@ func (w *Writer) Write(v any) error {
 	return err
 }
 
-// Read calls each with every line of r, until r ends, or a line is none, or each returns an error.
+// Read decodes the lines of r and calls each for every one. It stops at the end of r, at an invalid line, or when each
+// returns an error.
 func Read[T any](r io.Reader, each func(T) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 1<<10), maxLine)
