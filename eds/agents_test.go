@@ -59,7 +59,7 @@ func (a *watchedMachine) program(i int) fleet.Member {
 		Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion,
 		Service:  fmt.Sprint("service-", ((int(ip[2])<<8+int(ip[3]))*agentEndpoints+i)%a.services),
 		Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(a.ip, uint16(9000+i)), Weight: 1, Health: fleet.Healthy},
-		Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.Interval(agentEndpoints)},
+		Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.ProbeInterval(agentEndpoints)},
 	}
 }
 
@@ -76,7 +76,7 @@ func (a *watchedMachine) say(t *testing.T, i int, state agentproto.State) {
 func (a *watchedMachine) start(t *testing.T) {
 	t.Helper()
 	for i := range agentEndpoints {
-		a.say(t, i, agentproto.Runs)
+		a.say(t, i, agentproto.Running)
 	}
 }
 
@@ -168,8 +168,8 @@ func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 			w.within(limit, what, serve(a, n))
 			t.Logf("%d machines: %s after %s", len(all), what, time.Since(began))
 		}
-		takes(time.Second, "a program that has ended is out", agentEndpoints-1, func() { a.say(t, 0, agentproto.Ended) })
-		takes(time.Second, "a program that runs is served", agentEndpoints, func() { a.say(t, 0, agentproto.Runs) })
+		takes(time.Second, "a program that has ended is out", agentEndpoints-1, func() { a.say(t, 0, agentproto.Exited) })
+		takes(time.Second, "a program that runs is served", agentEndpoints, func() { a.say(t, 0, agentproto.Running) })
 		takes(1500*time.Millisecond, "the programs of a machine that has crashed are out", 0, func() {
 			w.cut(a)
 		})
@@ -186,7 +186,7 @@ func TestProgramsOfAMachineThatVanishedForAMomentAreServedAgainWithoutItsAgent(t
 		for _, a := range all {
 			a.start(t)
 		}
-		time.Sleep(2 * agentproto.Interval(agentEndpoints)) // each was checked
+		time.Sleep(2 * agentproto.ProbeInterval(agentEndpoints)) // each was checked
 		a := all[0]
 		w.cut(a)
 		w.within(1500*time.Millisecond, "they are out", func() bool { return a.served(s) == 0 })

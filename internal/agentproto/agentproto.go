@@ -38,19 +38,19 @@ const maxLine = 64 << 10
 // EDS servers probe an agent's endpoints rarely, because the agent already checks them often. The target is about one
 // probe per machine per second, within these limits.
 const (
-	seldom       = 10 * time.Second
-	seldomMost   = 10 * time.Minute
-	eachEndpoint = time.Second
+	minProbeInterval    = 10 * time.Second
+	maxProbeInterval    = 10 * time.Minute
+	intervalPerEndpoint = time.Second
 )
 
 // ProbeInterval returns how often EDS servers probe each endpoint of an agent that has the given number of endpoints.
 // The interval changes by doubling, because every change is an update to all of the agent's endpoints.
-func Interval(endpoints int) time.Duration {
-	every := seldom
-	for every < time.Duration(endpoints)*eachEndpoint && every < seldomMost {
-		every *= 2
+func ProbeInterval(endpoints int) time.Duration {
+	interval := minProbeInterval
+	for interval < time.Duration(endpoints)*intervalPerEndpoint && interval < maxProbeInterval {
+		interval *= 2
 	}
-	return min(every, seldomMost)
+	return min(interval, maxProbeInterval)
 }
 
 // State is the lifecycle state that an agent reports for an endpoint.
@@ -58,12 +58,12 @@ type State string
 
 // The values of State. The health of a running endpoint is reported in its metadata.
 const (
-	Runs State = ""
+	Running State = ""
 	// The process runs, but the agent knows nothing else about it yet. An existing registration is kept.
-	Starts State = "starts"
-	Ended  State = "ended"  // The process has exited.
-	Leaves State = "leaves" // The endpoint is draining: clients should finish their requests and send no new ones.
-	All    State = "all"    // Not about an endpoint: the agent has sent everything that runs in its engine.
+	Starting    State = "starts"
+	Exited      State = "ended"  // The process has exited.
+	Draining    State = "leaves" // The endpoint is draining: clients should finish their requests and send no new ones.
+	SnapshotEnd State = "all"    // Not about an endpoint: the agent has sent everything that runs in its engine.
 )
 
 // Entry is an agent's report about one endpoint.
@@ -75,7 +75,7 @@ type Entry struct {
 }
 
 // Reply is an EDS server's answer about one endpoint.
-type Said struct {
+type Reply struct {
 	Addr     netip.AddrPort `json:"addr,omitzero"`
 	Instance string         `json:"instance,omitempty"`
 	Served   bool           `json:"served,omitempty"`

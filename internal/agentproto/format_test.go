@@ -8,5 +8,5 @@ import (
 
 // Agents and EDS servers of different versions exchange these messages.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Entry{}, Said{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Entry{}, Reply{})
 }

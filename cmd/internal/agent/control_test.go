@@ -129,12 +129,12 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 	if got := tab.entry(); got != "leaves 1" {
 		t.Errorf("EDS servers get %q", got)
 	}
-	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
 	if p := c.next(lines); p.Done || len(p.Behind) != 1 || p.Behind[0] != "shop: envoy-1" {
 		t.Errorf("while a client has a request: %+v", p)
 	}
-	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
-	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Gone: true})
 	if p := c.next(lines); !p.Done || len(p.Behind) > 0 {
 		t.Errorf("after its end: %+v", p)
 	}
@@ -221,7 +221,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
 	d := tab.startDrain(box)
-	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
 	list, _ := tab.drainingEndpoints(d)
 	if behind := d.blockers(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
 		t.Errorf("without its process it waits for %q", behind)
@@ -234,7 +234,7 @@ func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 
 func TestContainerIsServedAgainAfterAnAgentThatEndedInADrain(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
-	tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)
 	}
@@ -282,7 +282,7 @@ func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
 		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("neither serves: %v", err)
 		}
-		tab.applyStatus(agentproto.Said{Addr: at, Instance: box + " 1", Served: true})
+		tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Served: true})
 		if err := tab.checkReplacementReady(box); err == nil || !strings.Contains(err.Error(), "container shop-2 has just started") {
 			t.Errorf("it may be the last one: %v", err)
 		}
@@ -294,7 +294,7 @@ func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
 			t.Errorf("it waits for one that never serves: %v", err)
 		}
 		tab.endpoints[next.Member.Endpoint.Addr].firstSeen = time.Now()
-		tab.applyStatus(agentproto.Said{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
+		tab.applyStatus(agentproto.Reply{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
 		if err := tab.checkReplacementReady(box); err != nil {
 			t.Errorf("both serve: %v", err)
 		}

@@ -135,7 +135,7 @@ func (t *endpointTable) checkReplacementReady(id string) error {
 // drainingEndpoint is an endpoint that is being drained, with the EDS server's latest report on it.
 type drainingEndpoint struct {
 	containers.Endpoint
-	status agentproto.Said
+	status agentproto.Reply
 }
 
 // drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was

@@ -162,7 +162,7 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 		lines.CloseWithError(s.writeUpdates(ctx, lines))
 	})
 	writing.Go(func() { s.compat.run(ctx, server.ID) })
-	err = agentproto.Read(resp.Body, func(status agentproto.Said) error {
+	err = agentproto.Read(resp.Body, func(status agentproto.Reply) error {
 		s.session = max(s.session, status.Session)
 		s.table.applyStatus(status)
 		return nil
@@ -181,7 +181,7 @@ func (s *reporter) writeUpdates(ctx context.Context, to io.Writer) error {
 			}
 		}
 		if complete && !sentAll {
-			if sentAll = true; out.Write(agentproto.Entry{State: agentproto.All}) != nil {
+			if sentAll = true; out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
 				return io.ErrClosedPipe
 			}
 		}

@@ -55,9 +55,9 @@ type localEndpoint struct {
 	firstSeen   time.Time // When the agent first saw the endpoint.
 	served      bool      // Whether it is in service, according to the EDS server's last report.
 	draining    bool
-	drainStatus agentproto.Said // The EDS server's latest report on the current drain.
-	generation  int             // Number of times the endpoint came back after it began to drain.
-	loggedError string          // Last logged reason why the endpoint cannot be announced.
+	drainStatus agentproto.Reply // The EDS server's latest report on the current drain.
+	generation  int              // Number of times the endpoint came back after it began to drain.
+	loggedError string           // Last logged reason why the endpoint cannot be announced.
 
 	signature string // Cached signature of the service and address. Empty without a service key.
 }
@@ -130,7 +130,7 @@ func (r *localEndpoint) setDraining(draining bool) {
 	if r.draining == draining {
 		return
 	}
-	if r.draining, r.drainStatus = draining, (agentproto.Said{}); !draining {
+	if r.draining, r.drainStatus = draining, (agentproto.Reply{}); !draining {
 		r.generation++ // EDS servers must see an endpoint that comes back as a new instance.
 	}
 }
@@ -225,7 +225,7 @@ func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, comp
 	for addr, r := range t.endpoints {
 		// Report it as starting instead of omitting it, because a previous agent may have registered it.
 		if r.health == "" && !r.draining {
-			now[addr] = agentproto.Entry{Addr: addr, Instance: r.instance(), State: agentproto.Starts}
+			now[addr] = agentproto.Entry{Addr: addr, Instance: r.instance(), State: agentproto.Starting}
 			continue
 		}
 		e, err := t.buildEntry(r)
@@ -245,7 +245,7 @@ func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, comp
 func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	m := r.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
-	m.Probe.Interval = agentproto.Interval(len(t.endpoints))
+	m.Probe.Interval = agentproto.ProbeInterval(len(t.endpoints))
 	if key := t.opts.Keys[m.Service]; key != nil && r.signature == "" {
 		r.signature = fleet.SignEndpoint(t.opts.Pool.Fleet, m.Service, m.Endpoint.Addr, key)
 	}
@@ -270,7 +270,7 @@ func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	}
 	e := agentproto.Entry{Addr: m.Endpoint.Addr, Instance: r.instance(), Meta: meta}
 	if r.draining {
-		e.State = agentproto.Leaves
+		e.State = agentproto.Draining
 	}
 	return e, nil
 }
@@ -279,7 +279,7 @@ func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
 	for addr, old := range sent {
 		if _, present := now[addr]; !present {
-			lines = append(lines, agentproto.Entry{Addr: addr, State: agentproto.Ended, Instance: old.Instance})
+			lines = append(lines, agentproto.Entry{Addr: addr, State: agentproto.Exited, Instance: old.Instance})
 			delete(sent, addr)
 		}
 	}
@@ -293,7 +293,7 @@ func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentpr
 }
 
 // applyStatus records and logs an EDS server's report about an endpoint.
-func (t *endpointTable) applyStatus(s agentproto.Said) {
+func (t *endpointTable) applyStatus(s agentproto.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.endpoints[s.Addr]

@@ -30,7 +30,7 @@ func TestWhatIsNotCheckedYetIsNotSaidToHaveEnded(t *testing.T) {
 	checked.Health, checked.DirectAddr = "/healthz", netip.MustParseAddrPort(slow.Addr().String())
 	tab.setContainers([]containers.Endpoint{checked}, nil)
 	now, complete := tab.entries()
-	if e := now[at]; !complete || e.State != agentproto.Starts || e.Instance != checked.Instance {
+	if e := now[at]; !complete || e.State != agentproto.Starting || e.Instance != checked.Instance {
 		t.Errorf("EDS servers get %+v, and that this is all: %t", now, complete)
 	}
 }

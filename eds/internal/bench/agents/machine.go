@@ -51,7 +51,7 @@ func join(ctx context.Context, i int, o options) (*machine, error) {
 				Addr: at(byte(2+j%250), port+j/250), Weight: 1, Health: fleet.Healthy,
 				Tags: map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
 			},
-			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.Interval(o.endpoints)},
+			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.ProbeInterval(o.endpoints)},
 		})
 	}
 	m.self = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion, Revision: 1}
@@ -137,12 +137,12 @@ func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 	}
 	defer answer.Body.Close()
 	for j := range m.endpoints {
-		err = cmp.Or(err, m.say(j, agentproto.Runs))
+		err = cmp.Or(err, m.say(j, agentproto.Running))
 	}
-	if err := cmp.Or(err, m.table.Write(agentproto.Entry{State: agentproto.All})); err != nil {
+	if err := cmp.Or(err, m.table.Write(agentproto.Entry{State: agentproto.SnapshotEnd})); err != nil {
 		return err
 	}
-	return cmp.Or(agentproto.Read(answer.Body, func(s agentproto.Said) error {
+	return cmp.Or(agentproto.Read(answer.Body, func(s agentproto.Reply) error {
 		if s.Served {
 			served.Add(1)
 		}

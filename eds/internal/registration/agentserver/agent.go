@@ -63,7 +63,7 @@ func (m *Server) newAgent(ctx context.Context, from netip.Addr, engine string, s
 	name, _ := json.Marshal(engine) // Marshaling a string never fails.
 	return &agent{
 		Server: m, conn: conn, ctx: ctx, cancel: end, from: from, registrar: from.String(), engine: name, session: session,
-		replyQueue: replyQueue{out: agentproto.Writer{To: out}, pending: make(map[netip.AddrPort]agentproto.Said)}, agentRetrySlots: semaphore.NewWeighted(maxRetriesPerAgent),
+		replyQueue: replyQueue{out: agentproto.Writer{To: out}, pending: make(map[netip.AddrPort]agentproto.Reply)}, agentRetrySlots: semaphore.NewWeighted(maxRetriesPerAgent),
 		endpoints: make(map[netip.AddrPort]*endpoint), undecided: make(map[netip.AddrPort]string),
 	}
 }
@@ -74,19 +74,19 @@ func (a *agent) handleEntry(e agentproto.Entry) error {
 		return a.ctx.Err()
 	}
 	if later := a.Store.LatestSession(a.registrar, a.engine); later > a.session {
-		a.reply(agentproto.Said{Session: later})
+		a.reply(agentproto.Reply{Session: later})
 		return regstore.ErrStaleSession
 	}
 	switch e.State {
-	case agentproto.Runs:
+	case agentproto.Running:
 		a.onRunning(e)
-	case agentproto.Starts:
+	case agentproto.Starting:
 		a.onStarting(e)
-	case agentproto.Ended:
+	case agentproto.Exited:
 		a.onExited(e)
-	case agentproto.Leaves:
+	case agentproto.Draining:
 		a.onDraining(e)
-	case agentproto.All:
+	case agentproto.SnapshotEnd:
 		a.onListComplete()
 	default: // Ignore states from newer versions.
 	}
@@ -104,7 +104,7 @@ func (a *agent) onRunning(e agentproto.Entry) {
 		ep, err = a.endpointFor(e)
 	}
 	if err != nil {
-		a.reply(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Cause: err.Error()})
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Cause: err.Error()})
 		return
 	}
 	if a.Store.IsActive(req.Member.Service, e.Addr) && a.register(ep, req) == nil {
@@ -218,14 +218,14 @@ func (a *agent) onDraining(e agentproto.Entry) {
 		ep, err = a.endpointFor(e)
 	}
 	if err != nil {
-		a.reply(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: true, Cause: err.Error()})
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: true, Cause: err.Error()})
 		return
 	}
 	delete(a.undecided, e.Addr)
 	ctx := ep.startTask(a.ctx)
 	id, known := a.Store.DeregisterInstance(req)
 	if !known { // The endpoint was never served.
-		a.reply(agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: true})
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: true})
 		return
 	}
 	key := probe.Key{ID: id, Addr: e.Addr}
@@ -236,7 +236,7 @@ func (a *agent) onDraining(e agentproto.Entry) {
 // reportDrain sends the agent every change in the progress of a drain, until the load reports show that no client has a
 // request in flight. If the reports are inconclusive, the agent watches the open connections instead.
 func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Entry) {
-	var last agentproto.Said
+	var last agentproto.Reply
 	for {
 		waitCtx, cancel := context.WithTimeout(ctx, drainProgressInterval)
 		drain := a.Tracker.WaitReportedDrained(waitCtx, key)
@@ -244,7 +244,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 		if ctx.Err() != nil {
 			return
 		}
-		msg := agentproto.Said{Addr: e.Addr, Instance: e.Instance, Gone: drain.Drained, Behind: drain.Behind, Unsure: drain.Unsure}
+		msg := agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: drain.Drained, Behind: drain.Behind, Unsure: drain.Unsure}
 		if !reflect.DeepEqual(msg, last) {
 			a.reply(msg)
 			last = msg

@@ -36,7 +36,7 @@ type rig struct {
 	*testing.T
 	*Server
 	store *regstore.Store
-	said  chan agentproto.Said
+	said  chan agentproto.Reply
 
 	sessions int64 // of all agents
 }
@@ -50,7 +50,7 @@ func play(t *testing.T, f func(r *rig)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{T: t, store: store, said: make(chan agentproto.Said, 100)}
+		r := &rig{T: t, store: store, said: make(chan agentproto.Reply, 100)}
 		follower := lifecycle.New(lifecycle.Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), LocalAddr: home,
 			HeldSlots: connlimit.New(2, 1), PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
@@ -95,7 +95,7 @@ func (r *rig) through(line Conn, engine string) (a *agent, end func()) {
 
 // Write takes what the agent hears.
 func (r *rig) Write(line []byte) (int, error) {
-	var said agentproto.Said
+	var said agentproto.Reply
 	if err := json.Unmarshal(line, &said); err != nil {
 		r.Error(err)
 	}
@@ -103,7 +103,7 @@ func (r *rig) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (r *rig) hears(want agentproto.Said) {
+func (r *rig) hears(want agentproto.Reply) {
 	r.Helper()
 	want.Addr = address
 	select {
@@ -157,42 +157,42 @@ func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
-		r.hear(a, r.entry(agentproto.Leaves, "a"))
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Draining, "a"))
 		r.clients(fleet.ReceiptPending, "envoy-1")
-		r.hears(agentproto.Said{Instance: "a", Behind: "envoy-1"})
+		r.hears(agentproto.Reply{Instance: "a", Behind: "envoy-1"})
 		unsure := fleet.MachinesOf([]netip.Addr{home})
 		r.clients(fleet.ReceiptGone, string(unsure))
-		r.hears(agentproto.Said{Instance: "a", Gone: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
+		r.hears(agentproto.Reply{Instance: "a", Gone: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
 		time.Sleep(time.Minute) // nothing is said twice
 		if got := r.registration().Liveness; got != fleet.Alive {
 			r.Errorf("while requests may be in flight it is %s", got)
 		}
 		r.clients(fleet.ReceiptGone, "")
-		r.hears(agentproto.Said{Instance: "a", Gone: true})
+		r.hears(agentproto.Reply{Instance: "a", Gone: true})
 		synctest.Wait()
 		if got := r.registration().Liveness; got != fleet.Left {
 			r.Errorf("after the last request it is %s", got)
 		}
-		r.hear(a, r.entry(agentproto.Leaves, "b"))
-		r.hears(agentproto.Said{Instance: "b", Gone: true}) // which was never served
+		r.hear(a, r.entry(agentproto.Draining, "b"))
+		r.hears(agentproto.Reply{Instance: "b", Gone: true}) // which was never served
 	})
 }
 
 func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
 	play(t, func(r *rig) {
 		first, end := r.agent()
-		r.hear(first, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
-		r.hear(first, r.entry(agentproto.Leaves, "a"))
+		r.hear(first, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		r.hear(first, r.entry(agentproto.Draining, "a"))
 		end()
 		second, end := r.agent()
 		defer end()
-		r.hear(second, r.entry(agentproto.Leaves, "a"))
+		r.hear(second, r.entry(agentproto.Draining, "a"))
 		r.clients(fleet.ReceiptPending, "envoy-1")
-		r.hears(agentproto.Said{Instance: "a", Behind: "envoy-1"})
-		r.hear(second, agentproto.Entry{Addr: address, State: agentproto.Ended, Instance: "a"})
+		r.hears(agentproto.Reply{Instance: "a", Behind: "envoy-1"})
+		r.hear(second, agentproto.Entry{Addr: address, State: agentproto.Exited, Instance: "a"})
 		if got := r.registration().Liveness; got != fleet.Left {
 			r.Errorf("after the end of its process it is %s", got)
 		}
@@ -202,15 +202,15 @@ func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
 func TestEndpointThatLeftComesBackAsAnotherInstance(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
-		r.hear(a, r.entry(agentproto.Leaves, "a"))
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Draining, "a"))
 		end()
 		a, end = r.agent() // which knows nothing of that
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Ended: true, Cause: regstore.ErrEnded.Error()})
-		r.hear(a, r.entry(agentproto.Runs, "a+1"))
-		r.hears(agentproto.Said{Instance: "a+1", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Ended: true, Cause: regstore.ErrEnded.Error()})
+		r.hear(a, r.entry(agentproto.Running, "a+1"))
+		r.hears(agentproto.Reply{Instance: "a+1", Served: true})
 	})
 }

@@ -35,8 +35,8 @@ func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
 			<-r.said
 		}
 		began := time.Now()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("it is served after %s", took)
 		}

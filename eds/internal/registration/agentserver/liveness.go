@@ -137,7 +137,7 @@ func (a *agent) reportDecisions(snap *registry.Snapshot) {
 		if changed, _ := a.Store.ChangedAt(ep.key); !known || !m.Since.Equal(changed) {
 			continue
 		}
-		s := agentproto.Said{Addr: addr, Instance: ep.instance, Served: snap.Serves(m)}
+		s := agentproto.Reply{Addr: addr, Instance: ep.instance, Served: snap.Serves(m)}
 		if s.Served {
 			delete(a.undecided, addr)
 		} else {

@@ -66,8 +66,8 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 				line := new(wire)
 				a, end := r.through(line, "docker")
 				defer end()
-				r.hear(a, r.entry(agentproto.Runs, "a"))
-				r.hears(agentproto.Said{Instance: "a", Served: true})
+				r.hear(a, r.entry(agentproto.Running, "a"))
+				r.hears(agentproto.Reply{Instance: "a", Served: true})
 				time.Sleep(10 * time.Second)
 				line.set(time.Now())
 				if there {
@@ -95,8 +95,8 @@ func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
 		defer end()
 		a, end := r.through(second, "docker")
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		first.set(time.Now())
 		time.Sleep(extendedAgentTimeout + time.Second)
 		second.set(time.Now())
@@ -114,8 +114,8 @@ func TestManyAgentsThatAreSilentAtOnceAreNotGoneAtOnce(t *testing.T) {
 			a, end := r.through(line, fmt.Sprintf("docker %d", len(lines)))
 			defer end()
 			if lines = append(lines, line); len(lines) == 1 {
-				r.hear(a, r.entry(agentproto.Runs, "a"))
-				r.hears(agentproto.Said{Instance: "a", Served: true})
+				r.hear(a, r.entry(agentproto.Running, "a"))
+				r.hears(agentproto.Reply{Instance: "a", Served: true})
 			}
 		}
 		for _, line := range lines {
@@ -144,8 +144,8 @@ func TestAgentThatIsHeardWhileItIsGivenUpComesBack(t *testing.T) {
 		r.Logger = slog.New(slog.NewTextHandler(slowLog{func() { line.set(time.Time{}); time.Sleep(time.Second) }}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		a, end := r.through(line, "docker")
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		line.set(time.Now())
 		time.Sleep(time.Minute)
 		if m := r.registration(); m.Liveness != fleet.Alive {

@@ -14,15 +14,15 @@ import (
 func TestAgentThatIsBackAtOnceIsNotMissed(t *testing.T) {
 	play(t, func(r *rig) {
 		first, end := r.agent()
-		r.hear(first, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(first, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		ended := make(chan struct{})
 		go func() { end(); close(ended) }()
 		time.Sleep(reconnectGracePeriod / 2)
 		second, endSecond := r.agent()
 		defer endSecond()
-		r.hear(second, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(second, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		<-ended
 		time.Sleep(time.Second)
 		if m := r.registration(); m.Liveness != fleet.Alive {
@@ -35,10 +35,10 @@ func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		r.store.MarkRefused(probe.KeyOf(r.registration()))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		r.becomes("back", time.Minute, func(m *fleet.Member) bool { return m.Liveness == fleet.Alive })
 	})
 }
@@ -47,7 +47,7 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		c, err := a.toRequest(r.entry(agentproto.Runs, "a"))
+		c, err := a.toRequest(r.entry(agentproto.Running, "a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,37 +55,37 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 		if _, _, err := r.store.Put(c); err != nil {
 			t.Fatal(err)
 		}
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error()})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error()})
 		time.Sleep(time.Minute) // it is said once
 		r.store.MarkRefused(probe.KeyOf(r.registration()))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 	})
 }
 
 func TestAnotherAgentEndsOnlyWhatHasEnded(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		was := r.registration().ID
 		end()
 		a, end = r.agent()
-		r.hear(a, agentproto.Entry{Addr: address, Instance: "a", State: agentproto.Starts})
-		r.hear(a, agentproto.Entry{State: agentproto.All})
+		r.hear(a, agentproto.Entry{Addr: address, Instance: "a", State: agentproto.Starting})
+		r.hear(a, agentproto.Entry{State: agentproto.SnapshotEnd})
 		if m := r.registration(); m.ID != was || m.Liveness != fleet.Dead || m.Registered.Refused {
 			t.Errorf("before the next agent has checked it, it is %+v", m)
 		}
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		if m := r.registration(); m.ID != was || m.Liveness != fleet.Alive {
 			t.Errorf("after that it is %+v", m)
 		}
 		end()
 		a, end = r.agent()
 		defer end()
-		r.hear(a, agentproto.Entry{Addr: address, Instance: "b", State: agentproto.Starts})
-		r.hear(a, agentproto.Entry{State: agentproto.All})
+		r.hear(a, agentproto.Entry{Addr: address, Instance: "b", State: agentproto.Starting})
+		r.hear(a, agentproto.Entry{State: agentproto.SnapshotEnd})
 		if m := r.registration(); !m.Registered.Refused {
 			t.Errorf("another program has its address, and it is %+v", m)
 		}
@@ -97,11 +97,11 @@ func TestAgentOfAnotherEngineEndsNothing(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		r.hear(a, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		other, endOther := r.through(nil, "podman")
 		defer endOther()
-		r.hear(other, agentproto.Entry{State: agentproto.All})
+		r.hear(other, agentproto.Entry{State: agentproto.SnapshotEnd})
 		if m := r.registration(); m.Liveness != fleet.Alive {
 			t.Errorf("the other one has nothing, and this one is %+v", m)
 		}
@@ -113,7 +113,7 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 	play(t, func(r *rig) {
 		a, end := r.agent()
 		defer end()
-		c, err := a.toRequest(r.entry(agentproto.Runs, "a"))
+		c, err := a.toRequest(r.entry(agentproto.Running, "a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,8 +121,8 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 		if _, _, err := r.store.Put(c); err != nil {
 			t.Fatal(err)
 		}
-		r.hear(a, r.entry(agentproto.Leaves, "a"))
-		r.hears(agentproto.Said{Instance: "a", Gone: true})
+		r.hear(a, r.entry(agentproto.Draining, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Gone: true})
 		if m := r.registration(); m.Endpoint.Health != fleet.Healthy {
 			t.Errorf("it is %+v", m)
 		}
@@ -134,19 +134,19 @@ func TestWhatAnAgentSaidInAnEarlierSessionChangesNothing(t *testing.T) {
 	play(t, func(r *rig) {
 		first, endFirst := r.agent()
 		defer endFirst()
-		r.hear(first, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
+		r.hear(first, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		second, endSecond := r.agent()
 		defer endSecond()
-		r.hear(second, r.entry(agentproto.Runs, "a"))
-		r.hears(agentproto.Said{Instance: "a", Served: true})
-		if err := first.handleEntry(agentproto.Entry{State: agentproto.Ended, Addr: address, Instance: "a"}); err == nil {
+		r.hear(second, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		if err := first.handleEntry(agentproto.Entry{State: agentproto.Exited, Addr: address, Instance: "a"}); err == nil {
 			t.Error("the first session goes on beside the second one")
 		}
 
 		// The second one is at another server, from which this one has heard.
 		late := r.newAgent(r.Context(), machine, "docker", 1, r)
-		for _, e := range []agentproto.Entry{{State: agentproto.All}, {State: agentproto.Ended, Addr: address, Instance: "a"}, r.entry(agentproto.Leaves, "a"), r.entry(agentproto.Runs, "b")} {
+		for _, e := range []agentproto.Entry{{State: agentproto.SnapshotEnd}, {State: agentproto.Exited, Addr: address, Instance: "a"}, r.entry(agentproto.Draining, "a"), r.entry(agentproto.Running, "b")} {
 			if err := late.handleEntry(e); err == nil {
 				t.Errorf("it is heard that %s %s", e.Instance, e.State)
 			}

@@ -18,12 +18,12 @@ type replyQueue struct {
 
 	replyMu sync.Mutex // Guards the fields below.
 	order   []netip.AddrPort
-	pending map[netip.AddrPort]agentproto.Said
+	pending map[netip.AddrPort]agentproto.Reply
 	writing bool // A goroutine is running writeReplies.
 }
 
 // reply queues a message about an endpoint without blocking. It disconnects an agent whose queue overflows.
-func (a *agent) reply(s agentproto.Said) {
+func (a *agent) reply(s agentproto.Reply) {
 	a.replyMu.Lock()
 	defer a.replyMu.Unlock()
 	if _, waits := a.pending[s.Addr]; !waits {
@@ -44,7 +44,7 @@ func (a *agent) writeReplies() {
 		a.replyMu.Lock()
 		if len(a.order) == 0 {
 			// Replace the map, because maps never shrink.
-			a.writing, a.order, a.pending = false, nil, make(map[netip.AddrPort]agentproto.Said)
+			a.writing, a.order, a.pending = false, nil, make(map[netip.AddrPort]agentproto.Reply)
 			a.replyMu.Unlock()
 			return
 		}
