@@ -10,15 +10,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// Pages recognises the requests of pages, by the names at which a port is asked. A page on another name that was made to point
-// here (DNS rebinding) is recognised by the Host that the browser sends.
+// BrowserFilter detects requests that a web page from another site makes through a browser. It covers cross-site
+// request forgery and DNS rebinding. In DNS rebinding, a foreign host name is made to resolve to this port, which shows
+// in the Host header that the browser sends.
 type Pages struct {
 	listen netip.Addr
-	names  map[string]bool // given by the operator
+	names  map[string]bool // Host names that the operator has allowed.
 	sites  *http.CrossOriginProtection
 }
 
-// NewPages returns Pages for a port at listen, which operators have given further names; "*" is any.
+// NewBrowserFilter returns a filter for a port that listens on listen. The operator's names are accepted as additional
+// host names, and "*" accepts any.
 func NewPages(listen netip.Addr, names []string) *Pages {
 	p := &Pages{listen: listen.Unmap(), names: make(map[string]bool), sites: http.NewCrossOriginProtection()}
 	for _, name := range names {
@@ -27,7 +29,7 @@ func NewPages(listen netip.Addr, names []string) *Pages {
 	return p
 }
 
-// Knows reports whether a Host header, with or without a port, names the port.
+// AllowsHost reports whether a Host header, with or without a port, refers to this listener.
 func (p *Pages) Knows(host string) bool {
 	name := normal(HostOf(host))
 	if name == "localhost" || p.names[name] || p.names["*"] {
@@ -38,12 +40,12 @@ func (p *Pages) Knows(host string) bool {
 		return false
 	}
 	ip = ip.Unmap()
-	// A listener on every interface does not know its addresses; an IP address is
-	// not a name that another site could own.
+	// A listener on every interface does not know its own addresses. Accepting any IP address is safe, because DNS
+	// rebinding needs a host name.
 	return ip.IsLoopback() || ip == p.listen || p.listen.IsUnspecified()
 }
 
-// Foreign returns an error if a page of another site has a browser change something.
+// CheckOrigin returns an error if r is a state-changing request from a page of another site.
 func (p *Pages) Foreign(r *http.Request) error {
 	err := p.sites.Check(r)
 	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && p.named(r.Header.Get("Origin")) {
@@ -52,8 +54,8 @@ func (p *Pages) Foreign(r *http.Request) error {
 	return err
 }
 
-// named reports whether a page comes from a host that the operator named. A reverse proxy there may
-// have replaced the Host of its requests.
+// isAllowedOrigin reports whether the operator has allowed the origin's host. A reverse proxy on that host may have
+// replaced the Host header, so that it no longer matches the origin.
 func (p *Pages) named(origin string) bool {
 	u, err := url.Parse(origin)
 	return err == nil && p.names[normal(u.Hostname())]
