@@ -38,7 +38,7 @@ const (
 type relay struct {
 	ctx                   context.Context // The agent's context. Long-running requests are cancelled with it.
 	logger                *slog.Logger
-	browserGuard          *regapi.Pages
+	browserGuard          *regapi.BrowserFilter
 	writeSlots, readSlots *semaphore.Weighted
 	target                atomic.Pointer[relayTarget]
 }
@@ -53,7 +53,7 @@ type relayTarget struct {
 
 func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 	r := &relay{
-		ctx: ctx, logger: logger, browserGuard: regapi.NewPages(netip.Addr{}, nil),
+		ctx: ctx, logger: logger, browserGuard: regapi.NewBrowserFilter(netip.Addr{}, nil),
 		writeSlots: semaphore.NewWeighted(maxConcurrentWrites), readSlots: semaphore.NewWeighted(maxConcurrentReads),
 	}
 	r.setDisconnected(errNoServer)
@@ -110,11 +110,11 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		slots = r.readSlots
 	}
 	// Registrations may use any host name, unless they come from a browser.
-	if (reads || req.Header.Get("Origin") != "") && !r.browserGuard.Knows(req.Host) {
+	if (reads || req.Header.Get("Origin") != "") && !r.browserGuard.AllowsHost(req.Host) {
 		writeError(w, req, http.StatusMisdirectedRequest, "unknown host %q: use 127.0.0.1", regapi.HostOf(req.Host))
 		return
 	}
-	if err := r.browserGuard.Foreign(req); err != nil {
+	if err := r.browserGuard.CheckOrigin(req); err != nil {
 		writeError(w, req, http.StatusForbidden, "pages of other sites may not change anything: %v", err)
 		return
 	}

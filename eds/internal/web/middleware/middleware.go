@@ -87,7 +87,7 @@ type Options struct {
 // handler is the middleware that New returns.
 type handler struct {
 	Options
-	origins                *regapi.Pages
+	origins                *regapi.BrowserFilter
 	apiRate, discoveryRate *ratelimit.Table
 	denialLogRate          *ratelimit.Table // Limits the log lines about denied requests.
 	readSlots              *fairsem.Budget
@@ -101,7 +101,7 @@ func New(next http.Handler, o Options) http.Handler {
 		o.Refused = func(string) {}
 	}
 	return recoverPanics(&handler{
-		Options: o, next: next, origins: regapi.NewPages(o.Listen, o.Hosts),
+		Options: o, next: next, origins: regapi.NewBrowserFilter(o.Listen, o.Hosts),
 		// Allow bursts of two seconds' worth of requests.
 		apiRate: ratelimit.New(o.Rate, 2*o.Rate), discoveryRate: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
 		denialLogRate: ratelimit.New(1, denialBurst), readSlots: newReadSlots(), responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, Waiting: maxLargeResponseWaiters}),
@@ -192,10 +192,10 @@ func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *reje
 	if countHeaderFields(r.Header) > maxHeaderFields {
 		return auth.Identity{}, &rejection{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxHeaderFields)}
 	}
-	if !allowsAnyHost(r, kind) && !g.origins.Knows(r.Host) {
+	if !allowsAnyHost(r, kind) && !g.origins.AllowsHost(r.Host) {
 		return auth.Identity{}, &rejection{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host))}
 	}
-	if err := g.origins.Foreign(r); err != nil {
+	if err := g.origins.CheckOrigin(r); err != nil {
 		return auth.Identity{}, &rejection{http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error()}
 	}
 	if g.Auth == nil {

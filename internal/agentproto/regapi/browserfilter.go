@@ -13,26 +13,26 @@ import (
 // BrowserFilter detects requests that a web page from another site makes through a browser. It covers cross-site
 // request forgery and DNS rebinding. In DNS rebinding, a foreign host name is made to resolve to this port, which shows
 // in the Host header that the browser sends.
-type Pages struct {
-	listen netip.Addr
-	names  map[string]bool // Host names that the operator has allowed.
-	sites  *http.CrossOriginProtection
+type BrowserFilter struct {
+	listen       netip.Addr
+	allowedHosts map[string]bool // Host names that the operator has allowed.
+	crossOrigin  *http.CrossOriginProtection
 }
 
 // NewBrowserFilter returns a filter for a port that listens on listen. The operator's names are accepted as additional
 // host names, and "*" accepts any.
-func NewPages(listen netip.Addr, names []string) *Pages {
-	p := &Pages{listen: listen.Unmap(), names: make(map[string]bool), sites: http.NewCrossOriginProtection()}
+func NewBrowserFilter(listen netip.Addr, names []string) *BrowserFilter {
+	p := &BrowserFilter{listen: listen.Unmap(), allowedHosts: make(map[string]bool), crossOrigin: http.NewCrossOriginProtection()}
 	for _, name := range names {
-		p.names[normal(userinput.Host(name))] = true
+		p.allowedHosts[normalizeHost(userinput.Host(name))] = true
 	}
 	return p
 }
 
 // AllowsHost reports whether a Host header, with or without a port, refers to this listener.
-func (p *Pages) Knows(host string) bool {
-	name := normal(HostOf(host))
-	if name == "localhost" || p.names[name] || p.names["*"] {
+func (p *BrowserFilter) AllowsHost(host string) bool {
+	name := normalizeHost(HostOf(host))
+	if name == "localhost" || p.allowedHosts[name] || p.allowedHosts["*"] {
 		return true
 	}
 	ip, err := netip.ParseAddr(name)
@@ -46,9 +46,9 @@ func (p *Pages) Knows(host string) bool {
 }
 
 // CheckOrigin returns an error if r is a state-changing request from a page of another site.
-func (p *Pages) Foreign(r *http.Request) error {
-	err := p.sites.Check(r)
-	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && p.named(r.Header.Get("Origin")) {
+func (p *BrowserFilter) CheckOrigin(r *http.Request) error {
+	err := p.crossOrigin.Check(r)
+	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && p.isAllowedOrigin(r.Header.Get("Origin")) {
 		return nil
 	}
 	return err
@@ -56,9 +56,9 @@ func (p *Pages) Foreign(r *http.Request) error {
 
 // isAllowedOrigin reports whether the operator has allowed the origin's host. A reverse proxy on that host may have
 // replaced the Host header, so that it no longer matches the origin.
-func (p *Pages) named(origin string) bool {
+func (p *BrowserFilter) isAllowedOrigin(origin string) bool {
 	u, err := url.Parse(origin)
-	return err == nil && p.names[normal(u.Hostname())]
+	return err == nil && p.allowedHosts[normalizeHost(u.Hostname())]
 }
 
 // HostOf returns a Host header without its port.
@@ -69,4 +69,4 @@ func HostOf(host string) string {
 	return strings.Trim(host, "[]")
 }
 
-func normal(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+func normalizeHost(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

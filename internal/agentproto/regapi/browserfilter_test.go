@@ -9,12 +9,12 @@ func FuzzHost(f *testing.F) {
 	for _, seed := range []string{"localhost", "[::1]:80", "evil.example", "127.0.0.1.", "[::ffff:127.0.0.1]", ":", "localhost:1:2", "%00", "LOCALHOST."} {
 		f.Add(seed)
 	}
-	p := NewPages(netip.MustParseAddr("10.0.0.1"), nil)
+	p := NewBrowserFilter(netip.MustParseAddr("10.0.0.1"), nil)
 	f.Fuzz(func(t *testing.T, host string) {
-		if !p.Knows(host) {
+		if !p.AllowsHost(host) {
 			return
 		}
-		name := normal(HostOf(host))
+		name := normalizeHost(HostOf(host))
 		ip, err := netip.ParseAddr(name)
 		if name != "localhost" && (err != nil || !ip.Unmap().IsLoopback() && ip.Unmap().String() != "10.0.0.1") {
 			t.Errorf("%q is allowed", host)
