@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// entries are the ids of a policy, and each with its services.
+// entries lists each ID and each pair of ID and service, so that a reload can detect that one is missing.
 func (p *Policy) entries() (all []string) {
 	for id, list := range p.services {
 		all = append(all, id)
@@ -17,7 +17,7 @@ func (p *Policy) entries() (all []string) {
 	return all
 }
 
-// entries are the tokens, by their hashes.
+// entries lists the token hashes, so that a reload can detect that one is missing.
 func (t Tokens) entries() (all []string) {
 	for _, e := range t.list {
 		all = append(all, string(e.hash[:]))
@@ -25,7 +25,7 @@ func (t Tokens) entries() (all []string) {
 	return all
 }
 
-// checkEntries returns a reload.Incomplete error for a policy without an entry.
+// checkNotEmpty returns a reload.Incomplete error if the policy has no entries.
 func (p *Policy) checkEntries() error {
 	if len(p.services) > 0 {
 		return nil

@@ -8,16 +8,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// everyService means all services in a policy.
+// everyService is the wildcard that matches all services in a policy.
 const everyService = "*"
 
 // Policy lists the services that each Envoy may read. It is immutable.
-type Policy struct{ services map[string]map[string]bool } // by id
+type Policy struct{ services map[string]map[string]bool } // Keyed by client ID, then by service.
 
-// parsePolicy reads a policy, in YAML or JSON: for each id, the SPIFFE id or common
-// name of a client certificate or else a node id, the list of services that it may
-// read. "*" is every service, and as an id it stands for those that are not listed.
-// With a reload.Incomplete error the policy can be used: of several documents, for example, the first counts.
+// parsePolicy parses a policy in YAML or JSON. It maps each client ID to the services that the client may read. The ID
+// is the SPIFFE ID or common name of the client certificate, or the node ID if there is no certificate. As a service,
+// "*" matches all services. As an ID, it matches clients that are not listed.
+//
+// The policy is still usable if the error is a reload.Incomplete. For example, if the file has several documents, the
+// first is used.
 func parsePolicy(file []byte) (Policy, error) {
 	lists, err := yamlfile.Lists(file, "services, such as envoy-1: [payments, users]")
 	if !reload.Usable(err) {
@@ -39,7 +41,7 @@ func parsePolicy(file []byte) (Policy, error) {
 	return p, err
 }
 
-// Allows reports whether id may read service; "*" as the service asks for all.
+// Allows reports whether the client id may read service. Pass "*" to ask whether it may read every service.
 func (p Policy) Allows(id, service string) bool {
 	list, ok := p.services[id]
 	if !ok || id == "" {
@@ -48,7 +50,7 @@ func (p Policy) Allows(id, service string) bool {
 	return list[service] || list[everyService]
 }
 
-// readPolicy returns the policy in a file.
+// readPolicy reads and parses a policy file.
 func readPolicy(path string) (*Policy, error) {
 	file, err := reload.ReadFile(path, maxFile)
 	if err != nil {
@@ -64,8 +66,8 @@ func readPolicy(path string) (*Policy, error) {
 	return &p, err
 }
 
-// FollowPolicy returns the policy in a file, which is reread when it changes: another pointer
-// is another policy.
+// WatchPolicy loads a policy file and reloads it when it changes. The returned function gives the current policy.
+// Callers can compare the pointers to detect a reload.
 func FollowPolicy(path string, files *reload.Follower) (current func() *Policy, err error) {
 	followed, err := reload.Follow(files, reload.Source[*Policy]{Paths: []string{path}, Entries: (*Policy).entries, Read: func() (*Policy, error) { return readPolicy(path) }})
 	if err != nil {

@@ -11,31 +11,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// maxFile limits the size of a file of tokens or of a policy, in bytes.
+// maxFileSize is the size limit of a token file or a policy file, in bytes.
 const maxFile = 4 << 20
 
 // Options configure who may use the API.
 type Options struct {
-	TokenFile string // see ParseTokens; ""
-	ClientCA  bool   // client certificates are verified
+	TokenFile string // Optional. See ParseTokens for the format.
+	ClientCA  bool   // Whether client certificates are verified.
 
-	// The roles of client certificates, by SPIFFE id or common name.
+	// The client certificates that have each role, by SPIFFE ID or common name.
 	Viewers, Operators, Registrars []string
 
-	// Machine returns who has a certificate with this SPIFFE id, as one of a machine that has joined; nil: there are none.
+	// Machine returns the identity of the joined machine whose certificate has the given SPIFFE ID. It is nil if
+	// machines cannot join.
 	Machine func(id string) (Identity, bool)
 
-	Files *reload.Follower // of the TokenFile
+	Files *reload.Follower // Reloads TokenFile when it changes.
 }
 
-// Authenticator identifies the client of a request. Any goroutine may call its methods.
+// Authenticator identifies the client of a request. It is safe for concurrent use.
 type Authenticator struct {
-	tokens  *reload.Value[Tokens] // nil: none
+	tokens  *reload.Value[Tokens] // Nil without a token file.
 	certs   map[string]Role
-	machine func(id string) (Identity, bool) // nil: none
+	machine func(id string) (Identity, bool) // Nil if machines cannot join.
 }
 
-// New returns nil if o has no restrictions.
+// New returns an Authenticator, or nil if o does not require authentication.
 func New(o Options) (*Authenticator, error) {
 	if o.TokenFile == "" && !o.ClientCA {
 		return nil, nil
@@ -60,7 +61,7 @@ func New(o Options) (*Authenticator, error) {
 	return a, err
 }
 
-// readTokens returns a reload.Incomplete error for a file without a token.
+// readTokens reads a token file. It returns a reload.Incomplete error if the file contains no tokens.
 func readTokens(path string) (Tokens, error) {
 	file, err := reload.ReadFile(path, maxFile)
 	if err != nil {
@@ -78,8 +79,8 @@ func readTokens(path string) (Tokens, error) {
 
 var errToken = errors.New("the token is not known here")
 
-// Identify returns the client of a request: the zero Identity without credentials, and an error if
-// they are invalid. A token has priority over a certificate.
+// Identify returns the identity of a request's client. It returns the zero Identity if there are no credentials, and an
+// error if they are invalid. A token takes precedence over a certificate.
 func (a *Authenticator) Identify(r *http.Request) (Identity, error) {
 	if header := r.Header.Get("Authorization"); header != "" {
 		scheme, token, _ := strings.Cut(header, " ")

@@ -1,9 +1,10 @@
-// Package auth identifies the clients of an EDS server and their roles, by bearer token or client
-// certificate, and has the policy for which services each Envoy may read.
+// Package auth identifies the clients of an EDS server and their roles, by bearer token or client certificate. It also
+// implements the policy that limits which services each Envoy may read.
 //
-// The file of tokens has only the SHA-256 of each. An id with :// in it, such as a SPIFFE id, is only ever a URI SAN, and any
-// other one only a common name; a certificate with a SPIFFE id and another URI is refused. So is a node id with control
-// characters. A policy without a certificate goes by the node id, which keeps apart honest clients alone.
+// The token file stores only the SHA-256 hash of each token. An ID that contains "://", such as a SPIFFE ID, only
+// matches a URI SAN, and any other ID only matches a common name. A certificate with both a SPIFFE ID and another URI
+// is rejected, and so is a node ID with control characters. Without client certificates, the policy uses the node ID,
+// which a client can choose freely, so it only separates honest clients.
 package auth
 
 import (
@@ -24,20 +25,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// Role is what a client of the API may do.
+// Role determines what a client of the API may do.
 type Role string
 
 // The roles.
 const (
-	Viewer   Role = "viewer"   // reads
-	Operator Role = "operator" // reads and makes changes
+	Viewer   Role = "viewer"   // May read.
+	Operator Role = "operator" // May read and make changes.
 
-	Registrar Role = "registrar" // registers endpoints, and nothing else
+	Registrar Role = "registrar" // May only register endpoints.
 
-	Machine Role = "machine" // reads, and registers endpoints: one that has joined, never in a file of tokens
+	Machine Role = "machine" // A joined machine, which may read and register endpoints. Not valid in a token file.
 )
 
-// ParseRole returns the role called s.
+// ParseRole returns the role with the name s.
 func ParseRole(s string) (Role, error) {
 	switch r := Role(s); r {
 	case Viewer, Operator, Registrar:
@@ -47,21 +48,22 @@ func ParseRole(s string) (Role, error) {
 	}
 }
 
-// May reports whether r includes the rights of want.
+// Includes reports whether r has all the permissions of want.
 func (r Role) May(want Role) bool {
 	return r == Operator || r == want && want != "" || r == Machine && (want == Viewer || want == Registrar)
 }
 
-// Identity is a client of the API with its name.
+// Identity is an authenticated client of the API.
 type Identity struct {
 	Name string
-	Role Role // "": no access to the API
+	Role Role // Empty if the client has no access to the API.
 
-	// Services are those that a Registrar may register, separated by commas; "": any.
+	// Services is the comma-separated list of services that a Registrar may register. Empty means any service.
 	Services string
 }
 
-// MayRegister reports whether id may register endpoints of a service, and whether since it is named for it.
+// MayRegister reports whether id may register endpoints of service, and whether that is because Services lists it
+// explicitly.
 func (id Identity) MayRegister(service string) (may, named bool) {
 	if id.Role != Registrar || id.Services == "" {
 		return id.Role.May(Registrar), false
@@ -72,12 +74,12 @@ func (id Identity) MayRegister(service string) (may, named bool) {
 
 type identityKey struct{}
 
-// WithIdentity returns a context for what id asks.
+// WithIdentity returns a context that carries the identity of the request's client.
 func WithIdentity(ctx context.Context, id Identity) context.Context {
 	return context.WithValue(ctx, identityKey{}, id)
 }
 
-// IdentityOf returns who asks; false where no identity is required.
+// IdentityOf returns the identity in ctx. It returns false if authentication is not required.
 func IdentityOf(ctx context.Context) (id Identity, ok bool) {
 	id, ok = ctx.Value(identityKey{}).(Identity)
 	return id, ok
@@ -86,13 +88,13 @@ func IdentityOf(ctx context.Context) (id Identity, ok bool) {
 // The limits of a token file.
 const (
 	maxTokens = 10_000
-	maxName   = 200 // bytes
+	maxName   = 200 // In bytes.
 )
 
 // tokenPrefix makes leaked tokens easy to find for secret scanners.
 const tokenPrefix = "rollcall_"
 
-// NewToken returns a new token with 256 random bits for an identity, and its line for the token file.
+// NewToken generates a token with 256 random bits for id. It also returns the line to add to the token file.
 func NewToken(id Identity) (token, line string, err error) {
 	if err := checkName(id.Name); err != nil {
 		return "", "", err
@@ -106,12 +108,12 @@ func NewToken(id Identity) (token, line string, err error) {
 	return token, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", id.Role, id.Name, hex.EncodeToString(hash[:]), id.Services)), nil
 }
 
-// isToken reports whether a word looks like what NewToken makes, and not like a name.
+// looksLikeToken reports whether word has the form of a token from NewToken.
 func isToken(word string) bool {
 	return strings.HasPrefix(word, tokenPrefix) && len(word) >= len(tokenPrefix)+32
 }
 
-// Tokens are the accepted tokens. They are immutable.
+// Tokens is an immutable set of accepted tokens.
 type Tokens struct{ list []entry }
 
 type entry struct {
@@ -119,15 +121,15 @@ type entry struct {
 	id   Identity
 }
 
-// ParseTokens reads a token file: lines with a role, a name and the SHA-256 of the token in hex.
-// Empty lines and comments are ignored. A name may have several tokens with the same
-// role, so that one can replace another.
+// ParseTokens parses a token file. Each line has a role, a name and the SHA-256 hash of the token in hex. Empty lines
+// and comments are ignored. A name may have several tokens with the same role, which allows rotation.
 func ParseTokens(file []byte) (Tokens, error) {
 	var t Tokens
 	roles, hashes := make(map[string]Role), make(map[[sha256.Size]byte]bool)
 	err := textfile.Lines(file, func(line string) error {
 		e, err := parseEntry(line)
-		if err != nil && slices.ContainsFunc(strings.Fields(line), isToken) { // which the error may have
+		// The original error might quote the token.
+		if err != nil && slices.ContainsFunc(strings.Fields(line), isToken) {
 			return errors.New("it has a token itself: want the line that `rollcall keygen token` prints to standard error")
 		}
 		if err != nil {
@@ -151,7 +153,8 @@ func ParseTokens(file []byte) (Tokens, error) {
 	return t, nil
 }
 
-// parseEntry includes only the role and the name in its errors: they are in the log, and in rollcall status.
+// parseEntry parses one line of a token file. Its errors quote only the role and the name, because they appear in the
+// log and in rollcall status.
 func parseEntry(line string) (e entry, err error) {
 	fields := strings.Fields(line)
 	if len(fields) > 3 && fields[0] == string(Registrar) {
@@ -191,8 +194,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// Find returns the owner of a token. It takes the same time for every token, so that the time reveals
-// nothing about a guess.
+// Find returns the owner of a token. It runs in constant time, so that timing reveals nothing about a guess.
 func (t Tokens) Find(token string) (id Identity, ok bool) {
 	hash := sha256.Sum256([]byte(token))
 	for i := range t.list {
