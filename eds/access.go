@@ -63,7 +63,7 @@ func (a Access) load(files *reload.Follower, verifier *joinserver.CertVerifier) 
 	}
 	if a.Policy != "" {
 		var policy func() *auth.Policy
-		policy, policyErr = auth.FollowPolicy(a.Policy, files)
+		policy, policyErr = auth.WatchPolicy(a.Policy, files)
 		ac.policy = func() xds.Policy { return policy() }
 	}
 	ac.auth, authErr = auth.New(auth.Options{

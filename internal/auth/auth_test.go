@@ -96,7 +96,7 @@ func TestAnOperatorMayWhatAViewerMay(t *testing.T) {
 		role, want Role
 		may        bool
 	}{{Viewer, Viewer, true}, {Viewer, Operator, false}, {Operator, Viewer, true}, {Operator, Operator, true}, {"", Viewer, false}, {"", Operator, false}} {
-		if got := tt.role.May(tt.want); got != tt.may {
+		if got := tt.role.Includes(tt.want); got != tt.may {
 			t.Errorf("%q may %q: %v", tt.role, tt.want, got)
 		}
 	}
@@ -178,7 +178,7 @@ func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) 
 		}
 		write("a: [users, payments]", 0)
 		files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
-		policy, err := FollowPolicy(path, files)
+		policy, err := WatchPolicy(path, files)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -197,7 +197,7 @@ func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) 
 		if err := os.WriteFile(path, []byte(empty), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := FollowPolicy(path, &reload.Follower{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entry") {
+		if _, err := WatchPolicy(path, &reload.Follower{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entry") {
 			t.Errorf("a check of %q says %v", empty, err)
 		}
 	}

@@ -26,7 +26,7 @@ func (t Tokens) entries() (all []string) {
 }
 
 // checkNotEmpty returns a reload.Incomplete error if the policy has no entries.
-func (p *Policy) checkEntries() error {
+func (p *Policy) checkNotEmpty() error {
 	if len(p.services) > 0 {
 		return nil
 	}

@@ -52,13 +52,13 @@ func (p Policy) Allows(id, service string) bool {
 
 // readPolicy reads and parses a policy file.
 func readPolicy(path string) (*Policy, error) {
-	file, err := reload.ReadFile(path, maxFile)
+	file, err := reload.ReadFile(path, maxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("--xds-policy: %w", err)
 	}
 	p, err := parsePolicy(file)
 	if err == nil {
-		err = p.checkEntries()
+		err = p.checkNotEmpty()
 	}
 	if err != nil {
 		err = fmt.Errorf("--xds-policy %s: %w", path, err)
@@ -68,10 +68,10 @@ func readPolicy(path string) (*Policy, error) {
 
 // WatchPolicy loads a policy file and reloads it when it changes. The returned function gives the current policy.
 // Callers can compare the pointers to detect a reload.
-func FollowPolicy(path string, files *reload.Follower) (current func() *Policy, err error) {
-	followed, err := reload.Follow(files, reload.Source[*Policy]{Paths: []string{path}, Entries: (*Policy).entries, Read: func() (*Policy, error) { return readPolicy(path) }})
+func WatchPolicy(path string, files *reload.Follower) (current func() *Policy, err error) {
+	watched, err := reload.Follow(files, reload.Source[*Policy]{Paths: []string{path}, Entries: (*Policy).entries, Read: func() (*Policy, error) { return readPolicy(path) }})
 	if err != nil {
 		return nil, err
 	}
-	return followed.Get, nil
+	return watched.Get, nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // maxFileSize is the size limit of a token file or a policy file, in bytes.
-const maxFile = 4 << 20
+const maxFileSize = 4 << 20
 
 // Options configure who may use the API.
 type Options struct {
@@ -31,9 +31,9 @@ type Options struct {
 
 // Authenticator identifies the client of a request. It is safe for concurrent use.
 type Authenticator struct {
-	tokens  *reload.Value[Tokens] // Nil without a token file.
-	certs   map[string]Role
-	machine func(id string) (Identity, bool) // Nil if machines cannot join.
+	tokens          *reload.Value[Tokens] // Nil without a token file.
+	certRoles       map[string]Role
+	identifyMachine func(id string) (Identity, bool) // Nil if machines cannot join.
 }
 
 // New returns an Authenticator, or nil if o does not require authentication.
@@ -41,15 +41,15 @@ func New(o Options) (*Authenticator, error) {
 	if o.TokenFile == "" && !o.ClientCA {
 		return nil, nil
 	}
-	a := &Authenticator{certs: make(map[string]Role), machine: o.Machine}
+	a := &Authenticator{certRoles: make(map[string]Role), identifyMachine: o.Machine}
 	for _, id := range o.Registrars {
-		a.certs[id] = Registrar
+		a.certRoles[id] = Registrar
 	}
 	for _, id := range o.Viewers {
-		a.certs[id] = Viewer
+		a.certRoles[id] = Viewer
 	}
 	for _, id := range o.Operators {
-		a.certs[id] = Operator
+		a.certRoles[id] = Operator
 	}
 	if o.TokenFile == "" {
 		return a, nil
@@ -63,7 +63,7 @@ func New(o Options) (*Authenticator, error) {
 
 // readTokens reads a token file. It returns a reload.Incomplete error if the file contains no tokens.
 func readTokens(path string) (Tokens, error) {
-	file, err := reload.ReadFile(path, maxFile)
+	file, err := reload.ReadFile(path, maxFileSize)
 	if err != nil {
 		return Tokens{}, fmt.Errorf("--http-tokens: %w", err)
 	}
@@ -77,7 +77,7 @@ func readTokens(path string) (Tokens, error) {
 	return t, err
 }
 
-var errToken = errors.New("the token is not known here")
+var errUnknownToken = errors.New("the token is not known here")
 
 // Identify returns the identity of a request's client. It returns the zero Identity if there are no credentials, and an
 // error if they are invalid. A token takes precedence over a certificate.
@@ -85,11 +85,11 @@ func (a *Authenticator) Identify(r *http.Request) (Identity, error) {
 	if header := r.Header.Get("Authorization"); header != "" {
 		scheme, token, _ := strings.Cut(header, " ")
 		if !strings.EqualFold(scheme, "Bearer") || a.tokens == nil {
-			return Identity{}, errToken
+			return Identity{}, errUnknownToken
 		}
 		id, ok := a.tokens.Get().Find(strings.TrimSpace(token))
 		if !ok {
-			return Identity{}, errToken
+			return Identity{}, errUnknownToken
 		}
 		return id, nil
 	}
@@ -97,10 +97,10 @@ func (a *Authenticator) Identify(r *http.Request) (Identity, error) {
 		return Identity{}, err
 	}
 	name, err := certs.ID(r.TLS)
-	if a.machine != nil && err == nil {
-		if id, ok := a.machine(name); ok {
+	if a.identifyMachine != nil && err == nil {
+		if id, ok := a.identifyMachine(name); ok {
 			return id, nil
 		}
 	}
-	return Identity{Name: name, Role: a.certs[name]}, err
+	return Identity{Name: name, Role: a.certRoles[name]}, err
 }

@@ -49,7 +49,7 @@ func ParseRole(s string) (Role, error) {
 }
 
 // Includes reports whether r has all the permissions of want.
-func (r Role) May(want Role) bool {
+func (r Role) Includes(want Role) bool {
 	return r == Operator || r == want && want != "" || r == Machine && (want == Viewer || want == Registrar)
 }
 
@@ -66,7 +66,7 @@ type Identity struct {
 // explicitly.
 func (id Identity) MayRegister(service string) (may, named bool) {
 	if id.Role != Registrar || id.Services == "" {
-		return id.Role.May(Registrar), false
+		return id.Role.Includes(Registrar), false
 	}
 	named = slices.Contains(strings.Split(id.Services, ","), service)
 	return named, named
@@ -87,8 +87,8 @@ func IdentityOf(ctx context.Context) (id Identity, ok bool) {
 
 // The limits of a token file.
 const (
-	maxTokens = 10_000
-	maxName   = 200 // In bytes.
+	maxTokens  = 10_000
+	maxNameLen = 200 // In bytes.
 )
 
 // tokenPrefix makes leaked tokens easy to find for secret scanners.
@@ -109,14 +109,14 @@ func NewToken(id Identity) (token, line string, err error) {
 }
 
 // looksLikeToken reports whether word has the form of a token from NewToken.
-func isToken(word string) bool {
+func looksLikeToken(word string) bool {
 	return strings.HasPrefix(word, tokenPrefix) && len(word) >= len(tokenPrefix)+32
 }
 
 // Tokens is an immutable set of accepted tokens.
-type Tokens struct{ list []entry }
+type Tokens struct{ list []tokenEntry }
 
-type entry struct {
+type tokenEntry struct {
 	hash [sha256.Size]byte
 	id   Identity
 }
@@ -129,7 +129,7 @@ func ParseTokens(file []byte) (Tokens, error) {
 	err := textfile.Lines(file, func(line string) error {
 		e, err := parseEntry(line)
 		// The original error might quote the token.
-		if err != nil && slices.ContainsFunc(strings.Fields(line), isToken) {
+		if err != nil && slices.ContainsFunc(strings.Fields(line), looksLikeToken) {
 			return errors.New("it has a token itself: want the line that `rollcall keygen token` prints to standard error")
 		}
 		if err != nil {
@@ -155,7 +155,7 @@ func ParseTokens(file []byte) (Tokens, error) {
 
 // parseEntry parses one line of a token file. Its errors quote only the role and the name, because they appear in the
 // log and in rollcall status.
-func parseEntry(line string) (e entry, err error) {
+func parseEntry(line string) (e tokenEntry, err error) {
 	fields := strings.Fields(line)
 	if len(fields) > 3 && fields[0] == string(Registrar) {
 		services := userinput.List(strings.Join(fields[3:], " "))
@@ -186,8 +186,8 @@ func checkName(name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("the name is empty")
-	case len(name) > maxName:
-		return fmt.Errorf("the name is %d bytes long, at most %d are allowed", len(name), maxName)
+	case len(name) > maxNameLen:
+		return fmt.Errorf("the name is %d bytes long, at most %d are allowed", len(name), maxNameLen)
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }):
 		return fmt.Errorf("name %q has spaces or unprintable characters", name)
 	}

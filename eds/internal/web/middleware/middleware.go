@@ -295,15 +295,15 @@ func (g *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *r
 		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, err.Error()}
 	case id.Name == "":
 		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, "authentication is required: send a token (Authorization: Bearer TOKEN) or a client certificate"}
-	case (kind == kindRead || kind == kindConsulRead) && !id.Role.May(auth.Viewer):
+	case (kind == kindRead || kind == kindConsulRead) && !id.Role.Includes(auth.Viewer):
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name)}
 	case kind == kindDiscovery && id.Role == auth.Registrar:
 		return id, &rejection{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, but not read them"}
 	case kind == kindConsulAgent && id.Role == "":
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name)}
-	case kind == kindRegister && !id.Role.May(auth.Registrar):
+	case kind == kindRegister && !id.Role.Includes(auth.Registrar):
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not register endpoints: want role registrar or operator", id.Name)}
-	case kind == kindWrite && !id.Role.May(auth.Operator):
+	case kind == kindWrite && !id.Role.Includes(auth.Operator):
 		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not do that: want role operator", id.Name)}
 	}
 	return id, nil
