@@ -72,7 +72,7 @@ func TestKeygenPrintsWhatTheFlagsTake(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if keys, _ := services.Owned("payments"); len(keys) != 1 || !keys[0].Equal(key.Public()) {
+		if keys, _ := services.KeysFor("payments"); len(keys) != 1 || !keys[0].Equal(key.Public()) {
 			t.Error("the two do not belong together")
 		}
 	})

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	maxFile = 1 << 20 // In bytes.
-	maxKeys = 10_000  // Comments and empty lines are not counted.
+	maxFileSize = 1 << 20 // In bytes.
+	maxKeys     = 10_000  // Comments and empty lines are not counted.
 )
 
 // A key's line starts with one of these labels, so that one kind of key cannot be mistaken for another.
@@ -28,7 +28,7 @@ const (
 )
 
 // allServices is the line in a service key file that requires a signature for every service, even one without a key.
-const all = "*"
+const allServices = "*"
 
 // Services contains the public keys of the services that require signed registrations.
 type Services struct {
@@ -37,7 +37,7 @@ type Services struct {
 }
 
 // KeysFor returns the public keys of a service, and whether its registrations must be signed with one of them.
-func (s *Services) Owned(service string) ([]ed25519.PublicKey, bool) {
+func (s *Services) KeysFor(service string) ([]ed25519.PublicKey, bool) {
 	if s == nil {
 		return nil, false
 	}
@@ -48,7 +48,7 @@ func (s *Services) Owned(service string) ([]ed25519.PublicKey, bool) {
 // ReadServices reads a file in which each line has a service name and one of its public keys. A line with only "*"
 // means that no member may serve a service that is not listed.
 func ReadServices(path string) (*Services, error) {
-	text, err := read("--service-keys", path)
+	text, err := readFile("--service-keys", path)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func ReadServices(path string) (*Services, error) {
 func parseServices(text []byte) (*Services, error) {
 	s := &Services{Keys: make(map[string][]ed25519.PublicKey)}
 	err := eachLine(text, func(line string) error {
-		if line == all {
+		if line == allServices {
 			s.All = true
 			return nil
 		}
@@ -75,7 +75,7 @@ func parseServices(text []byte) (*Services, error) {
 		if err := fleet.CheckService(name); err != nil {
 			return err
 		}
-		key, err := publicKey(fields[1])
+		key, err := parsePublicKey(fields[1])
 		if err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func ReadEDS(path string) (ed25519.PrivateKey, error) {
 
 // ReadEDSPublic reads the public keys of the EDS servers.
 func ReadEDSPublic(path string) ([]ed25519.PublicKey, error) {
-	text, err := read("--eds-pub", path)
+	text, err := readFile("--eds-pub", path)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func ReadEDSPublic(path string) ([]ed25519.PublicKey, error) {
 		if len(fields) != 2 || fields[0] != edsPublic {
 			return fmt.Errorf("want %s and the key, as `rollcall keygen eds` writes them", edsPublic)
 		}
-		key, err := publicKey(fields[1])
+		key, err := parsePublicKey(fields[1])
 		keys = append(keys, key)
 		return err
 	})
@@ -136,19 +136,19 @@ func NewService(name string) (private, public string, err error) {
 	if strings.Contains(name, "#") {
 		return "", "", fmt.Errorf("service name %q has a #, which begins a comment in a key file", name)
 	}
-	return pair(servicePrivate+" "+name, name)
+	return generatePair(servicePrivate+" "+name, name)
 }
 
 // NewEDS generates a key pair for the EDS servers. It returns the content of their key file, and the content of the
 // upstreams' --eds-pub file.
-func NewEDS() (private, public string, err error) { return pair(edsPrivate, edsPublic) }
+func NewEDS() (private, public string, err error) { return generatePair(edsPrivate, edsPublic) }
 
 // EDSPublicLine formats a public key as a line that ReadEDSPublic can read.
 func EDSPublicLine(key ed25519.PublicKey) string {
 	return edsPublic + " " + base64.StdEncoding.EncodeToString(key)
 }
 
-func pair(private, public string) (string, string, error) {
+func generatePair(private, public string) (string, string, error) {
 	pub, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return "", "", fmt.Errorf("make a key: %w", err)
@@ -157,7 +157,7 @@ func pair(private, public string) (string, string, error) {
 }
 
 func readPrivate(flag, path, kind string) (string, ed25519.PrivateKey, error) {
-	text, err := read(flag, path)
+	text, err := readFile(flag, path)
 	if err != nil {
 		return "", nil, err
 	}
@@ -195,7 +195,7 @@ func parsePrivate(text []byte, kind string) (name string, key ed25519.PrivateKey
 	return name, key, err
 }
 
-func publicKey(s string) (ed25519.PublicKey, error) {
+func parsePublicKey(s string) (ed25519.PublicKey, error) {
 	b, err := base64.StdEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) != ed25519.PublicKeySize {
 		return nil, fmt.Errorf("it does not end with a key: want base64 of %d bytes", ed25519.PublicKeySize)
@@ -214,8 +214,8 @@ func eachLine(text []byte, f func(string) error) error {
 	})
 }
 
-func read(flag, path string) ([]byte, error) {
-	text, err := reload.ReadFile(path, maxFile)
+func readFile(flag, path string) ([]byte, error) {
+	text, err := reload.ReadFile(path, maxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}

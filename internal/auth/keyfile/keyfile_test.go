@@ -38,11 +38,11 @@ func TestAServicesPairFitsTogether(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		keys, owned := s.Owned(name)
+		keys, owned := s.KeysFor(name)
 		if !owned || len(keys) != 2 || !key.Public().(ed25519.PublicKey).Equal(keys[0]) {
 			t.Errorf("%q is owned: %t, by %d keys", name, owned, len(keys))
 		}
-		if _, owned := s.Owned("another"); owned {
+		if _, owned := s.KeysFor("another"); owned {
 			t.Error("a service that is not named has an owner")
 		}
 	}
@@ -53,11 +53,11 @@ func TestAStarLocksServicesThatAreNotNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if keys, owned := s.Owned("any"); !owned || len(keys) != 0 {
+	if keys, owned := s.KeysFor("any"); !owned || len(keys) != 0 {
 		t.Errorf("owned: %t, keys: %v", owned, keys)
 	}
 	var none *Services
-	if _, owned := none.Owned("any"); owned {
+	if _, owned := none.KeysFor("any"); owned {
 		t.Error("without a file a service has an owner")
 	}
 }
@@ -98,7 +98,7 @@ func TestBadKeyFilesAreExplained(t *testing.T) {
 	if _, err := ReadServices(filepath.Join(t.TempDir(), "none")); err == nil || !strings.Contains(err.Error(), "--service-keys") {
 		t.Errorf("no file: %v", err)
 	}
-	if _, err := ReadServices(write(t, strings.Repeat("#", maxFile+1))); err == nil {
+	if _, err := ReadServices(write(t, strings.Repeat("#", maxFileSize+1))); err == nil {
 		t.Error("an endless file is read")
 	}
 	if _, _, err := NewService("a/b"); err == nil {

@@ -135,7 +135,7 @@ func (a *Admission) RefusalReason(service string, by fleet.Registered) string {
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
-	if _, owned := a.keys.Get().Owned(service); owned && !(by.Named && opts.ServersSign) {
+	if _, owned := a.keys.Get().KeysFor(service); owned && !(by.Named && opts.ServersSign) {
 		return registeredReason(&fleet.Member{Service: service, Registered: by}, opts.ServersSign)
 	}
 	return ""

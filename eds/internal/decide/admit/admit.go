@@ -48,8 +48,8 @@ var Causes = []Cause{Address, Unproven, Signature, Services, Endpoints, Protocol
 
 // Owners knows which keys may sign for which service.
 type Owners interface {
-	// Owned returns the keys of a service, and whether its members must be signed with one of them.
-	Owned(service string) ([]ed25519.PublicKey, bool)
+	// KeysFor returns the keys of a service, and whether its members must be signed with one of them.
+	KeysFor(service string) ([]ed25519.PublicKey, bool)
 }
 
 // Options configures which members are admitted.

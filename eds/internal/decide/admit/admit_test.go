@@ -22,7 +22,7 @@ func ownedBy(service string, keys ...ed25519.PublicKey) *holders {
 	return &holders{map[string][]ed25519.PublicKey{service: keys}}
 }
 
-func (o *holders) Owned(service string) ([]ed25519.PublicKey, bool) {
+func (o *holders) KeysFor(service string) ([]ed25519.PublicKey, bool) {
 	keys := o.of[service]
 	return keys, len(keys) > 0
 }

@@ -64,7 +64,7 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	if err := g.opts.Reserved.Check(m.Service); err != nil {
 		return verdict{Reserved, err.Error()}
 	}
-	keys, owned := g.owners.Owned(m.Service)
+	keys, owned := g.owners.KeysFor(m.Service)
 	if m.Registered != (fleet.Registered{}) { // Its address was checked when it was registered.
 		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.isSigned(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}

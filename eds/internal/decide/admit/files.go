@@ -66,7 +66,7 @@ func (a *Admission) currentRights() *route.Rights {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
 	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
 		a.rightsKeys, a.rights = keys, &route.Rights{Local: a.gate.opts.OnLoopback, Hosts: hosts, HasKeys: func(service string) bool {
-			signed, _ := keys.Owned(service)
+			signed, _ := keys.KeysFor(service)
 			return len(signed) > 0
 		}}
 	}
