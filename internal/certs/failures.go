@@ -9,20 +9,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
 )
 
-// failuresEvery is how often the failures of one address with one cause are logged: a client that
-// cannot connect tries again, without end. Another client there may have another cause.
+// failureLogInterval limits how often a failure is logged for one address and cause, because a client that cannot
+// connect retries forever. Causes are limited separately, because several clients may share an address.
 const failuresEvery = time.Minute
 
-// Failures logs and counts the connections to one port that end before their first request,
-// with what to check. Its methods may be called from any goroutine.
+// Failures logs and counts the connections to one port that fail before their first request. Each log line includes a
+// hint about what to check. It is safe for concurrent use.
 type Failures struct {
 	port    string
 	logger  *slog.Logger
 	refused func()
-	lines   map[string]*ratelimit.Table // by what to check
+	lines   map[string]*ratelimit.Table // Log rate limits, keyed by hint.
 }
 
-// NewFailures returns Failures of a port, which log names so; refused is called for each.
+// NewFailures returns a Failures that uses port as the port's name in the log. It calls onFailure for each failed
+// handshake.
 func NewFailures(port string, logger *slog.Logger, refused func()) *Failures {
 	f := &Failures{port: port, logger: logger, refused: refused, lines: map[string]*ratelimit.Table{unknown: ratelimit.Every(failuresEvery)}}
 	for _, a := range advices {
@@ -31,7 +32,7 @@ func NewFailures(port string, logger *slog.Logger, refused func()) *Failures {
 	return f
 }
 
-// Add notes that the handshake with the client at address, ip:port, ended with err.
+// Add records that the handshake with the client at address (ip:port) failed with err.
 func (f *Failures) Add(address, err string) {
 	if silent(err) {
 		f.logger.Debug("connection ended without a handshake", "port", f.port, "peer", address, "err", err)
@@ -50,7 +51,8 @@ func (f *Failures) Add(address, err string) {
 	f.logger.Warn("client cannot connect: the handshake failed", attrs...)
 }
 
-// silent reports whether the client said nothing: that is how load balancers check a port.
+// isEmptyConnection reports whether the client closed the connection or timed out without a handshake, as load
+// balancers do when they check a port.
 func silent(err string) bool {
 	for _, end := range []string{"EOF", "connection reset by peer", "i/o timeout", "use of closed network connection"} {
 		if strings.HasSuffix(err, end) {
@@ -60,8 +62,8 @@ func silent(err string) bool {
 	return false
 }
 
-// The errors of crypto/tls and net/http have no types that would tell them apart. A test
-// makes each of them with a real handshake.
+// handshakeHints maps fragments of error messages to troubleshooting hints. It matches on text because crypto/tls and
+// net/http have no distinct types for these errors. A test triggers each of them with a real handshake.
 var advices = []struct{ err, check string }{
 	{"first record does not look like a TLS handshake", "the client does not use TLS, and this port does: add a TLS transport socket to its cluster"},
 	{"HTTP request to an HTTPS server", "the client does not use TLS, and this port does: ask with https"},

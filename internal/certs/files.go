@@ -1,9 +1,8 @@
-// Package certs serves TLS with certificates from files and rereads them without dropping
-// connections. It identifies clients by their certificates, and creates certificates for trying TLS
-// out.
+// Package certs configures TLS from certificate files, and reloads them without dropping connections. It also
+// identifies clients by their certificates, and issues certificates.
 //
-// New connections get a changed certificate, and those that exist continue: an Envoy that is cut off would be left with what it
-// has. A PEM file may have text between its certificates, indentation and byte order marks.
+// A changed certificate applies only to new connections, because a disconnected Envoy would be left with stale
+// configuration. PEM files may contain text between certificates, indentation and byte order marks.
 package certs
 
 import (
@@ -22,14 +21,17 @@ import (
 
 // Files are the PEM files for one side of TLS.
 type Files struct {
-	Cert, Key string // the chain and its key; both or neither
-	PeerCA    string // CAs of the other side's certificates; "": a server requires none, a client uses the system's
+	Cert, Key string // The certificate chain and its private key. Set both or neither.
+	// The CAs that verify the peer. If empty, a server requires no client certificate and a client uses the system's
+	// CAs.
+	PeerCA string
 }
 
 // Given reports whether TLS is configured.
 func (f Files) Given() bool { return f.Cert != "" || f.Key != "" || f.PeerCA != "" }
 
-// Check returns an error if a file is missing. port is the prefix of the flags: http or xds.
+// Check returns an error if a required file is not specified. The port is the prefix of the flags in the message: http
+// or xds.
 func (f Files) Check(port string) error {
 	switch {
 	case !f.Given(), f.Cert != "" && f.Key != "":
@@ -41,13 +43,14 @@ func (f Files) Check(port string) error {
 	}
 }
 
-// apart is how long a certificate and its key may not fit together: one is often renewed after the other.
+// keyMismatchGrace is how long a certificate and its key may mismatch before that is reported. Renewals often replace
+// one file after the other.
 const apart = 30 * time.Second
 
-// authorities are those whose certificates count.
+// caBundle is a set of trusted certificate authorities.
 type authorities struct {
 	pool  *x509.CertPool
-	certs []*x509.Certificate // in the pool
+	certs []*x509.Certificate // The certificates in pool.
 }
 
 func (a authorities) entries() (all []string) {
@@ -57,15 +60,15 @@ func (a authorities) entries() (all []string) {
 	return all
 }
 
-// Server returns the configuration of a TLS server that follows f: new connections get what is in the files,
-// those that exist continue. With a PeerCA, auth says whether a client must show a certificate; a certificate
-// that is shown must be good. protos are the application protocols, as in ALPN.
+// Server returns a TLS server configuration that reloads the files in f. New connections use the current files, and
+// existing connections are unaffected. If f has a PeerCA, auth determines whether a client must present a certificate.
+// A certificate that is presented must always be valid. The protos are the ALPN protocols.
 func Server(f Files, auth tls.ClientAuthType, files *reload.Follower, protos ...string) (*tls.Config, error) {
 	pair, err := reload.Follow(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, Patience: apart})
 	if err != nil {
 		return nil, err
 	}
-	var peers *reload.Value[authorities] // nil: clients have no certificates
+	var peers *reload.Value[authorities] // Nil if client certificates are not used.
 	if f.PeerCA == "" {
 		auth = tls.NoClientCert
 	} else if peers, err = reload.Follow(files, reload.Source[authorities]{
@@ -77,13 +80,13 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Follower, protos ...
 		return &tls.Config{
 			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{pair.Get()},
 			ClientAuth: auth, ClientCAs: peers.Get().pool,
-			SessionTicketsDisabled: true, // with one, a client whose CA is no longer trusted could connect for days
+			SessionTicketsDisabled: true, // A ticket would let a client connect for days after its CA was removed.
 		}, nil
 	}}, nil
 }
 
-// Life returns from when and until when clients accept the certificate that a Server shows now: its
-// chain ends with the first to end.
+// Validity returns the validity period of the current certificate of a configuration from Server. It uses the
+// certificate in the chain that expires first.
 func Life(server *tls.Config) (from, until time.Time) {
 	current, err := server.GetConfigForClient(nil)
 	if err != nil {
@@ -97,7 +100,7 @@ func Life(server *tls.Config) (from, until time.Time) {
 	return from, until
 }
 
-// Pair reads the certificate chain with its key. The error may be a reload.Incomplete.
+// Pair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
 func (f Files) Pair() (tls.Certificate, error) {
 	cert, err := readPEM(f.Cert)
 	if err != nil {
@@ -118,7 +121,7 @@ func (f Files) Pair() (tls.Certificate, error) {
 	return pair, nil
 }
 
-// peers reads the PeerCA. The error may be a reload.Incomplete.
+// readPeerCAs reads the PeerCA file. If the error is a reload.Incomplete, the result is still usable.
 func (f Files) peers() (authorities, error) {
 	certs, err := Read(f.PeerCA)
 	a := authorities{x509.NewCertPool(), certs}
@@ -128,9 +131,9 @@ func (f Files) peers() (authorities, error) {
 	return a, err
 }
 
-// Client returns the configuration of a TLS client that trusts the PeerCA of f, or
-// what the system trusts, and shows its certificate if there is one. It is nil when f
-// names no file. With a reload.Incomplete error the configuration can be used.
+// Client returns a TLS client configuration that trusts f.PeerCA, or the system's CAs if that is empty, and presents
+// f's certificate if there is one. It returns nil if f is empty. If the error is a reload.Incomplete, the configuration
+// is still usable.
 func Client(f Files) (*tls.Config, error) {
 	switch {
 	case !f.Given():
@@ -158,14 +161,14 @@ func Client(f Files) (*tls.Config, error) {
 }
 
 var (
-	// ErrNoName can be ignored where no name is needed.
+	// ErrNoName means that a client certificate has no identity. Callers that need none can ignore it.
 	ErrNoName   = errors.New("the client certificate has no identity: it needs a SPIFFE id or a common name")
 	errTwoIDs   = errors.New("the client certificate has a SPIFFE id and another URI: it may have one URI alone (SPIFFE X509-SVID, section 2)")
 	errFalseURI = errors.New("the common name of the client certificate is a URI: an id with :// counts as a URI SAN alone")
 )
 
-// Expired returns an error once the certificate of a verified connection's client has
-// ended. TLS asks only as the connection begins.
+// Expired returns an error if the client certificate of a verified connection has expired. TLS itself only checks this
+// during the handshake.
 func Expired(state *tls.ConnectionState, now time.Time) error {
 	end := Ends(state)
 	if end.IsZero() || now.Before(end) {
@@ -174,9 +177,9 @@ func Expired(state *tls.ConnectionState, now time.Time) error {
 	return fmt.Errorf("the client certificate expired at %s: connect again with another one", end.UTC().Format(time.RFC3339))
 }
 
-// Ends returns when the certificate of a verified connection's client ends, or what it
-// rests on: the last of its chains counts, and in that the first to end. It is zero
-// without a certificate.
+// ClientExpiry returns when the client certificate of a verified connection stops being valid. A chain is valid until
+// its first certificate expires, and the longest-lived chain is used. It returns the zero time if there is no
+// certificate.
 func Ends(state *tls.ConnectionState) (end time.Time) {
 	if state == nil {
 		return end
@@ -190,10 +193,10 @@ func Ends(state *tls.ConnectionState) (end time.Time) {
 	return end
 }
 
-// ID returns who a verified connection's client is: the SPIFFE id in its
-// certificate (SPIFFE X509-SVID, section 2: the one URI SAN), else the common
-// name; "" without an error when it showed none. An id with "://" in it is never a
-// common name, which a CA may let its clients choose.
+// ID returns the identity of a verified connection's client. That is the SPIFFE ID in its certificate (the only URI
+// SAN, see SPIFFE X509-SVID section 2), or else the common name. It returns "" and no error if the client presented no
+// certificate. A common name that contains "://" is rejected, because a CA may let clients choose their common name,
+// which could then impersonate a SPIFFE ID.
 func ID(state *tls.ConnectionState) (string, error) {
 	if state == nil || len(state.VerifiedChains) == 0 {
 		return "", nil

@@ -20,12 +20,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// The leaf certificates that Init creates, by the names of their files, and the identities of
-// clients.
+// The file names of the leaf certificates that Init creates, and the identities in the client certificates.
 const (
-	ServerLeaf   = "eds"      // of an EDS server
-	EnvoyLeaf    = "envoy"    // of an Envoy
-	OperatorLeaf = "operator" // of a person at the API
+	ServerLeaf   = "eds"      // For an EDS server.
+	EnvoyLeaf    = "envoy"    // For an Envoy.
+	OperatorLeaf = "operator" // For a person who uses the API.
 
 	EnvoyID    = "spiffe://rollcall/envoy"
 	OperatorID = "operator"
@@ -33,14 +32,13 @@ const (
 
 // InitOptions configure Init.
 type InitOptions struct {
-	Dir   string   // made when missing; files in it are not overwritten
-	Hosts []string // IP addresses and DNS names of the EDS servers, beside the ones of loopback
+	Dir   string   // Created if missing. Existing files are not overwritten.
+	Hosts []string // IP addresses and DNS names of the EDS servers, in addition to loopback.
 	Life  time.Duration
 }
 
-// Init makes a CA, ca.pem with ca-key.pem, and the leaf certificates, NAME.pem with
-// NAME-key.pem. They are for trying it out: the CA's key lies unprotected beside
-// them.
+// Init creates a CA (ca.pem and ca-key.pem) and the leaf certificates (NAME.pem and NAME-key.pem). They are only meant
+// for trying out TLS, because the CA's key is stored unprotected in the same directory.
 func Init(o InitOptions) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return fmt.Errorf("make the folder: %w", err)
@@ -67,7 +65,7 @@ func Init(o InitOptions) error {
 	return w.err
 }
 
-// writer writes new files until one fails.
+// fileWriter creates new files in dir. After the first error it does nothing.
 type writer struct {
 	dir string
 	err error
@@ -95,7 +93,7 @@ func (w *writer) file(name string, content []byte, mode os.FileMode) {
 	w.err = err
 }
 
-// CA signs certificates. Its methods may be called from any goroutine.
+// CA signs certificates. It is safe for concurrent use.
 type CA struct {
 	PEM, KeyPEM []byte
 
@@ -103,19 +101,21 @@ type CA struct {
 	key  *ecdsa.PrivateKey
 }
 
-// Leaf is a certificate to issue.
+// Leaf describes a certificate to issue.
 type Leaf struct {
-	Name  string        // common name
-	ID    string        // SPIFFE id of a client; ""
-	Hosts []string      // IP addresses and DNS names of a server; none: a client
-	Life  time.Duration // from a minute ago on, negative for one that has expired; 0: a year
-	Early time.Duration // how much earlier it begins, for clients whose clocks are behind
+	Name  string        // The common name.
+	ID    string        // The SPIFFE ID of a client. Optional.
+	Hosts []string      // IP addresses and DNS names of a server. Empty for a client.
+	Life  time.Duration // Zero means a year. A negative value creates an expired certificate.
+	// Moves the start of validity back from its default of a minute ago, for clients whose clocks are behind.
+	Early time.Duration
 }
 
-// year is the default validity of a certificate.
+// defaultValidity is how long a certificate is valid unless specified otherwise.
 const year = 365 * 24 * time.Hour
 
-// NewCA creates a CA. It begins a day early: clients whose clocks are behind look at the whole chain.
+// NewCA creates a CA. Its certificate is backdated by a day, because clients whose clocks are behind check the validity
+// of the whole chain.
 func NewCA(name string, life time.Duration) (*CA, error) {
 	template := template(name, life)
 	if life >= 0 {
@@ -136,7 +136,7 @@ func NewCA(name string, life time.Duration) (*CA, error) {
 	return ca, err
 }
 
-// ParseCA reads the PEM of a CA that NewCA has made.
+// ParseCA parses the PEM certificate and key of a CA created by NewCA.
 func ParseCA(cert, key []byte) (*CA, error) {
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
@@ -149,7 +149,7 @@ func ParseCA(cert, key []byte) (*CA, error) {
 	return &CA{PEM: cert, KeyPEM: key, cert: pair.Leaf, key: private}, nil
 }
 
-// Certificate returns the CA's own one. It must not be modified.
+// Certificate returns the CA's own certificate. The caller must not modify it.
 func (c *CA) Certificate() *x509.Certificate { return c.cert }
 
 // Issue creates a key and its certificate, both in PEM.
@@ -162,7 +162,7 @@ func (c *CA) Issue(l Leaf) (cert, key []byte, err error) {
 	return cert, key, err
 }
 
-// Sign returns a certificate in PEM for a key that somebody else has.
+// Sign issues a PEM certificate for an existing public key.
 func (c *CA) Sign(l Leaf, public *ecdsa.PublicKey) ([]byte, error) {
 	template := template(l.Name, l.Life)
 	template.NotBefore = template.NotBefore.Add(-l.Early)

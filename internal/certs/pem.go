@@ -12,20 +12,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// maxFile limits the size of a file of certificates, in bytes.
+// maxFileSize is the size limit of a certificate file, in bytes.
 const maxFile = 4 << 20
 
-// quotes are what templates leave around a block.
+// quotes are the characters that templates may leave around a PEM block.
 const quotes = `"'`
 
-// readPEM returns the Text of a file.
+// readPEM reads a file and normalizes it with NormalizePEM.
 func readPEM(path string) ([]byte, error) {
 	file, err := reload.ReadFile(path, maxFile)
 	return Text(file), err
 }
 
-// Text returns a PEM file without what keeps encoding/pem from finding a block: byte order marks, indentation, the
-// non-breaking spaces of a web page, and the missing line end of a file that cat has put before another one.
+// NormalizePEM repairs what would stop encoding/pem from finding a block: byte order marks, indentation, non-breaking
+// spaces copied from a web page, and a missing newline between concatenated files.
 func Text(file []byte) (text []byte) {
 	for line := range bytes.Lines(textfile.Text(file)) {
 		line = bytes.ReplaceAll(line, []byte("\u00a0"), []byte(" "))
@@ -34,8 +34,8 @@ func Text(file []byte) (text []byte) {
 	return bytes.ReplaceAll(text, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
 }
 
-// Read returns the certificates in a PEM file. If some cannot be read, it returns the others, and a
-// reload.Incomplete error.
+// Read returns the certificates in a PEM file. If only some can be parsed, it returns those with a reload.Incomplete
+// error.
 func Read(path string) ([]*x509.Certificate, error) {
 	text, err := readPEM(path)
 	if err != nil {
@@ -54,10 +54,10 @@ func Read(path string) ([]*x509.Certificate, error) {
 	return certs, err
 }
 
-// parse returns the certificates in text, and an error about the first that cannot be read.
+// parseCertificates returns the valid certificates in text, and an error that describes the first invalid one.
 func parse(text []byte) (certs []*x509.Certificate, err error) {
-	var block []byte          // nil outside of one
-	begins, n, bad := 0, 0, 0 // the line at which it begins, the present one, and how many blocks cannot be read
+	var block []byte          // The current block, or nil between blocks.
+	begins, n, bad := 0, 0, 0 // startLine is where the current block starts.
 	finish := func() {
 		cert, failed := certificate(block)
 		if cert != nil {
@@ -74,7 +74,7 @@ func parse(text []byte) (certs []*x509.Certificate, err error) {
 		n++
 		first, last := bytes.HasPrefix(bytes.TrimLeft(line, quotes), []byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
 		if first {
-			finish() // one that has no end
+			finish() // The previous block may have had no END line.
 		}
 		if block == nil {
 			begins = n
@@ -93,7 +93,7 @@ func parse(text []byte) (certs []*x509.Certificate, err error) {
 	return certs, err
 }
 
-// certificate returns what is in a block; nil for a key, and for a block of another kind.
+// parseBlock parses one PEM block. It returns nil for a block that is not a certificate, such as a key.
 func certificate(block []byte) (*x509.Certificate, error) {
 	if !bytes.Contains(block, []byte("CERTIFICATE-----")) {
 		return nil, nil
@@ -110,8 +110,8 @@ func certificate(block []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(b.Bytes)
 }
 
-// Plain returns a PEM file as programs want it that skip a certificate behind a byte order mark, and an indented one, such as
-// Envoy. It is nil if the file has none.
+// NormalizedCopy returns a normalized copy of a PEM file, for software such as Envoy that skips a block that is
+// indented or follows a byte order mark. It returns nil if the file has no such block and can be used as it is.
 func Plain(path string) ([]byte, error) {
 	file, err := reload.ReadFile(path, maxFile)
 	if text := Text(file); count(text) > count(file) {
