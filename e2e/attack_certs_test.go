@@ -88,7 +88,7 @@ func TestOnlyACertificateThatIsGoodGetsIn(t *testing.T) {
 	must(t, wrong, err)
 	envoyLeaf := certs.Leaf{Name: "envoy", ID: certs.EnvoyID}
 	expired := envoyLeaf
-	expired.Life = -time.Minute
+	expired.Validity = -time.Minute
 
 	load := l.load()
 	for name, bad := range map[string]*tls.Config{

@@ -128,7 +128,7 @@ func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
 	l.start(envoy.GRPC, "--http-operators", "ops")
 	const life = 10 * time.Second // on a busy machine a request can take some of them
 	began := time.Now()
-	client, _ := l.identity(certs.Leaf{Name: "ops", Life: life})
+	client, _ := l.identity(certs.Leaf{Name: "ops", Validity: life})
 	status := func() (int, error) {
 		resp, err := l.get(client, "", "/members")
 		if err != nil {
@@ -159,7 +159,7 @@ func TestAStreamOutlivesItsCertificateUnlessItIsToBeCut(t *testing.T) {
 			t.Parallel()
 			l := newSecuredFleet(t)
 			l.start(envoy.GRPC, fmt.Sprintf("--xds-cut-expired=%v", cut))
-			_, config := l.identity(certs.Leaf{Name: "envoy", ID: certs.EnvoyID, Life: 10 * time.Second}) // as above
+			_, config := l.identity(certs.Leaf{Name: "envoy", ID: certs.EnvoyID, Validity: 10 * time.Second}) // as above
 			stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, l.Addresses.XDS, config))(t)
 			must(t, 0, stream.Send(edsRequest(l.Service)))
 			mustFunc(stream.Recv())(t)

@@ -120,7 +120,7 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 	h := newHarness(t)
 	c := h.https()
 	c.issue("shop.example.test")
-	chain, key, err := c.authority.Issue(certs.Leaf{Hosts: []string{"old.example.test"}, Life: -1})
+	chain, key, err := c.authority.Issue(certs.Leaf{Hosts: []string{"old.example.test"}, Validity: -1})
 	must(t, 0, err)
 	for name, content := range map[string][]byte{"old.crt": chain, "old.key": key, "broken.crt": []byte("<b>"), "broken.key": key} {
 		must(t, 0, os.WriteFile(filepath.Join(c.live(), name), content, 0o600))

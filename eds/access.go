@@ -82,7 +82,7 @@ func (ac accessControl) certificates() (list []status.Certificate) {
 		tls        *tls.Config
 	}{{"--xds-cert", ac.files.XDS.Cert, ac.xdsTLS}, {"--http-cert", ac.files.HTTP.Cert, ac.httpTLS}} {
 		if port.tls != nil && port.file != "" {
-			from, until := certs.Life(port.tls)
+			from, until := certs.Validity(port.tls)
 			list = append(list, status.Certificate{Flag: port.flag, File: port.file, From: from, Until: until})
 		}
 	}

@@ -26,7 +26,7 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 	files := certs.Files{Cert: filepath.Join(dir, "eds.pem"), Key: filepath.Join(dir, "eds-key.pem"), PeerCA: filepath.Join(dir, "ca.pem")}
 	issue := func(life time.Duration) {
 		t.Helper()
-		cert, key, err := ca.Issue(certs.Leaf{Name: "eds", Hosts: []string{"localhost"}, Life: life})
+		cert, key, err := ca.Issue(certs.Leaf{Name: "eds", Hosts: []string{"localhost"}, Validity: life})
 		if err != nil {
 			t.Fatal(err)
 		}

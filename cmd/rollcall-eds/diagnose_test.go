@@ -27,7 +27,7 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, key, err := authority.Issue(certs.Leaf{Name: "eds", Hosts: []string{"127.0.0.1"}, Life: -time.Minute})
+	cert, key, err := authority.Issue(certs.Leaf{Name: "eds", Hosts: []string{"127.0.0.1"}, Validity: -time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

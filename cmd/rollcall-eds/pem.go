@@ -58,7 +58,7 @@ func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string
 // normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
 // problem with the file or with copying it, and may accompany a path.
 func (f pemFile) normalizedCopy() (made string, err error) {
-	text, err := certs.Plain(*f.path)
+	text, err := certs.NormalizedCopy(*f.path)
 	switch {
 	case f.secret && text != nil:
 		return "", f.formatError()
@@ -97,7 +97,7 @@ func writeTemp(text []byte) (path string, err error) {
 // warnAboutPEM warns about PEM content that Envoy or gRPC would skip.
 func warnAboutPEM(tls envoy.TLS, out io.Writer) {
 	for _, f := range pemFiles(&tls) {
-		text, err := certs.Plain(*f.path)
+		text, err := certs.NormalizedCopy(*f.path)
 		if err != nil { // The flag is not set, or the file is on another machine.
 			continue
 		}

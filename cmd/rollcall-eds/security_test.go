@@ -39,7 +39,7 @@ func TestWhatIsOpenOrNotLockedIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	issue := func(name string, life time.Duration) string {
-		cert, _, err := ca.Issue(certs.Leaf{Name: name, Life: life})
+		cert, _, err := ca.Issue(certs.Leaf{Name: name, Validity: life})
 		path := filepath.Join(dir, name+".pem")
 		if err := errors.Join(err, os.WriteFile(path, cert, 0o600)); err != nil {
 			t.Fatal(err)

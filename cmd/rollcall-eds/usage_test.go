@@ -167,7 +167,7 @@ func TestAFileThatHoldsSomethingElseIsAMistakeOnTheCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"one", "two"} { // two pairs that do not belong together
-		if err := certs.Init(certs.InitOptions{Dir: filepath.Join(dir, name), Life: time.Hour}); err != nil {
+		if err := certs.Init(certs.InitOptions{Dir: filepath.Join(dir, name), Validity: time.Hour}); err != nil {
 			t.Fatal(err)
 		}
 	}

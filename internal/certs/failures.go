@@ -11,49 +11,49 @@ import (
 
 // failureLogInterval limits how often a failure is logged for one address and cause, because a client that cannot
 // connect retries forever. Causes are limited separately, because several clients may share an address.
-const failuresEvery = time.Minute
+const failureLogInterval = time.Minute
 
 // Failures logs and counts the connections to one port that fail before their first request. Each log line includes a
 // hint about what to check. It is safe for concurrent use.
 type Failures struct {
-	port    string
-	logger  *slog.Logger
-	refused func()
-	lines   map[string]*ratelimit.Table // Log rate limits, keyed by hint.
+	port      string
+	logger    *slog.Logger
+	onFailure func()
+	logLimits map[string]*ratelimit.Table // Log rate limits, keyed by hint.
 }
 
 // NewFailures returns a Failures that uses port as the port's name in the log. It calls onFailure for each failed
 // handshake.
-func NewFailures(port string, logger *slog.Logger, refused func()) *Failures {
-	f := &Failures{port: port, logger: logger, refused: refused, lines: map[string]*ratelimit.Table{unknown: ratelimit.Every(failuresEvery)}}
-	for _, a := range advices {
-		f.lines[a.check] = ratelimit.Every(failuresEvery)
+func NewFailures(port string, logger *slog.Logger, onFailure func()) *Failures {
+	f := &Failures{port: port, logger: logger, onFailure: onFailure, logLimits: map[string]*ratelimit.Table{defaultHint: ratelimit.Every(failureLogInterval)}}
+	for _, a := range handshakeHints {
+		f.logLimits[a.check] = ratelimit.Every(failureLogInterval)
 	}
 	return f
 }
 
 // Add records that the handshake with the client at address (ip:port) failed with err.
 func (f *Failures) Add(address, err string) {
-	if silent(err) {
+	if isEmptyConnection(err) {
 		f.logger.Debug("connection ended without a handshake", "port", f.port, "peer", address, "err", err)
 		return
 	}
-	f.refused()
-	check := advice(err)
-	ok, leftOut := f.lines[check].Allow(fleet.PartyOf(address), time.Now())
+	f.onFailure()
+	check := hintFor(err)
+	ok, suppressed := f.logLimits[check].Allow(fleet.PartyOf(address), time.Now())
 	if !ok {
 		return
 	}
 	attrs := []any{"port", f.port, "peer", address, "err", err, "check", check}
-	if leftOut > 0 {
-		attrs = append(attrs, "left_out", leftOut)
+	if suppressed > 0 {
+		attrs = append(attrs, "left_out", suppressed)
 	}
 	f.logger.Warn("client cannot connect: the handshake failed", attrs...)
 }
 
 // isEmptyConnection reports whether the client closed the connection or timed out without a handshake, as load
 // balancers do when they check a port.
-func silent(err string) bool {
+func isEmptyConnection(err string) bool {
 	for _, end := range []string{"EOF", "connection reset by peer", "i/o timeout", "use of closed network connection"} {
 		if strings.HasSuffix(err, end) {
 			return true
@@ -64,7 +64,7 @@ func silent(err string) bool {
 
 // handshakeHints maps fragments of error messages to troubleshooting hints. It matches on text because crypto/tls and
 // net/http have no distinct types for these errors. A test triggers each of them with a real handshake.
-var advices = []struct{ err, check string }{
+var handshakeHints = []struct{ err, check string }{
 	{"first record does not look like a TLS handshake", "the client does not use TLS, and this port does: add a TLS transport socket to its cluster"},
 	{"HTTP request to an HTTPS server", "the client does not use TLS, and this port does: ask with https"},
 	{"client didn't provide a certificate", "the client sent no certificate: give it one, signed by the CA for clients of this port"},
@@ -79,13 +79,13 @@ var advices = []struct{ err, check string }{
 	{"HTTP/1 at", "the client does not speak HTTP/2: check whether it is meant for the HTTP port"},
 }
 
-const unknown = "whether the client is meant for this port, and the TLS settings of both"
+const defaultHint = "whether the client is meant for this port, and the TLS settings of both"
 
-func advice(err string) string {
-	for _, a := range advices {
+func hintFor(err string) string {
+	for _, a := range handshakeHints {
 		if strings.Contains(err, a.err) {
 			return a.check
 		}
 	}
-	return unknown
+	return defaultHint
 }

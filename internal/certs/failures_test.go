@@ -108,7 +108,7 @@ func TestFailuresOfAnAddressAreLoggedOnceAMinuteForEachCauseAndAllCounted(t *tes
 		if lines := strings.Count(log.String(), "\n"); lines != 3 || counted != 7 {
 			t.Errorf("%d lines for two addresses, one with two causes, %d counted:\n%s", lines, counted, &log)
 		}
-		time.Sleep(failuresEvery)
+		time.Sleep(failureLogInterval)
 		f.Add("10.0.0.1:2", "tls: client didn't provide a certificate")
 		if !strings.Contains(log.String(), "left_out=4") {
 			t.Errorf("a minute later it is not said how many were left out:\n%s", &log)

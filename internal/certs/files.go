@@ -45,15 +45,15 @@ func (f Files) Check(port string) error {
 
 // keyMismatchGrace is how long a certificate and its key may mismatch before that is reported. Renewals often replace
 // one file after the other.
-const apart = 30 * time.Second
+const keyMismatchGrace = 30 * time.Second
 
 // caBundle is a set of trusted certificate authorities.
-type authorities struct {
+type caBundle struct {
 	pool  *x509.CertPool
 	certs []*x509.Certificate // The certificates in pool.
 }
 
-func (a authorities) entries() (all []string) {
+func (a caBundle) entries() (all []string) {
 	for _, c := range a.certs {
 		all = append(all, string(c.Raw))
 	}
@@ -64,15 +64,15 @@ func (a authorities) entries() (all []string) {
 // existing connections are unaffected. If f has a PeerCA, auth determines whether a client must present a certificate.
 // A certificate that is presented must always be valid. The protos are the ALPN protocols.
 func Server(f Files, auth tls.ClientAuthType, files *reload.Follower, protos ...string) (*tls.Config, error) {
-	pair, err := reload.Follow(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, Patience: apart})
+	pair, err := reload.Follow(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, Patience: keyMismatchGrace})
 	if err != nil {
 		return nil, err
 	}
-	var peers *reload.Value[authorities] // Nil if client certificates are not used.
+	var peers *reload.Value[caBundle] // Nil if client certificates are not used.
 	if f.PeerCA == "" {
 		auth = tls.NoClientCert
-	} else if peers, err = reload.Follow(files, reload.Source[authorities]{
-		Paths: []string{f.PeerCA}, Read: f.peers, Entries: authorities.entries,
+	} else if peers, err = reload.Follow(files, reload.Source[caBundle]{
+		Paths: []string{f.PeerCA}, Read: f.readPeerCAs, Entries: caBundle.entries,
 	}); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Follower, protos ...
 
 // Validity returns the validity period of the current certificate of a configuration from Server. It uses the
 // certificate in the chain that expires first.
-func Life(server *tls.Config) (from, until time.Time) {
+func Validity(server *tls.Config) (from, until time.Time) {
 	current, err := server.GetConfigForClient(nil)
 	if err != nil {
 		return from, until
@@ -111,7 +111,7 @@ func (f Files) Pair() (tls.Certificate, error) {
 		return tls.Certificate{}, fmt.Errorf("read the key: %w", err)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
-	_, damaged := parse(cert)
+	_, damaged := parseCertificates(cert)
 	switch {
 	case damaged != nil && err == nil:
 		return pair, &reload.Incomplete{Err: fmt.Errorf("%s: %w", f.Cert, damaged)}
@@ -122,9 +122,9 @@ func (f Files) Pair() (tls.Certificate, error) {
 }
 
 // readPeerCAs reads the PeerCA file. If the error is a reload.Incomplete, the result is still usable.
-func (f Files) peers() (authorities, error) {
+func (f Files) readPeerCAs() (caBundle, error) {
 	certs, err := Read(f.PeerCA)
-	a := authorities{x509.NewCertPool(), certs}
+	a := caBundle{x509.NewCertPool(), certs}
 	for _, c := range certs {
 		a.pool.AddCert(c)
 	}
@@ -142,35 +142,35 @@ func Client(f Files) (*tls.Config, error) {
 		return nil, errors.New("--cert and --key belong together: pass both")
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	var lacks error
+	var incomplete error
 	if f.Cert != "" {
 		pair, err := f.Pair()
 		if !reload.Usable(err) {
 			return nil, err
 		}
-		config.Certificates, lacks = []tls.Certificate{pair}, err
+		config.Certificates, incomplete = []tls.Certificate{pair}, err
 	}
 	if f.PeerCA != "" {
-		peers, err := f.peers()
+		peers, err := f.readPeerCAs()
 		if !reload.Usable(err) {
 			return nil, err
 		}
-		config.RootCAs, lacks = peers.pool, cmp.Or(err, lacks)
+		config.RootCAs, incomplete = peers.pool, cmp.Or(err, incomplete)
 	}
-	return config, lacks
+	return config, incomplete
 }
 
 var (
 	// ErrNoName means that a client certificate has no identity. Callers that need none can ignore it.
-	ErrNoName   = errors.New("the client certificate has no identity: it needs a SPIFFE id or a common name")
-	errTwoIDs   = errors.New("the client certificate has a SPIFFE id and another URI: it may have one URI alone (SPIFFE X509-SVID, section 2)")
-	errFalseURI = errors.New("the common name of the client certificate is a URI: an id with :// counts as a URI SAN alone")
+	ErrNoName        = errors.New("the client certificate has no identity: it needs a SPIFFE id or a common name")
+	errMultipleURIs  = errors.New("the client certificate has a SPIFFE id and another URI: it may have one URI alone (SPIFFE X509-SVID, section 2)")
+	errURICommonName = errors.New("the common name of the client certificate is a URI: an id with :// counts as a URI SAN alone")
 )
 
 // Expired returns an error if the client certificate of a verified connection has expired. TLS itself only checks this
 // during the handshake.
 func Expired(state *tls.ConnectionState, now time.Time) error {
-	end := Ends(state)
+	end := ClientExpiry(state)
 	if end.IsZero() || now.Before(end) {
 		return nil
 	}
@@ -180,7 +180,7 @@ func Expired(state *tls.ConnectionState, now time.Time) error {
 // ClientExpiry returns when the client certificate of a verified connection stops being valid. A chain is valid until
 // its first certificate expires, and the longest-lived chain is used. It returns the zero time if there is no
 // certificate.
-func Ends(state *tls.ConnectionState) (end time.Time) {
+func ClientExpiry(state *tls.ConnectionState) (end time.Time) {
 	if state == nil {
 		return end
 	}
@@ -207,11 +207,11 @@ func ID(state *tls.ConnectionState) (string, error) {
 	case len(cert.URIs) == 1 && isID(cert.URIs[0]):
 		return cert.URIs[0].String(), nil
 	case slices.ContainsFunc(cert.URIs, isID):
-		return "", errTwoIDs
+		return "", errMultipleURIs
 	case name == "":
 		return "", ErrNoName
 	case strings.Contains(name, "://"):
-		return "", errFalseURI
+		return "", errURICommonName
 	default:
 		return name, nil
 	}

@@ -170,7 +170,7 @@ func TestOnlyClientsOfTheCAGetIn(t *testing.T) {
 		{"a client of the CA", p.client(p.ca, Leaf{Name: "envoy"}), ""},
 		{"no certificate", p.client(nil, Leaf{}), "didn't provide a certificate"},
 		{"another CA's", p.client(stranger, Leaf{Name: "envoy"}), "unknown authority"},
-		{"an expired one", p.client(p.ca, Leaf{Name: "envoy", Life: -time.Minute}), "expired"},
+		{"an expired one", p.client(p.ca, Leaf{Name: "envoy", Validity: -time.Minute}), "expired"},
 		{"a server's", p.client(p.ca, Leaf{Name: "envoy", Hosts: []string{"envoy"}}), "incompatible key usage"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -322,7 +322,7 @@ func TestACertificateEndsWithItsChain(t *testing.T) {
 		"another chain lasts longer": {[][]*x509.Certificate{chain(5, 2, 9), chain(5, 4, 9), chain(5, 3)}, 4 * time.Hour},
 	} {
 		state := &tls.ConnectionState{VerifiedChains: tt.chains}
-		end := Ends(state)
+		end := ClientExpiry(state)
 		if want := now.Add(tt.want); tt.want == 0 != end.IsZero() || tt.want != 0 && !end.Equal(want) {
 			t.Errorf("%s: it ends at %s", name, end)
 		}
@@ -330,14 +330,14 @@ func TestACertificateEndsWithItsChain(t *testing.T) {
 			t.Errorf("%s: it does not expire then", name)
 		}
 	}
-	if !Ends(nil).IsZero() {
+	if !ClientExpiry(nil).IsZero() {
 		t.Error("a connection without TLS ends")
 	}
 }
 
 func TestInitMakesWhatTheServerTakesAndOverwritesNothing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
-	if err := Init(InitOptions{Dir: dir, Hosts: []string{"https://eds.test", "10.0.0.1:18000"}, Life: time.Hour}); err != nil {
+	if err := Init(InitOptions{Dir: dir, Hosts: []string{"https://eds.test", "10.0.0.1:18000"}, Validity: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -370,7 +370,7 @@ func TestInitMakesWhatTheServerTakesAndOverwritesNothing(t *testing.T) {
 		t.Errorf("the CA's key: %v, %v", info, err)
 	}
 	before, _ := os.ReadFile(at("ca.pem"))
-	if err := Init(InitOptions{Dir: dir, Life: time.Hour}); err == nil || !strings.Contains(err.Error(), "already exists") {
+	if err := Init(InitOptions{Dir: dir, Validity: time.Hour}); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("a second time: %v", err)
 	}
 	if after, _ := os.ReadFile(at("ca.pem")); string(after) != string(before) {
@@ -384,14 +384,14 @@ func TestLifeOfAServersChainEndsWithTheFirstToEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leaf, key, err := p.ca.Issue(Leaf{Name: "eds", Hosts: []string{"eds.test"}, Life: time.Hour})
+	leaf, key, err := p.ca.Issue(Leaf{Name: "eds", Hosts: []string{"eds.test"}, Validity: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.write(p.files.Key, key)
 	for left, chain := range map[time.Duration][]byte{time.Hour: leaf, time.Minute: append(leaf, short.PEM...)} {
 		p.write(p.files.Cert, chain)
-		from, until := Life(p.server(tls.NoClientCert))
+		from, until := Validity(p.server(tls.NoClientCert))
 		if from.After(time.Now()) || (time.Until(until)-left).Abs() > 30*time.Second {
 			t.Errorf("it ends at %s, want in %s", until, left)
 		}

@@ -32,9 +32,9 @@ const (
 
 // InitOptions configure Init.
 type InitOptions struct {
-	Dir   string   // Created if missing. Existing files are not overwritten.
-	Hosts []string // IP addresses and DNS names of the EDS servers, in addition to loopback.
-	Life  time.Duration
+	Dir      string   // Created if missing. Existing files are not overwritten.
+	Hosts    []string // IP addresses and DNS names of the EDS servers, in addition to loopback.
+	Validity time.Duration
 }
 
 // Init creates a CA (ca.pem and ca-key.pem) and the leaf certificates (NAME.pem and NAME-key.pem). They are only meant
@@ -43,40 +43,40 @@ func Init(o InitOptions) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return fmt.Errorf("make the folder: %w", err)
 	}
-	ca, err := NewCA("rollcall trial CA", o.Life)
+	ca, err := NewCA("rollcall trial CA", o.Validity)
 	if err != nil {
 		return err
 	}
-	w := writer{dir: o.Dir}
-	w.pair("ca", ca.PEM, ca.KeyPEM)
-	server := Leaf{Name: "rollcall eds", Hosts: []string{"127.0.0.1", "::1", "localhost"}, Life: o.Life}
+	w := fileWriter{dir: o.Dir}
+	w.writePair("ca", ca.PEM, ca.KeyPEM)
+	server := Leaf{Name: "rollcall eds", Hosts: []string{"127.0.0.1", "::1", "localhost"}, Validity: o.Validity}
 	for _, host := range o.Hosts {
 		server.Hosts = append(server.Hosts, userinput.Host(host))
 	}
 	for name, leaf := range map[string]Leaf{
-		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Life: o.Life}, OperatorLeaf: {Name: OperatorID, Life: o.Life},
+		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Validity: o.Validity}, OperatorLeaf: {Name: OperatorID, Validity: o.Validity},
 	} {
 		cert, key, err := ca.Issue(leaf)
 		if err != nil {
 			return err
 		}
-		w.pair(name, cert, key)
+		w.writePair(name, cert, key)
 	}
 	return w.err
 }
 
 // fileWriter creates new files in dir. After the first error it does nothing.
-type writer struct {
+type fileWriter struct {
 	dir string
 	err error
 }
 
-func (w *writer) pair(name string, cert, key []byte) {
-	w.file(name+".pem", cert, 0o644)
-	w.file(name+"-key.pem", key, 0o600)
+func (w *fileWriter) writePair(name string, cert, key []byte) {
+	w.writeFile(name+".pem", cert, 0o644)
+	w.writeFile(name+"-key.pem", key, 0o600)
 }
 
-func (w *writer) file(name string, content []byte, mode os.FileMode) {
+func (w *fileWriter) writeFile(name string, content []byte, mode os.FileMode) {
 	if w.err != nil {
 		return
 	}
@@ -103,22 +103,22 @@ type CA struct {
 
 // Leaf describes a certificate to issue.
 type Leaf struct {
-	Name  string        // The common name.
-	ID    string        // The SPIFFE ID of a client. Optional.
-	Hosts []string      // IP addresses and DNS names of a server. Empty for a client.
-	Life  time.Duration // Zero means a year. A negative value creates an expired certificate.
+	Name     string        // The common name.
+	ID       string        // The SPIFFE ID of a client. Optional.
+	Hosts    []string      // IP addresses and DNS names of a server. Empty for a client.
+	Validity time.Duration // Zero means a year. A negative value creates an expired certificate.
 	// Moves the start of validity back from its default of a minute ago, for clients whose clocks are behind.
-	Early time.Duration
+	Backdate time.Duration
 }
 
 // defaultValidity is how long a certificate is valid unless specified otherwise.
-const year = 365 * 24 * time.Hour
+const defaultValidity = 365 * 24 * time.Hour
 
 // NewCA creates a CA. Its certificate is backdated by a day, because clients whose clocks are behind check the validity
 // of the whole chain.
-func NewCA(name string, life time.Duration) (*CA, error) {
-	template := template(name, life)
-	if life >= 0 {
+func NewCA(name string, validity time.Duration) (*CA, error) {
+	template := newTemplate(name, validity)
+	if validity >= 0 {
 		template.NotBefore = template.NotBefore.Add(-24 * time.Hour)
 	}
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
@@ -164,8 +164,8 @@ func (c *CA) Issue(l Leaf) (cert, key []byte, err error) {
 
 // Sign issues a PEM certificate for an existing public key.
 func (c *CA) Sign(l Leaf, public *ecdsa.PublicKey) ([]byte, error) {
-	template := template(l.Name, l.Life)
-	template.NotBefore = template.NotBefore.Add(-l.Early)
+	template := newTemplate(l.Name, l.Validity)
+	template.NotBefore = template.NotBefore.Add(-l.Backdate)
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if len(l.Hosts) > 0 {
@@ -191,13 +191,13 @@ func (c *CA) Sign(l Leaf, public *ecdsa.PublicKey) ([]byte, error) {
 	return sign(template, c.cert, public, c.key)
 }
 
-func template(name string, life time.Duration) *x509.Certificate {
-	if life == 0 {
-		life = year
+func newTemplate(name string, validity time.Duration) *x509.Certificate {
+	if validity == 0 {
+		validity = defaultValidity
 	}
 	now := time.Now()
-	t := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Minute), NotAfter: now.Add(life)}
-	if life < 0 {
+	t := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Minute), NotAfter: now.Add(validity)}
+	if validity < 0 {
 		t.NotBefore = t.NotAfter.Add(-time.Hour)
 	}
 	return t

@@ -13,20 +13,20 @@ import (
 )
 
 // maxFileSize is the size limit of a certificate file, in bytes.
-const maxFile = 4 << 20
+const maxFileSize = 4 << 20
 
 // quotes are the characters that templates may leave around a PEM block.
 const quotes = `"'`
 
 // readPEM reads a file and normalizes it with NormalizePEM.
 func readPEM(path string) ([]byte, error) {
-	file, err := reload.ReadFile(path, maxFile)
-	return Text(file), err
+	file, err := reload.ReadFile(path, maxFileSize)
+	return NormalizePEM(file), err
 }
 
 // NormalizePEM repairs what would stop encoding/pem from finding a block: byte order marks, indentation, non-breaking
 // spaces copied from a web page, and a missing newline between concatenated files.
-func Text(file []byte) (text []byte) {
+func NormalizePEM(file []byte) (text []byte) {
 	for line := range bytes.Lines(textfile.Text(file)) {
 		line = bytes.ReplaceAll(line, []byte("\u00a0"), []byte(" "))
 		text = append(append(text, bytes.Trim(line, "\ufeff \t\r\n")...), '\n')
@@ -41,7 +41,7 @@ func Read(path string) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	certs, err := parse(text)
+	certs, err := parseCertificates(text)
 	if err == nil && len(certs) == 0 {
 		err = errors.New("it holds no PEM certificate")
 	}
@@ -55,29 +55,29 @@ func Read(path string) ([]*x509.Certificate, error) {
 }
 
 // parseCertificates returns the valid certificates in text, and an error that describes the first invalid one.
-func parse(text []byte) (certs []*x509.Certificate, err error) {
-	var block []byte          // The current block, or nil between blocks.
-	begins, n, bad := 0, 0, 0 // startLine is where the current block starts.
+func parseCertificates(text []byte) (certs []*x509.Certificate, err error) {
+	var block []byte                            // The current block, or nil between blocks.
+	startLine, lineNumber, badBlocks := 0, 0, 0 // startLine is where the current block starts.
 	finish := func() {
-		cert, failed := certificate(block)
+		cert, failed := parseBlock(block)
 		if cert != nil {
 			certs = append(certs, cert)
 		}
 		if failed != nil {
-			if bad++; bad == 1 {
-				err = fmt.Errorf("line %d: the certificate there cannot be read: %w", begins, failed)
+			if badBlocks++; badBlocks == 1 {
+				err = fmt.Errorf("line %d: the certificate there cannot be read: %w", startLine, failed)
 			}
 		}
 		block = nil
 	}
 	for line := range bytes.Lines(text) {
-		n++
+		lineNumber++
 		first, last := bytes.HasPrefix(bytes.TrimLeft(line, quotes), []byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
 		if first {
 			finish() // The previous block may have had no END line.
 		}
 		if block == nil {
-			begins = n
+			startLine = lineNumber
 		}
 		if first || last || block != nil {
 			block = append(block, line...)
@@ -87,14 +87,14 @@ func parse(text []byte) (certs []*x509.Certificate, err error) {
 		}
 	}
 	finish()
-	if bad > 1 {
-		err = fmt.Errorf("%w (and %d more)", err, bad-1)
+	if badBlocks > 1 {
+		err = fmt.Errorf("%w (and %d more)", err, badBlocks-1)
 	}
 	return certs, err
 }
 
 // parseBlock parses one PEM block. It returns nil for a block that is not a certificate, such as a key.
-func certificate(block []byte) (*x509.Certificate, error) {
+func parseBlock(block []byte) (*x509.Certificate, error) {
 	if !bytes.Contains(block, []byte("CERTIFICATE-----")) {
 		return nil, nil
 	}
@@ -112,15 +112,15 @@ func certificate(block []byte) (*x509.Certificate, error) {
 
 // NormalizedCopy returns a normalized copy of a PEM file, for software such as Envoy that skips a block that is
 // indented or follows a byte order mark. It returns nil if the file has no such block and can be used as it is.
-func Plain(path string) ([]byte, error) {
-	file, err := reload.ReadFile(path, maxFile)
-	if text := Text(file); count(text) > count(file) {
+func NormalizedCopy(path string) ([]byte, error) {
+	file, err := reload.ReadFile(path, maxFileSize)
+	if text := NormalizePEM(file); countBlocks(text) > countBlocks(file) {
 		return text, nil
 	}
 	return nil, err
 }
 
-func count(text []byte) (blocks int) {
+func countBlocks(text []byte) (blocks int) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		blocks++
 	}

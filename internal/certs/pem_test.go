@@ -90,11 +90,11 @@ func TestPlainIsACopyWhereOtherProgramsSkipACertificate(t *testing.T) {
 		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Plain(path); string(got) != want || err != nil {
+		if got, err := NormalizedCopy(path); string(got) != want || err != nil {
 			t.Errorf("%q: %q, %v", file, got, err)
 		}
 	}
-	if _, err := Plain(path + "x"); !errors.Is(err, os.ErrNotExist) {
+	if _, err := NormalizedCopy(path + "x"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a missing file: %v", err)
 	}
 }

@@ -123,7 +123,7 @@ func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("keep the machine's key: %w", err)
 	}
-	if block, _ := pem.Decode(certs.Text(text)); block != nil {
+	if block, _ := pem.Decode(certs.NormalizePEM(text)); block != nil {
 		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
 			if ec, ok := key.(*ecdsa.PrivateKey); ok {
 				return ec, text, nil

@@ -210,7 +210,7 @@ func joinLines(texts []string) []byte {
 }
 
 func (f Dir) saveCertificate(chain string, key []byte) error {
-	if _, err := tls.X509KeyPair([]byte(chain), certs.Text(key)); err != nil {
+	if _, err := tls.X509KeyPair([]byte(chain), certs.NormalizePEM(key)); err != nil {
 		return fmt.Errorf("the certificate that the EDS server has made cannot be used: %w", err)
 	}
 	return f.write(certFile, []byte(chain))

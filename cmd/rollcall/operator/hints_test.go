@@ -48,7 +48,7 @@ func (r *testAPI) enableAuth() (address, dir string) {
 func (r *testAPI) newCertDir() string {
 	r.Helper()
 	dir := r.TempDir()
-	r.check(certs.Init(certs.InitOptions{Dir: dir, Life: time.Hour}))
+	r.check(certs.Init(certs.InitOptions{Dir: dir, Validity: time.Hour}))
 	return dir
 }
 
@@ -99,7 +99,7 @@ func TestHintsOnTheCertificateOfAServer(t *testing.T) {
 	r.check(err)
 	for hint, leaf := range map[string]certs.Leaf{
 		"(pass --server with a name that is in the certificate)": {Name: "eds", Hosts: []string{"eds.test"}},
-		"(renew the certificate in the server's --http-cert, or": {Name: "eds", Hosts: []string{"127.0.0.1"}, Life: -time.Minute},
+		"(renew the certificate in the server's --http-cert, or": {Name: "eds", Hosts: []string{"127.0.0.1"}, Validity: -time.Minute},
 	} {
 		cert, key, err := ca.Issue(leaf)
 		r.check(err)

@@ -33,8 +33,8 @@ same directory. In production, issue certificates with your own CA or SPIFFE.`,
 		Example: "  rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6\n  rollcall certs init --dir certs --host eds-1.internal",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if opts.Life <= 0 {
-				return cli.Usage(fmt.Errorf("--life is %s: want more than 0", opts.Life))
+			if opts.Validity <= 0 {
+				return cli.Usage(fmt.Errorf("--life is %s: want more than 0", opts.Validity))
 			}
 			if err := certs.Init(opts); err != nil {
 				return err
@@ -50,6 +50,6 @@ rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[
 	c.Flags().StringVar(&opts.Dir, "dir", "certs", "directory to write to; created if missing")
 	cli.MarkPathFlag(c.Flags(), "dir")
 	c.Flags().StringSliceVar(&opts.Hosts, "host", nil, "IP addresses and DNS names of all EDS servers, in addition to loopback")
-	c.Flags().DurationVar(&opts.Life, "life", 90*24*time.Hour, "how long the certificates are valid")
+	c.Flags().DurationVar(&opts.Validity, "life", 90*24*time.Hour, "how long the certificates are valid")
 	return c
 }

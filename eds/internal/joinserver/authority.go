@@ -77,7 +77,7 @@ var ErrOtherFleet = errors.New("it has the CA of another fleet than the one that
 // in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
 // addresses at which others reach this server.
 func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
-	a := &Authority{db: db, serverLeaf: certs.Leaf{Name: "rollcall eds", ID: spiffeID(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Life: leafLifetime, Early: backdate}}
+	a := &Authority{db: db, serverLeaf: certs.Leaf{Name: "rollcall eds", ID: spiffeID(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Validity: leafLifetime, Backdate: backdate}}
 	var stored []secrets
 	err := db.View(func(tx *bbolt.Tx) error {
 		var unreadable error
@@ -273,7 +273,7 @@ func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, u
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	l.Life, l.Early = leafLifetime, backdate
+	l.Validity, l.Backdate = leafLifetime, backdate
 	chain, err = a.signer(now).Sign(l, public)
 	return chain, now.Add(leafLifetime), err
 }

@@ -34,11 +34,11 @@ func TestMachineWhoseClockIsBehindTrustsANewFleet(t *testing.T) {
 // The clock of a machine without a battery begins in the past, and is then set.
 func TestCertificatesFromBeforeTheClockWasSetAreReplaced(t *testing.T) {
 	a := openAuthority(t, nil)
-	a.serverLeaf.Life = -time.Hour
+	a.serverLeaf.Validity = -time.Hour
 	if _, _, err := a.certificate(); err != nil {
 		t.Fatal(err)
 	}
-	a.serverLeaf.Life = leafLifetime
+	a.serverLeaf.Validity = leafLifetime
 	if own, _, err := a.certificate(); err != nil || time.Now().After(own.Leaf.NotAfter) {
 		t.Errorf("the server shows a certificate that has ended, %v", err)
 	}

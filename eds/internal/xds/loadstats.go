@@ -165,7 +165,7 @@ func (s *Server) admitReporter(ctx context.Context) (id string, done func(), err
 		s.logRefusal("stream refused: client certificate is not usable", "peer", address, "err", err)
 		return "", nil, status.Error(codes.Unauthenticated, err.Error())
 	}
-	expiry := certs.Ends(state)
+	expiry := certs.ClientExpiry(state)
 	if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired && !expiry.IsZero() {
 		timer := time.AfterFunc(time.Until(expiry), func() { cancelStream(errCertExpired) })
 		return id, func() { timer.Stop() }, nil

@@ -152,7 +152,7 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 		s.logRefusal("stream refused: too many clients, in total or from this address", "peer", address, "max", s.opts.MaxClients)
 		return status.Errorf(codes.ResourceExhausted, "too many clients: at most %d are allowed, at most half of them from one address", s.opts.MaxClients)
 	}
-	if expiry := certs.Ends(state); !expiry.IsZero() {
+	if expiry := certs.ClientExpiry(state); !expiry.IsZero() {
 		defer s.watchCertExpiry(ctx, c, address, expiry).Stop()
 	}
 	st := s.newStream(c, typeURL)

@@ -237,7 +237,7 @@ func (p pair) read() (*Certificate, error) {
 	if !reload.Usable(err) {
 		return nil, err
 	}
-	if text, err := certs.Plain(key); text != nil || err != nil {
+	if text, err := certs.NormalizedCopy(key); text != nil || err != nil {
 		return nil, errors.Join(err, fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
 	if !envoyTakes(read.Leaf.PublicKey) {

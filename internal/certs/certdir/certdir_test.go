@@ -35,7 +35,7 @@ func newAuthority(t *testing.T) authority {
 // issue writes a certificate with its key.
 func (a authority) issue(cert, key string, life time.Duration, hosts ...string) {
 	a.t.Helper()
-	chain, private, err := a.Issue(certs.Leaf{Hosts: hosts, Life: life})
+	chain, private, err := a.Issue(certs.Leaf{Hosts: hosts, Validity: life})
 	if err != nil {
 		a.t.Fatal(err)
 	}
