@@ -1,5 +1,6 @@
-// Package certdir reads the certificates that certbot, lego or Kubernetes keep in a folder, and follows them. A certificate replaces
-// the one before once its key fits: programs write one after the other.
+// Package certdir watches a directory of certificates maintained by certbot, lego or Kubernetes. These tools write the
+// certificate and its key one after the other, so a new certificate only replaces the previous one once its key
+// matches.
 package certdir
 
 import (
@@ -25,56 +26,59 @@ import (
 )
 
 const (
-	// apart is for how long files may be missing or not fit together while the folder is followed: a renewal is under way.
+	// renewalGrace is how long files may be missing or mismatched before that is treated as real, because a renewal may
+	// be in progress.
 	apart = 30 * time.Second
 
-	// endsSoon is the remaining validity below which a certificate is reported. ACME's clients renew a month before the end, or a third of its life.
+	// expiryWarning is the remaining validity below which a certificate is reported. ACME clients renew much earlier: a
+	// month before expiry, or with a third of the lifetime left.
 	endsSoon = 3 * 24 * time.Hour
 )
 
-// Certificate is one that can be used.
+// Certificate is a usable certificate with its key.
 type Certificate struct {
-	File, Key string    // where it and its key were found
-	Chain     []byte    // PEM, without what programs may stumble over
-	ItsKey    string    // where the key of Chain is, also when a link to it is renewed
-	Names     []string  // of hosts, in lower case; *.example.org is one
-	IP        bool      // it is also for an IP address
-	Until     time.Time // clients refuse it from then on
+	File, Key string // The paths at which the certificate and its key were found.
+	Chain     []byte // The chain as normalized PEM.
+	// Key with symlinks resolved, so that it still matches Chain after a renewal changes the link.
+	ItsKey string
+	Names  []string  // Lower-case host names, including wildcards such as *.example.org.
+	IP     bool      // Whether the certificate is also valid for an IP address.
+	Until  time.Time // When the certificate expires.
 }
 
-// Folder follows the certificates in a folder. One goroutine may use it.
+// Dir tracks the certificates in a directory. It is not safe for concurrent use.
 type Folder struct {
 	path   string
 	logger *slog.Logger
-	looked bool // at least once
+	looked bool // Whether Scan has run at least once.
 	known  map[string]*entry
-	wrong  map[string]*complaint // by path
+	wrong  map[string]*complaint // Keyed by path.
 }
 
-// entry is what is known of a pair.
+// entry is the state of one pair of certificate and key files.
 type entry struct {
 	pair
-	seen    [2]fs.FileInfo // both files at the last look
-	read    bool           // as such they were read
-	err     error          // of that
-	missing time.Time      // since when it is not in the folder; zero: it is
-	current *Certificate   // the last that could be used; nil: none
+	seen    [2]fs.FileInfo // The metadata of both files at the last scan.
+	read    bool           // Whether the files have been read since they last changed.
+	err     error          // The error from that read.
+	missing time.Time      // When the pair disappeared from the directory. Zero while it is present.
+	current *Certificate   // The most recent usable certificate, or nil.
 }
 
-// complaint is something that a person has to mend.
+// problem is a fault that an operator has to fix.
 type complaint struct {
 	text  string
 	since time.Time
 	said  bool
 }
 
-// New returns the Folder at path. Look reads it.
+// New returns a Dir for path. Call Scan to read it.
 func New(path string, logger *slog.Logger) *Folder {
 	return &Folder{path: path, logger: logger, known: make(map[string]*entry), wrong: make(map[string]*complaint)}
 }
 
-// Certificates returns those that can be used, sorted by file. A name that several have is with the one that lasts
-// longest.
+// Certificates returns the usable certificates, sorted by file. If several cover the same host name, only the one that
+// expires last lists it.
 func (f *Folder) Certificates() (all []Certificate) {
 	for _, e := range f.known {
 		if e.current != nil {
@@ -82,7 +86,7 @@ func (f *Folder) Certificates() (all []Certificate) {
 		}
 	}
 	slices.SortFunc(all, func(a, b Certificate) int { return strings.Compare(a.File, b.File) })
-	lasts := make(map[string]int) // by name, the index of a certificate
+	lasts := make(map[string]int) // For each host name, the index of the certificate that expires last.
 	for i, c := range all {
 		for _, name := range c.Names {
 			if other, taken := lasts[name]; !taken || c.Until.After(all[other].Until) {
@@ -96,8 +100,8 @@ func (f *Folder) Certificates() (all []Certificate) {
 	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.IP })
 }
 
-// Look reads what has changed, and reports whether Certificates has. It logs what cannot be used: at the first
-// look at once, later if that lasts.
+// Scan reads the files that have changed, and reports whether the result of Certificates has changed. It logs problems
+// immediately on the first scan, and after that only if they outlast renewalGrace.
 func (f *Folder) Look(now time.Time) (changed bool) {
 	pairs, wrong := find(f.path)
 	found := make(map[string]bool, len(pairs))
@@ -121,7 +125,8 @@ func (f *Folder) Look(now time.Time) (changed bool) {
 	return changed
 }
 
-// leave forgets a pair that is no longer in the folder. A folder without any is most likely not mounted: what it had stays.
+// removeIfGone forgets a pair that has been missing for renewalGrace. If the directory has no pairs at all, it is
+// probably not mounted, so everything is kept.
 func (f *Folder) leave(path string, e *entry, found map[string]bool, now time.Time) (changed bool) {
 	switch {
 	case found[path] || len(found) == 0:
@@ -136,7 +141,7 @@ func (f *Folder) leave(path string, e *entry, found map[string]bool, now time.Ti
 	return false
 }
 
-// complain logs what is wrong, each thing once.
+// recordProblems replaces the set of current problems, and logs each one once.
 func (f *Folder) complain(wrong map[string]error, now time.Time) {
 	for path := range f.wrong {
 		if wrong[path] == nil {
@@ -156,7 +161,7 @@ func (f *Folder) complain(wrong map[string]error, now time.Time) {
 	}
 }
 
-// Wrong returns what is wrong with the folder, as of the last Look.
+// Err returns all problems found by the last Scan.
 func (f *Folder) Wrong() error {
 	var all []error
 	for path, c := range f.wrong {
@@ -166,7 +171,7 @@ func (f *Folder) Wrong() error {
 	return errors.Join(all...)
 }
 
-// Lasting returns what Look has logged and is still wrong, by path.
+// LoggedProblems returns the problems that Scan has logged and that still exist, by path.
 func (f *Folder) Lasting() map[string]string {
 	lasting := make(map[string]string)
 	for path, c := range f.wrong {
@@ -177,8 +182,8 @@ func (f *Folder) Lasting() map[string]string {
 	return lasting
 }
 
-// look reads the pair if its files have changed, or could not be used. While the folder is followed, they have to be the same at two
-// looks: a chain that is half written also fits its key.
+// refresh reads the pair if its files have changed or were unusable. If waitForStable is set, the files must be
+// unchanged for two scans, because a half-written chain also matches its key.
 func (e *entry) look(following bool) (changed bool) {
 	if is := e.stat(); !same(e.seen[0], is[0]) || !same(e.seen[1], is[1]) {
 		e.seen, e.read = is, false
@@ -211,10 +216,10 @@ func same(a, b fs.FileInfo) bool {
 	return a == nil && b == nil || a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
-// judge returns what is wrong with a pair.
+// check returns the pair's problem, if it has one.
 func (e *entry) judge(now time.Time) error {
 	switch {
-	case e.err == nil && e.current == nil: // it is new, and not read yet
+	case e.err == nil && e.current == nil: // The pair is new and has not been read yet.
 	case e.err != nil && e.current != nil:
 		return fmt.Errorf("it cannot be used, and the one before stays: %w", e.err)
 	case e.err != nil:
@@ -227,7 +232,7 @@ func (e *entry) judge(now time.Time) error {
 	return nil
 }
 
-// read returns the certificate of a pair that fits.
+// read loads the pair, and verifies that the key matches and that Envoy can use it.
 func (p pair) read() (*Certificate, error) {
 	key, err := filepath.EvalSymlinks(p.key)
 	if err != nil {
@@ -246,7 +251,8 @@ func (p pair) read() (*Certificate, error) {
 	return p.certificate(key, read)
 }
 
-// envoyTakes reports whether Envoy loads a certificate with this key. With one that it refuses, a listener opens for no other one either.
+// envoySupportsKey reports whether Envoy can load a certificate with this key. One unsupported certificate would make
+// Envoy reject the whole listener.
 func envoyTakes(public crypto.PublicKey) bool {
 	switch key := public.(type) {
 	case *rsa.PublicKey:

@@ -11,20 +11,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// layouts are the names of a certificate and its key: in full, or what follows the name that both have.
+// layouts lists the naming conventions for a certificate and its key. Each is either a full file name or a suffix of a
+// shared base name.
 var layouts = []struct {
 	cert, key string
-	alone     bool // such a certificate without a key is a mistake
+	alone     bool // Whether a certificate with this name and no key is an error.
 }{
 	{"fullchain.pem", "privkey.pem", true}, // certbot
-	{".crt", ".key", true},                 // lego, Caddy; tls.crt of a secret in Kubernetes
+	{".crt", ".key", true},                 // lego, Caddy, and tls.crt in a Kubernetes secret
 	{".pem", "-key.pem", false},            // mkcert, rollcall certs init
 }
 
-// pair is a certificate with its key.
+// pair is the paths of a certificate and its key.
 type pair struct{ cert, key string }
 
-// Files returns the certificates in a folder, and their keys.
+// Files returns the paths of the certificates in a directory, and of their keys.
 func Files(dir string) (certificates, keys []string) {
 	pairs, _ := find(dir)
 	for _, p := range pairs {
@@ -33,7 +34,8 @@ func Files(dir string) (certificates, keys []string) {
 	return certificates, keys
 }
 
-// find returns the pairs in a folder and in those that are in it, sorted by path, and what is wrong, by path.
+// findPairs returns the pairs in dir and its immediate subdirectories, sorted by path. It also returns the problems
+// that it found, by path.
 func find(dir string) (pairs []pair, wrong map[string]error) {
 	wrong = make(map[string]error)
 	var below []string
@@ -61,7 +63,8 @@ func findIn(dir string, wrong map[string]error) (pairs []pair, below []string) {
 	}
 	for _, file := range files {
 		name, path := file.Name(), filepath.Join(dir, file.Name())
-		if strings.HasPrefix(name, ".") { // a secret in Kubernetes has what its links lead to in folders with such names
+		// Kubernetes keeps the targets of a secret's symlinks in hidden directories.
+		if strings.HasPrefix(name, ".") {
 			continue
 		}
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -79,7 +82,8 @@ func findIn(dir string, wrong map[string]error) (pairs []pair, below []string) {
 	return pairs, below
 }
 
-// keyOf returns the name of the key of what may be a certificate, or "".
+// keyFileFor returns the name of the key file for a certificate file, or "" if name matches no layout. It also reports
+// whether the key must exist.
 func keyOf(name string) (key string, needed bool) {
 	for _, l := range layouts {
 		if before, ok := strings.CutSuffix(name, l.cert); ok && (before == "") == (l.cert[0] != '.') {
@@ -89,7 +93,7 @@ func keyOf(name string) (key string, needed bool) {
 	return "", false
 }
 
-// isAuthority reports whether a file has the certificate of a CA, as lego and cert-manager write it beside the others.
+// isCAFile reports whether a file contains a CA certificate, which lego and cert-manager write alongside the others.
 func isAuthority(name, path string) bool {
 	if strings.HasSuffix(name, ".issuer.crt") || strings.HasPrefix(name, "ca.") {
 		return true
