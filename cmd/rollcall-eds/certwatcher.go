@@ -63,7 +63,7 @@ func makeLockedTempDir(pattern string) (dir string, dirLock *os.File, err error)
 // certWatcher watches --tls-dir and keeps up to date the xDS files from which Envoy loads its HTTPS listeners and
 // certificates. This lets certificates be renewed or added without restarting Envoy.
 type certWatcher struct {
-	certificates        *certdir.Folder
+	certificates        *certdir.Dir
 	logger              *slog.Logger
 	dir                 string            // Temporary directory that holds the xDS files.
 	dirLock             *os.File          // Protects dir from systemd-tmpfiles while it is open.
@@ -98,7 +98,7 @@ func (e *certWatcher) writeFiles(o envoy.Options) error {
 			name = filepath.Join(e.dir, strconv.Itoa(len(e.secretPaths)+1), "certificate.json")
 			e.secretPaths[c.File] = name
 		}
-		content, err := envoy.CertificateFile(name, c.Chain, c.ItsKey)
+		content, err := envoy.CertificateFile(name, c.Chain, c.ResolvedKey)
 		put(name, content, err)
 		https.Certificates = append(https.Certificates, envoy.Certificate{Names: c.Names, Followed: name})
 	}
@@ -114,7 +114,7 @@ func (e *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []
 	if e == nil {
 		return nil
 	}
-	e.certificates.Look(time.Now())
+	e.certificates.Scan(time.Now())
 	e.startedWithoutCerts = len(e.certificates.Certificates()) == 0
 	if err := e.writeFiles(o); err != nil {
 		return err
@@ -198,9 +198,9 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			dirty = e.certificates.Look(now) || dirty
+			dirty = e.certificates.Scan(now) || dirty
 		}
-		problems := e.certificates.Lasting()
+		problems := e.certificates.LoggedProblems()
 		if dirty {
 			if err := e.writeFiles(o); err != nil { // The disk may be full, for example. The next poll retries.
 				e.logger.Error("could not pass changed certificates to Envoy", "err", err)

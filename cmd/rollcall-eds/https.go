@@ -82,12 +82,12 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 		return nil
 	}
 	found := certdir.New(string(h.dir), slog.New(slog.DiscardHandler))
-	found.Look(time.Now())
+	found.Scan(time.Now())
 	for _, c := range defaultCertFirst(found.Certificates()) {
 		h.https.Certificates = append(h.https.Certificates, envoy.Certificate{Names: c.Names, Chain: c.File, Key: c.Key})
 	}
 	o.HTTPS = &h.https
-	if err := found.Wrong(); err != nil {
+	if err := found.Err(); err != nil {
 		return fmt.Errorf("--tls-dir: %w", err)
 	}
 	return nil

@@ -28,11 +28,11 @@ import (
 const (
 	// renewalGrace is how long files may be missing or mismatched before that is treated as real, because a renewal may
 	// be in progress.
-	apart = 30 * time.Second
+	renewalGrace = 30 * time.Second
 
 	// expiryWarning is the remaining validity below which a certificate is reported. ACME clients renew much earlier: a
 	// month before expiry, or with a third of the lifetime left.
-	endsSoon = 3 * 24 * time.Hour
+	expiryWarning = 3 * 24 * time.Hour
 )
 
 // Certificate is a usable certificate with its key.
@@ -40,101 +40,101 @@ type Certificate struct {
 	File, Key string // The paths at which the certificate and its key were found.
 	Chain     []byte // The chain as normalized PEM.
 	// Key with symlinks resolved, so that it still matches Chain after a renewal changes the link.
-	ItsKey string
-	Names  []string  // Lower-case host names, including wildcards such as *.example.org.
-	IP     bool      // Whether the certificate is also valid for an IP address.
-	Until  time.Time // When the certificate expires.
+	ResolvedKey string
+	Names       []string  // Lower-case host names, including wildcards such as *.example.org.
+	IP          bool      // Whether the certificate is also valid for an IP address.
+	NotAfter    time.Time // When the certificate expires.
 }
 
 // Dir tracks the certificates in a directory. It is not safe for concurrent use.
-type Folder struct {
-	path   string
-	logger *slog.Logger
-	looked bool // Whether Scan has run at least once.
-	known  map[string]*entry
-	wrong  map[string]*complaint // Keyed by path.
+type Dir struct {
+	path     string
+	logger   *slog.Logger
+	scanned  bool // Whether Scan has run at least once.
+	entries  map[string]*entry
+	problems map[string]*problem // Keyed by path.
 }
 
 // entry is the state of one pair of certificate and key files.
 type entry struct {
 	pair
-	seen    [2]fs.FileInfo // The metadata of both files at the last scan.
-	read    bool           // Whether the files have been read since they last changed.
-	err     error          // The error from that read.
-	missing time.Time      // When the pair disappeared from the directory. Zero while it is present.
-	current *Certificate   // The most recent usable certificate, or nil.
+	stats        [2]fs.FileInfo // The metadata of both files at the last scan.
+	isRead       bool           // Whether the files have been read since they last changed.
+	err          error          // The error from that read.
+	missingSince time.Time      // When the pair disappeared from the directory. Zero while it is present.
+	current      *Certificate   // The most recent usable certificate, or nil.
 }
 
 // problem is a fault that an operator has to fix.
-type complaint struct {
-	text  string
-	since time.Time
-	said  bool
+type problem struct {
+	text   string
+	since  time.Time
+	logged bool
 }
 
 // New returns a Dir for path. Call Scan to read it.
-func New(path string, logger *slog.Logger) *Folder {
-	return &Folder{path: path, logger: logger, known: make(map[string]*entry), wrong: make(map[string]*complaint)}
+func New(path string, logger *slog.Logger) *Dir {
+	return &Dir{path: path, logger: logger, entries: make(map[string]*entry), problems: make(map[string]*problem)}
 }
 
 // Certificates returns the usable certificates, sorted by file. If several cover the same host name, only the one that
 // expires last lists it.
-func (f *Folder) Certificates() (all []Certificate) {
-	for _, e := range f.known {
+func (f *Dir) Certificates() (all []Certificate) {
+	for _, e := range f.entries {
 		if e.current != nil {
 			all = append(all, *e.current)
 		}
 	}
 	slices.SortFunc(all, func(a, b Certificate) int { return strings.Compare(a.File, b.File) })
-	lasts := make(map[string]int) // For each host name, the index of the certificate that expires last.
+	longestLived := make(map[string]int) // For each host name, the index of the certificate that expires last.
 	for i, c := range all {
 		for _, name := range c.Names {
-			if other, taken := lasts[name]; !taken || c.Until.After(all[other].Until) {
-				lasts[name] = i
+			if other, taken := longestLived[name]; !taken || c.NotAfter.After(all[other].NotAfter) {
+				longestLived[name] = i
 			}
 		}
 	}
 	for i := range all {
-		all[i].Names = slices.DeleteFunc(slices.Clone(all[i].Names), func(name string) bool { return lasts[name] != i })
+		all[i].Names = slices.DeleteFunc(slices.Clone(all[i].Names), func(name string) bool { return longestLived[name] != i })
 	}
 	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.IP })
 }
 
 // Scan reads the files that have changed, and reports whether the result of Certificates has changed. It logs problems
 // immediately on the first scan, and after that only if they outlast renewalGrace.
-func (f *Folder) Look(now time.Time) (changed bool) {
-	pairs, wrong := find(f.path)
+func (f *Dir) Scan(now time.Time) (changed bool) {
+	pairs, problems := findPairs(f.path)
 	found := make(map[string]bool, len(pairs))
 	for _, p := range pairs {
 		found[p.cert] = true
-		e := f.known[p.cert]
+		e := f.entries[p.cert]
 		if e == nil {
 			e = &entry{pair: p}
-			f.known[p.cert] = e
+			f.entries[p.cert] = e
 		}
-		changed = e.look(f.looked) || changed
-		if err := e.judge(now); err != nil {
-			wrong[p.cert] = err
+		changed = e.refresh(f.scanned) || changed
+		if err := e.check(now); err != nil {
+			problems[p.cert] = err
 		}
 	}
-	for path, e := range f.known {
-		changed = f.leave(path, e, found, now) || changed
+	for path, e := range f.entries {
+		changed = f.removeIfGone(path, e, found, now) || changed
 	}
-	f.complain(wrong, now)
-	f.looked = true
+	f.recordProblems(problems, now)
+	f.scanned = true
 	return changed
 }
 
 // removeIfGone forgets a pair that has been missing for renewalGrace. If the directory has no pairs at all, it is
 // probably not mounted, so everything is kept.
-func (f *Folder) leave(path string, e *entry, found map[string]bool, now time.Time) (changed bool) {
+func (f *Dir) removeIfGone(path string, e *entry, found map[string]bool, now time.Time) (changed bool) {
 	switch {
 	case found[path] || len(found) == 0:
-		e.missing = time.Time{}
-	case e.missing.IsZero():
-		e.missing = now
-	case now.Sub(e.missing) >= apart:
-		delete(f.known, path)
+		e.missingSince = time.Time{}
+	case e.missingSince.IsZero():
+		e.missingSince = now
+	case now.Sub(e.missingSince) >= renewalGrace:
+		delete(f.entries, path)
 		f.logger.Info("certificate removed", "file", path)
 		return e.current != nil
 	}
@@ -142,29 +142,29 @@ func (f *Folder) leave(path string, e *entry, found map[string]bool, now time.Ti
 }
 
 // recordProblems replaces the set of current problems, and logs each one once.
-func (f *Folder) complain(wrong map[string]error, now time.Time) {
-	for path := range f.wrong {
-		if wrong[path] == nil {
-			delete(f.wrong, path)
+func (f *Dir) recordProblems(problems map[string]error, now time.Time) {
+	for path := range f.problems {
+		if problems[path] == nil {
+			delete(f.problems, path)
 		}
 	}
-	for path, err := range wrong {
-		c := f.wrong[path]
+	for path, err := range problems {
+		c := f.problems[path]
 		if c == nil || c.text != err.Error() {
-			c = &complaint{text: err.Error(), since: now}
-			f.wrong[path] = c
+			c = &problem{text: err.Error(), since: now}
+			f.problems[path] = c
 		}
-		if !c.said && (!f.looked || now.Sub(c.since) >= apart) {
-			c.said = true
+		if !c.logged && (!f.scanned || now.Sub(c.since) >= renewalGrace) {
+			c.logged = true
 			f.logger.Warn("certificate needs attention", "file", path, "err", c.text)
 		}
 	}
 }
 
 // Err returns all problems found by the last Scan.
-func (f *Folder) Wrong() error {
+func (f *Dir) Err() error {
 	var all []error
-	for path, c := range f.wrong {
+	for path, c := range f.problems {
 		all = append(all, fmt.Errorf("%s: %s", path, c.text))
 	}
 	slices.SortFunc(all, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
@@ -172,62 +172,62 @@ func (f *Folder) Wrong() error {
 }
 
 // LoggedProblems returns the problems that Scan has logged and that still exist, by path.
-func (f *Folder) Lasting() map[string]string {
-	lasting := make(map[string]string)
-	for path, c := range f.wrong {
-		if c.said {
-			lasting[path] = c.text
+func (f *Dir) LoggedProblems() map[string]string {
+	logged := make(map[string]string)
+	for path, c := range f.problems {
+		if c.logged {
+			logged[path] = c.text
 		}
 	}
-	return lasting
+	return logged
 }
 
 // refresh reads the pair if its files have changed or were unusable. If waitForStable is set, the files must be
 // unchanged for two scans, because a half-written chain also matches its key.
-func (e *entry) look(following bool) (changed bool) {
-	if is := e.stat(); !same(e.seen[0], is[0]) || !same(e.seen[1], is[1]) {
-		e.seen, e.read = is, false
-		if following {
+func (e *entry) refresh(waitForStable bool) (changed bool) {
+	if stats := e.stat(); !sameFile(e.stats[0], stats[0]) || !sameFile(e.stats[1], stats[1]) {
+		e.stats, e.isRead = stats, false
+		if waitForStable {
 			return false
 		}
 	}
-	if e.read && e.err == nil {
+	if e.isRead && e.err == nil {
 		return false
 	}
 	next, err := e.pair.read()
-	if e.read, e.err = true, err; err != nil {
+	if e.isRead, e.err = true, err; err != nil {
 		return false
 	}
-	changed = e.current == nil || !bytes.Equal(e.current.Chain, next.Chain) || e.current.ItsKey != next.ItsKey
+	changed = e.current == nil || !bytes.Equal(e.current.Chain, next.Chain) || e.current.ResolvedKey != next.ResolvedKey
 	e.current = next
 	return changed
 }
 
-func (e *entry) stat() (is [2]fs.FileInfo) {
+func (e *entry) stat() (stats [2]fs.FileInfo) {
 	for i, path := range []string{e.cert, e.key} {
 		if info, err := os.Stat(path); err == nil {
-			is[i] = info
+			stats[i] = info
 		}
 	}
-	return is
+	return stats
 }
 
-func same(a, b fs.FileInfo) bool {
+func sameFile(a, b fs.FileInfo) bool {
 	return a == nil && b == nil || a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // check returns the pair's problem, if it has one.
-func (e *entry) judge(now time.Time) error {
+func (e *entry) check(now time.Time) error {
 	switch {
 	case e.err == nil && e.current == nil: // The pair is new and has not been read yet.
 	case e.err != nil && e.current != nil:
 		return fmt.Errorf("it cannot be used, and the one before stays: %w", e.err)
 	case e.err != nil:
 		return fmt.Errorf("it cannot be used: %w", e.err)
-	case now.After(e.current.Until):
-		return fmt.Errorf("it ended on %s, and clients refuse it: renew it", e.current.Until.UTC().Format(time.DateOnly))
-	case e.current.Until.Sub(now) < endsSoon:
-		return fmt.Errorf("it ends on %s: renew it", e.current.Until.UTC().Format(time.DateOnly))
+	case now.After(e.current.NotAfter):
+		return fmt.Errorf("it ended on %s, and clients refuse it: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
+	case e.current.NotAfter.Sub(now) < expiryWarning:
+		return fmt.Errorf("it ends on %s: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
 	}
 	return nil
 }
@@ -245,7 +245,7 @@ func (p pair) read() (*Certificate, error) {
 	if text, err := certs.NormalizedCopy(key); text != nil || err != nil {
 		return nil, errors.Join(err, fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
-	if !envoyTakes(read.Leaf.PublicKey) {
+	if !envoySupportsKey(read.Leaf.PublicKey) {
 		return nil, errors.New("its key is of a kind that Envoy refuses: want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
 	}
 	return p.certificate(key, read)
@@ -253,7 +253,7 @@ func (p pair) read() (*Certificate, error) {
 
 // envoySupportsKey reports whether Envoy can load a certificate with this key. One unsupported certificate would make
 // Envoy reject the whole listener.
-func envoyTakes(public crypto.PublicKey) bool {
+func envoySupportsKey(public crypto.PublicKey) bool {
 	switch key := public.(type) {
 	case *rsa.PublicKey:
 		return key.N.BitLen() >= 2048
@@ -264,7 +264,7 @@ func envoyTakes(public crypto.PublicKey) bool {
 }
 
 func (p pair) certificate(key string, read tls.Certificate) (*Certificate, error) {
-	c := &Certificate{File: p.cert, Key: p.key, ItsKey: key, IP: len(read.Leaf.IPAddresses) > 0, Until: read.Leaf.NotAfter}
+	c := &Certificate{File: p.cert, Key: p.key, ResolvedKey: key, IP: len(read.Leaf.IPAddresses) > 0, NotAfter: read.Leaf.NotAfter}
 	for _, der := range read.Certificate {
 		c.Chain = append(c.Chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}

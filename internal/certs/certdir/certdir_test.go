@@ -69,23 +69,23 @@ func link(t *testing.T, to, path string) {
 
 // followed is a Folder whose log is kept.
 type followed struct {
-	*Folder
+	*Dir
 	log bytes.Buffer
 	now time.Time
 }
 
 func follow(dir string) *followed {
 	f := &followed{now: time.Now()}
-	f.Folder = New(dir, slog.New(slog.NewTextHandler(&f.log, nil)))
-	f.Look(f.now)
+	f.Dir = New(dir, slog.New(slog.NewTextHandler(&f.log, nil)))
+	f.Scan(f.now)
 	return f
 }
 
 // after looks twice, some time later, and reports whether the certificates have changed.
 func (f *followed) after(d time.Duration) bool {
 	f.now = f.now.Add(d)
-	first := f.Look(f.now)
-	return f.Look(f.now) || first
+	first := f.Scan(f.now)
+	return f.Scan(f.now) || first
 }
 
 // has returns who has which names, as "FILE: NAME NAME".
@@ -135,8 +135,8 @@ func TestCertificatesAreFoundInEachLayout(t *testing.T) {
 			dir := t.TempDir()
 			test.make(dir)
 			f := follow(filepath.Join(dir, "live"))
-			if got := f.has(); got != test.want || f.Wrong() != nil || f.log.Len() > 0 {
-				t.Errorf("found %q, want %q; wrong: %v; log: %s", got, test.want, f.Wrong(), f.log.String())
+			if got := f.has(); got != test.want || f.Err() != nil || f.log.Len() > 0 {
+				t.Errorf("found %q, want %q; wrong: %v; log: %s", got, test.want, f.Err(), f.log.String())
 			}
 		})
 	}
@@ -181,7 +181,7 @@ func TestChainThatIsBeingWrittenIsNotUsed(t *testing.T) {
 	write(t, cert, append(leaf, ca.PEM...))
 	f := follow(dir)
 	write(t, cert, leaf)
-	if f.Look(f.now) {
+	if f.Scan(f.now) {
 		t.Error("half a chain is used")
 	}
 	write(t, cert, append(leaf, ca.PEM...))
@@ -212,7 +212,7 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 				line = l
 			}
 		}
-		if !strings.Contains(line, want) || !strings.Contains(f.Wrong().Error(), want) {
+		if !strings.Contains(line, want) || !strings.Contains(f.Err().Error(), want) {
 			t.Errorf("%s: the log has %q, want %q", file, line, want)
 		}
 	}
@@ -229,10 +229,10 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 
 func TestFolderWithoutCertificatesSaysWhatItWants(t *testing.T) {
 	dir := t.TempDir()
-	if err := follow(dir).Wrong(); err == nil || !strings.Contains(err.Error(), "want fullchain.pem with privkey.pem (certbot)") {
+	if err := follow(dir).Err(); err == nil || !strings.Contains(err.Error(), "want fullchain.pem with privkey.pem (certbot)") {
 		t.Errorf("error %v", err)
 	}
-	if err := follow(filepath.Join(dir, "none")).Wrong(); err == nil || !strings.Contains(err.Error(), "no such file") {
+	if err := follow(filepath.Join(dir, "none")).Err(); err == nil || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -250,7 +250,7 @@ func TestRemovedCertificateLeavesAfterAWhile(t *testing.T) {
 	}
 	remove("a.crt")
 	remove("a.key")
-	if f.after(time.Second) || !f.after(apart) {
+	if f.after(time.Second) || !f.after(renewalGrace) {
 		t.Errorf("it left at once, or not at all")
 	}
 	remove("b.crt")
@@ -275,7 +275,7 @@ func TestKeyThatEnvoyRefusesIsLeftOut(t *testing.T) {
 	write(t, filepath.Join(dir, "odd.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))
 	write(t, filepath.Join(dir, "odd.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 	f := follow(dir)
-	if all, wrong := f.Certificates(), f.Lasting(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy refuses") {
+	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy refuses") {
 		t.Errorf("%d certificates, and wrong is %q", len(all), wrong)
 	}
 }

@@ -27,7 +27,7 @@ type pair struct{ cert, key string }
 
 // Files returns the paths of the certificates in a directory, and of their keys.
 func Files(dir string) (certificates, keys []string) {
-	pairs, _ := find(dir)
+	pairs, _ := findPairs(dir)
 	for _, p := range pairs {
 		certificates, keys = append(certificates, p.cert), append(keys, p.key)
 	}
@@ -36,25 +36,25 @@ func Files(dir string) (certificates, keys []string) {
 
 // findPairs returns the pairs in dir and its immediate subdirectories, sorted by path. It also returns the problems
 // that it found, by path.
-func find(dir string) (pairs []pair, wrong map[string]error) {
-	wrong = make(map[string]error)
-	var below []string
-	pairs, below = findIn(dir, wrong)
-	for _, sub := range below {
-		more, _ := findIn(sub, wrong)
+func findPairs(dir string) (pairs []pair, problems map[string]error) {
+	problems = make(map[string]error)
+	var subdirs []string
+	pairs, subdirs = findPairsIn(dir, problems)
+	for _, sub := range subdirs {
+		more, _ := findPairsIn(sub, problems)
 		pairs = append(pairs, more...)
 	}
-	if len(pairs) == 0 && len(wrong) == 0 {
-		wrong[dir] = errors.New("it has no certificate: want fullchain.pem with privkey.pem (certbot), NAME.crt with NAME.key (lego), or tls.crt with tls.key (Kubernetes), " +
+	if len(pairs) == 0 && len(problems) == 0 {
+		problems[dir] = errors.New("it has no certificate: want fullchain.pem with privkey.pem (certbot), NAME.crt with NAME.key (lego), or tls.crt with tls.key (Kubernetes), " +
 			"in this folder or in one below it")
 	}
-	return pairs, wrong
+	return pairs, problems
 }
 
-func findIn(dir string, wrong map[string]error) (pairs []pair, below []string) {
+func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs []string) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
-		wrong[dir] = err
+		problems[dir] = err
 		return nil, nil
 	}
 	has := make(map[string]bool, len(files))
@@ -68,23 +68,23 @@ func findIn(dir string, wrong map[string]error) (pairs []pair, below []string) {
 			continue
 		}
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			below = append(below, path)
+			subdirs = append(subdirs, path)
 			continue
 		}
-		key, needed := keyOf(name)
+		key, needed := keyFileFor(name)
 		switch {
 		case key != "" && has[key] && !strings.HasPrefix(name, "ca."):
 			pairs = append(pairs, pair{path, filepath.Join(dir, key)})
-		case needed && !isAuthority(name, path):
-			wrong[path] = fmt.Errorf("its key is missing: want %s beside it", key)
+		case needed && !isCAFile(name, path):
+			problems[path] = fmt.Errorf("its key is missing: want %s beside it", key)
 		}
 	}
-	return pairs, below
+	return pairs, subdirs
 }
 
 // keyFileFor returns the name of the key file for a certificate file, or "" if name matches no layout. It also reports
 // whether the key must exist.
-func keyOf(name string) (key string, needed bool) {
+func keyFileFor(name string) (key string, needed bool) {
 	for _, l := range layouts {
 		if before, ok := strings.CutSuffix(name, l.cert); ok && (before == "") == (l.cert[0] != '.') {
 			return before + l.key, l.alone
@@ -94,7 +94,7 @@ func keyOf(name string) (key string, needed bool) {
 }
 
 // isCAFile reports whether a file contains a CA certificate, which lego and cert-manager write alongside the others.
-func isAuthority(name, path string) bool {
+func isCAFile(name, path string) bool {
 	if strings.HasSuffix(name, ".issuer.crt") || strings.HasPrefix(name, "ca.") {
 		return true
 	}
