@@ -1,5 +1,5 @@
-// Package opterr has the errors about options. Each names the fields that it is about, so that a caller
-// with other names for them, such as flags, can say these.
+// Package opterr provides errors about invalid options. Each error records the option fields that it mentions, so that
+// a caller can replace them with its own names, such as flags.
 package opterr
 
 import (
@@ -10,31 +10,31 @@ import (
 	"syscall"
 )
 
-// Name is the field of an option, as an argument of Errorf.
+// Name marks an argument of Errorf as the name of an option field.
 type Name string
 
-// String is how the error of a package names its own option.
+// String returns the text used for an option that has not been renamed.
 func (n Name) String() string { return "option " + string(n) }
 
-// Error is about options.
+// Error is an error that mentions options.
 type Error struct {
 	format string
 	args   []any
 	error
 }
 
-// Errorf is fmt.Errorf for an error about options: args that are Names can be renamed.
+// Errorf is like fmt.Errorf, but Rename can later replace the arguments of type Name.
 func Errorf(format string, args ...any) error { return newError(format, args) }
 
 func newError(format string, args []any) *Error {
 	return &Error{format, args, fmt.Errorf(format, args...)}
 }
 
-// Unwrap returns what fmt.Errorf has made.
+// Unwrap returns the error created by fmt.Errorf.
 func (e *Error) Unwrap() error { return e.error }
 
-// Rename returns err with the names of options replaced, where there are others. One that begins with "option "
-// is the caller's own, and can be renamed in turn. The result wraps err. Nil stays nil.
+// Rename returns an error that wraps err, with option names replaced according to names. A replacement that starts with
+// "option " is one of the caller's own options, and can be renamed again. Rename returns nil if err is nil.
 func Rename(err error, names map[string]string) error {
 	about := find(err)
 	if len(about) == 0 {
@@ -71,7 +71,7 @@ func nameOf(text string) any {
 	return text
 }
 
-// find returns the errors about options in a tree of errors.
+// findOptionErrors returns the option errors in err's tree.
 func find(err error) (all []*Error) {
 	switch e := err.(type) {
 	case nil:
@@ -90,8 +90,8 @@ func find(err error) (all []*Error) {
 	return all
 }
 
-// Listen returns err, why no process can listen at addr, as an error that says what to do.
-// name is what sets addr: a Name, or a flag.
+// Listen turns err, a failure to listen on addr, into an error that says what to do. The name is the Name or flag that
+// sets addr.
 func Listen(name any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -105,7 +105,7 @@ func Listen(name any, addr netip.AddrPort, err error) error {
 	}
 }
 
-// renamed is an error with other names of options.
+// renamedError is an error whose option names have been replaced.
 type renamed struct {
 	text  string
 	about []*Error
@@ -115,7 +115,7 @@ type renamed struct {
 func (r renamed) Error() string { return r.text }
 func (r renamed) Unwrap() error { return r.err }
 
-// because is an error whose text does not have its cause.
+// hiddenCauseError wraps a cause without including it in the message.
 type because struct {
 	said  *Error
 	cause error
