@@ -36,14 +36,14 @@ func (e *Error) Unwrap() error { return e.error }
 // Rename returns an error that wraps err, with option names replaced according to names. A replacement that starts with
 // "option " is one of the caller's own options, and can be renamed again. Rename returns nil if err is nil.
 func Rename(err error, names map[string]string) error {
-	about := find(err)
-	if len(about) == 0 {
+	optionErrors := findOptionErrors(err)
+	if len(optionErrors) == 0 {
 		return err
 	}
-	r := renamed{text: err.Error(), err: err}
-	for _, e := range about {
-		now := e.rename(names)
-		r.text, r.about = strings.ReplaceAll(r.text, e.Error(), now.Error()), append(r.about, now)
+	r := renamedError{text: err.Error(), err: err}
+	for _, e := range optionErrors {
+		renamed := e.rename(names)
+		r.text, r.optionErrors = strings.ReplaceAll(r.text, e.Error(), renamed.Error()), append(r.optionErrors, renamed)
 	}
 	return r
 }
@@ -65,26 +65,26 @@ func (e *Error) rename(names map[string]string) *Error {
 }
 
 func nameOf(text string) any {
-	if field, own := strings.CutPrefix(text, "option "); own {
+	if field, isOption := strings.CutPrefix(text, "option "); isOption {
 		return Name(field)
 	}
 	return text
 }
 
 // findOptionErrors returns the option errors in err's tree.
-func find(err error) (all []*Error) {
+func findOptionErrors(err error) (all []*Error) {
 	switch e := err.(type) {
 	case nil:
 		return nil
 	case *Error:
 		return []*Error{e}
-	case renamed:
-		return e.about
+	case renamedError:
+		return e.optionErrors
 	case interface{ Unwrap() error }:
-		return find(e.Unwrap())
+		return findOptionErrors(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		for _, err := range e.Unwrap() {
-			all = append(all, find(err)...)
+			all = append(all, findOptionErrors(err)...)
 		}
 	}
 	return all
@@ -95,31 +95,31 @@ func find(err error) (all []*Error) {
 func Listen(name any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return because{newError("%s %s is in use by another process: stop that process, or choose another address", []any{name, addr}), err}
+		return hiddenCauseError{newError("%s %s is in use by another process: stop that process, or choose another address", []any{name, addr}), err}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return because{newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err}
+		return hiddenCauseError{newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err}
 	case errors.Is(err, syscall.EACCES) && addr.Port() < 1024:
-		return because{newError("%s %s needs the right to ports below 1024: AmbientCapabilities=CAP_NET_BIND_SERVICE in a unit of systemd, --sysctl net.ipv4.ip_unprivileged_port_start=0 for a container, the user root, or another port", []any{name, addr}), err}
+		return hiddenCauseError{newError("%s %s needs the right to ports below 1024: AmbientCapabilities=CAP_NET_BIND_SERVICE in a unit of systemd, --sysctl net.ipv4.ip_unprivileged_port_start=0 for a container, the user root, or another port", []any{name, addr}), err}
 	default:
 		return Errorf("listen at %s %s: %w", name, addr, err)
 	}
 }
 
 // renamedError is an error whose option names have been replaced.
-type renamed struct {
-	text  string
-	about []*Error
-	err   error
+type renamedError struct {
+	text         string
+	optionErrors []*Error
+	err          error
 }
 
-func (r renamed) Error() string { return r.text }
-func (r renamed) Unwrap() error { return r.err }
+func (r renamedError) Error() string { return r.text }
+func (r renamedError) Unwrap() error { return r.err }
 
 // hiddenCauseError wraps a cause without including it in the message.
-type because struct {
-	said  *Error
-	cause error
+type hiddenCauseError struct {
+	message *Error
+	cause   error
 }
 
-func (b because) Error() string   { return b.said.Error() }
-func (b because) Unwrap() []error { return []error{b.said, b.cause} }
+func (b hiddenCauseError) Error() string   { return b.message.Error() }
+func (b hiddenCauseError) Unwrap() []error { return []error{b.message, b.cause} }
