@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// every is how often Run looks at the files.
+// pollInterval is how often Run checks the files.
 const every = 250 * time.Millisecond
 
-// Follower looks whether files change. Any goroutine may call its methods, but one alone Run or Look.
+// Watcher polls files for changes. It is safe for concurrent use, except that only one goroutine may call Run or Poll.
 type Follower struct {
 	Logger *slog.Logger
-	Strict bool // Follow refuses what is Incomplete, of which it warns otherwise
+	Strict bool // If set, Watch returns an Incomplete error instead of logging a warning.
 
 	mu     sync.Mutex
-	values []value // grows
+	values []value // Append-only.
 }
 
-// value is a Value of any type.
+// watchedValue is a Value of any type.
 type value interface {
 	look(now time.Time)
 	failed() *Problem
 }
 
-// Problem is that changed files cannot be used.
+// Problem describes changed files that cannot be used.
 type Problem struct {
-	Files string // their paths
-	Text  string // what is wrong with them
+	Files string // The paths, separated by spaces.
+	Text  string // What is wrong with the files.
 }
 
 func (f *Follower) add(v value) {
@@ -44,7 +44,7 @@ func (f *Follower) all() []value {
 	return slices.Clone(f.values)
 }
 
-// Run looks at the files until ctx ends.
+// Run polls the files until ctx is done.
 func (f *Follower) Run(ctx context.Context) {
 	if len(f.all()) == 0 {
 		return
@@ -61,14 +61,14 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// Look looks at the files once.
+// Poll checks the files once.
 func (f *Follower) Look() {
 	for _, v := range f.all() {
 		v.look(time.Now())
 	}
 }
 
-// Problems returns what is wrong with changed files, of which the previous contents are in force.
+// Problems returns the changed files that cannot be used. Their previous contents remain active.
 func (f *Follower) Problems() (problems []Problem) {
 	for _, v := range f.all() {
 		if p := v.failed(); p != nil {

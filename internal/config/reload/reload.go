@@ -1,6 +1,9 @@
-// Package reload keeps values that are read from files, and reads them again when the files change. Few
-// programs replace a file at once: a template fails half-way, a disk is full, a key follows its certificate.
-// So files that lack something count only if that lasts, or not at all, and the last value stays in force.
+// Package reload keeps values that are read from files, such as certificates, tokens and policies, and reloads them
+// when the files change.
+//
+// Files are rarely replaced atomically: a template can fail halfway, a disk can fill up, and a key can be written after
+// its certificate. So a change that removes entries is debounced, and files that are invalid are ignored. In both cases
+// the previous value stays active.
 package reload
 
 import (
@@ -17,20 +20,20 @@ import (
 )
 
 const (
-	// settles is how long files that lack an entry, or have a mistake, have to stay the same before they count: a
-	// second, less what a look may be early.
+	// settleTime is how long files that lost an entry or are invalid must stay unchanged before they are acted on. It
+	// is one second, minus a margin for polls that run early.
 	settles = 900 * time.Millisecond
 
-	// restless is how long files may change again and again before they count anyway, if they have as many entries all the
-	// time: a right that was taken away must not stay because a program writes the file each second.
+	// maxUnsettledTime is how long files may keep changing before they are loaded anyway, provided that their number of
+	// entries is stable. A revoked permission must not stay active just because a tool rewrites the file every second.
 	restless = 5 * time.Second
 
-	// again is the time between two reads of files that have a mistake, and do not change: they may be long, but what
-	// kept them from being read may also pass.
+	// retryInterval is how often invalid files are read again while they are unchanged. They may be large, but the
+	// cause of the failure may also be temporary.
 	again = 5 * time.Second
 )
 
-// Incomplete is the error of a read whose value can be used, although the files seem to lack something.
+// Incomplete is an error whose accompanying value is usable, although the files seem to be missing something.
 type Incomplete struct{ Err error }
 
 func (i *Incomplete) Error() string { return i.Err.Error() }
@@ -38,45 +41,47 @@ func (i *Incomplete) Error() string { return i.Err.Error() }
 // Unwrap returns the cause.
 func (i *Incomplete) Unwrap() error { return i.Err }
 
-// Usable reports whether what was read with this error can be used: there is none, or it is Incomplete.
+// Usable reports whether a value that was returned with err can be used, that is, whether err is nil or an Incomplete.
 func Usable(err error) bool {
 	_, incomplete := errors.AsType[*Incomplete](err)
 	return err == nil || incomplete
 }
 
-// Source says how a T is read.
+// Source describes how to read a T from files.
 type Source[T any] struct {
 	Paths   []string
-	Named   func(T) []string  // further files, which the value names; nil: none
-	Read    func() (T, error) // opens all of these; its error may be Incomplete
-	Changed func(T)           // called when another value is in force; nil: nothing is
+	Named   func(T) []string  // Returns additional files that the value refers to. Optional.
+	Read    func() (T, error) // Reads all the files. It may return an Incomplete error.
+	Changed func(T)           // Called after a new value becomes active. Optional.
 
-	// Entries has what must not be lost while a file is written, such as names and keys; nil: nothing. It may have one twice.
+	// Entries lists the items, such as names and keys, that must not be dropped because a file is only partly written.
+	// It is optional and may return duplicates.
 	Entries func(T) []string
 
-	// Patience is for how long the files may not fit together before that is a problem; 0: a second.
+	// GracePeriod is how long the files may be invalid or mismatched before a Problem is reported. Zero means about a
+	// second.
 	Patience time.Duration
 }
 
-// Value is a T read from files. Any goroutine may call Get.
+// Value is a T that is reloaded from files. Get is safe for concurrent use.
 type Value[T any] struct {
 	source  Source[T]
 	logger  *slog.Logger
 	current atomic.Pointer[T]
-	problem atomic.Pointer[Problem] // nil: none
+	problem atomic.Pointer[Problem] // Nil if there is no problem.
 
-	// Owned by the goroutine that looks.
-	incomplete bool      // the current value is
-	read, last files     // when the current value was read, and at the last look
-	since      time.Time // when they became what last says
-	refused    time.Time // when they were last read as such, and could not be used; zero: they were not
-	began      time.Time // the first of the changes between which they did not settle
-	few        int       // how many entries they have had since then, while they lack one of the current value; 0: unknown
-	fewSince   time.Time // since when they have so many
+	// The remaining fields are owned by the polling goroutine.
+	incomplete bool      // Whether the current value was read with an Incomplete error.
+	read, last files     // The files' metadata when the current value was read, and at the last poll.
+	since      time.Time // When lastStats last changed.
+	refused    time.Time // When the files in lastStats were last read and rejected. Zero if they were not.
+	began      time.Time // When the current burst of changes began.
+	few        int       // The number of entries last seen in this burst while one was missing. Zero if unknown.
+	fewSince   time.Time // When entryCount last changed.
 }
 
-// Follow reads a value, which follows its files as long as f looks at them. With an error it is what Read returned
-// until the files can be used.
+// Watch reads a value and registers it with f, which reloads it when its files change. If it returns an error, the
+// Value contains whatever Read returned until the files become usable.
 func Follow[T any](f *Follower, s Source[T]) (*Value[T], error) {
 	now := time.Now()
 	v := &Value[T]{source: s, logger: f.Logger, since: now, began: now, fewSince: now}
@@ -95,7 +100,7 @@ func Follow[T any](f *Follower, s Source[T]) (*Value[T], error) {
 	return v, err
 }
 
-// Get returns the value in force. That of a nil Value is the zero value.
+// Get returns the active value, or the zero value if v is nil.
 func (v *Value[T]) Get() (value T) {
 	if v != nil {
 		value = *v.current.Load()
@@ -105,7 +110,7 @@ func (v *Value[T]) Get() (value T) {
 
 func (v *Value[T]) use(value T, before files) {
 	v.current.Store(&value)
-	v.read = look(v.paths()) // also of files that only this value names
+	v.read = look(v.paths()) // This includes files that only the new value refers to.
 	maps.Copy(v.read, before)
 }
 
@@ -116,7 +121,7 @@ func (v *Value[T]) paths() []string {
 	return slices.Concat(v.source.Paths, v.source.Named(v.Get()))
 }
 
-// look reads the files if they have changed since the current value was read.
+// poll reloads the files if they have changed since the current value was read.
 func (v *Value[T]) look(now time.Time) {
 	paths := v.paths()
 	is := look(paths)
@@ -134,7 +139,7 @@ func (v *Value[T]) look(now time.Time) {
 	}
 	value, err := v.source.Read()
 	if !look(paths).same(is) {
-		return // what was read may not belong together
+		return // The files changed during the read, so the result may be inconsistent.
 	}
 	usable, settled, lasts := v.usable(value, err), now.Sub(v.since) >= settles, now.Sub(v.began)
 	switch {
@@ -148,13 +153,14 @@ func (v *Value[T]) look(now time.Time) {
 	}
 }
 
-// usable reports whether what was read may replace the current value: it lacks nothing, or that does, too. One
-// without any entry is most likely half written.
+// canReplace reports whether next may replace the current value. An incomplete value may only replace another
+// incomplete one, and not if it has lost all entries, because the file is then probably half written.
 func (v *Value[T]) usable(next T, err error) bool {
 	return err == nil || v.incomplete && Usable(err) && !(v.loses(next) && len(v.source.Entries(next)) == 0)
 }
 
-// stays reports whether the files have had as many entries as next for long. One that is written line by line has more each time.
+// hasStableEntryCount reports whether the files have had the same number of entries as next for maxUnsettledTime. A
+// file that is being written line by line has more at each poll.
 func (v *Value[T]) stays(next T, now time.Time) bool {
 	n := len(v.source.Entries(next))
 	if v.few != 0 && v.few != n {
@@ -164,8 +170,8 @@ func (v *Value[T]) stays(next T, now time.Time) bool {
 	return now.Sub(v.fewSince) >= restless
 }
 
-// loses reports whether next lacks an entry of the current value. Their number says nothing: one that is written line by
-// line, and has a new entry among the others, soon has as many.
+// dropsEntries reports whether next lacks an entry of the current value. Comparing counts is not enough: a half-written
+// file that contains a new entry can have as many entries as the old file.
 func (v *Value[T]) loses(next T) bool {
 	if v.source.Entries == nil {
 		return false
@@ -177,7 +183,7 @@ func (v *Value[T]) loses(next T) bool {
 	return slices.ContainsFunc(v.source.Entries(v.Get()), func(entry string) bool { return !has[entry] })
 }
 
-// changed notes that another value is in force; err is what it lacks.
+// announceChange clears the problem, logs the reload and calls OnChange. The error is nil or an Incomplete.
 func (v *Value[T]) changed(err error) {
 	v.problem.Store(nil)
 	if err == nil {
@@ -202,7 +208,7 @@ func (v *Value[T]) fail(p Problem) {
 
 func (v *Value[T]) failed() *Problem { return v.problem.Load() }
 
-// files are what the file system says of them, by path; nil for one that is missing.
+// fileStats maps paths to file metadata. The value is nil for a missing file.
 type files map[string]os.FileInfo
 
 func look(paths []string) files {
@@ -217,7 +223,7 @@ func look(paths []string) files {
 	return seen
 }
 
-// same reports whether the files of f were the same before.
+// unchangedFrom reports whether every file in f has the same identity, size and modification time in before.
 func (f files) same(before files) bool {
 	for path, is := range f {
 		was := before[path]
@@ -231,7 +237,7 @@ func (f files) same(before files) bool {
 	return true
 }
 
-// piped reports whether one of the files is a pipe.
+// hasPipe reports whether any of the files is a pipe.
 func (f files) piped() bool {
 	for _, is := range f {
 		if is != nil && is.Mode()&os.ModeNamedPipe != 0 {
@@ -241,18 +247,19 @@ func (f files) piped() bool {
 	return false
 }
 
-// IsPipe reports whether a file is a pipe, as <(…) of a shell and sops exec-file make one. It can be read once: then it is
-// empty, or opening it waits for a writer. A value is not followed if one of its files is such.
+// IsPipe reports whether path is a pipe, such as those created by a shell's <(…) and by sops exec-file. A pipe can only
+// be read once. After that it is empty, or opening it blocks. A value is therefore never reloaded if any of its files
+// is a pipe.
 func IsPipe(path string) bool { return look([]string{path}).piped() }
 
-// ReadFile is os.ReadFile for files of at most limit bytes, whatever the file system
-// says of their size.
+// ReadFile is like os.ReadFile, but fails if the file has more than limit bytes. It does not rely on the size that the
+// file system reports.
 func ReadFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // The file was only read.
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err == nil && int64(len(b)) > limit {
 		err = fmt.Errorf("%s is longer than %d bytes", path, limit)
