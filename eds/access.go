@@ -45,7 +45,7 @@ func (m Mistake) Unwrap() error { return m.error }
 // load reads the files and registers them with files for reloading. Its error is a Mistake that lists every unusable
 // file. If verifier is not nil, the ports use certificates from the fleet's own CA, and joined machines get their
 // roles.
-func (a Access) load(files *reload.Follower, verifier *joinserver.CertVerifier) (ac accessControl, err error) {
+func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (ac accessControl, err error) {
 	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
 	ac.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
 		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)

@@ -7,7 +7,7 @@ import (
 
 // reloadProblems returns the files that have changed but could not be reloaded. The gossip pool reloads its key file
 // itself, so it is asked separately.
-func reloadProblems(files *reload.Follower, pool *gossip.Pool, keyFile string) []reload.Problem {
+func reloadProblems(files *reload.Watcher, pool *gossip.Pool, keyFile string) []reload.Problem {
 	problems := files.Problems()
 	if text := pool.KeyFileProblem(); text != "" {
 		problems = append(problems, reload.Problem{Files: keyFile, Text: text})

@@ -154,7 +154,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	prober := probe.New(probe.Options{
 		Dial: w.endpoints.dial, Ping: func(ctx context.Context, t probe.Target) bool { return s.pool.Ping(ctx, t.ID, t.Gossip) },
 	})
-	files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+	files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
 		Options:     admit.Options{Fleet: cmp.Or(opts.Fleet, gossip.DefaultFleet), Allow: w.trust.AllowAddresses, OnLoopback: true, MaxServices: w.trust.MaxServices, MaxEndpoints: w.trust.MaxEndpoints},
 		ServiceKeys: w.trust.ServiceKeys, Files: files, Challenge: s.pool.Vouch, Known: slices.Concat(remembered, departed), Logger: slog.New(slog.DiscardHandler),

@@ -258,7 +258,7 @@ func (o Options) Check() error {
 // certificates, about which Run only warns. It starts nothing and does not open the database.
 func (o Options) CheckFiles() error {
 	o = o.withDefaults()
-	access, err := o.Access.load(&reload.Follower{Strict: true}, nil)
+	access, err := o.Access.load(&reload.Watcher{Strict: true}, nil)
 	for _, c := range access.certificates() {
 		if c.Kind(time.Now()) == status.KindCertExpired {
 			err = errors.Join(err, fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate", c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))

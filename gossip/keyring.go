@@ -55,7 +55,7 @@ type keyring struct {
 	ring *memberlist.Keyring // Nil if gossip is not encrypted.
 	file string              // Path of the key file. Empty if there is none to reload or write.
 
-	watcher    *reload.Follower        // Detects changes to the key file.
+	watcher    *reload.Watcher         // Detects changes to the key file.
 	fileKeys   *reload.Value[[][]byte] // Current contents of the key file. Nil if there is no file.
 	lastLoaded [][]byte                // Contents of the key file at the last reload.
 }
@@ -63,14 +63,14 @@ type keyring struct {
 // newKeyring returns a keyring that keeps ring in sync with file. If the file cannot be read yet, it is loaded once it
 // becomes readable.
 func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyring {
-	k := keyring{ring: ring, watcher: &reload.Follower{Logger: logger}}
+	k := keyring{ring: ring, watcher: &reload.Watcher{Logger: logger}}
 	// A pipe can be read only once, and ring already has its keys.
 	if ring == nil || file == "" || reload.IsPipe(file) {
 		return k
 	}
 	k.file = file
 	var err error
-	k.fileKeys, err = reload.Follow(k.watcher, reload.Source[[][]byte]{
+	k.fileKeys, err = reload.Watch(k.watcher, reload.Source[[][]byte]{
 		Paths: []string{file}, Read: func() ([][]byte, error) { return ReadKeyFile(file) }, Entries: keysAsStrings,
 	})
 	if err != nil {
@@ -164,7 +164,7 @@ func (k *keyring) reload() (changed bool, err error) {
 	if k.fileKeys == nil {
 		return false, nil
 	}
-	k.watcher.Look()
+	k.watcher.Poll()
 	keys := k.fileKeys.Get()
 	if len(keys) == 0 || slices.EqualFunc(keys, k.lastLoaded, bytes.Equal) {
 		return false, nil

@@ -126,7 +126,7 @@ func TestTokensFollowTheirFile(t *testing.T) {
 			time.Sleep(wait)
 		}
 		write(oldLine, 0)
-		files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+		files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 		a, err := New(Options{TokenFile: path, ClientCA: true, Operators: []string{"root"}, Registrars: []string{"shop"}, Files: files})
 		if err != nil {
 			t.Fatal(err)
@@ -177,7 +177,7 @@ func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) 
 			time.Sleep(wait)
 		}
 		write("a: [users, payments]", 0)
-		files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+		files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 		policy, err := WatchPolicy(path, files)
 		if err != nil {
 			t.Fatal(err)
@@ -197,7 +197,7 @@ func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) 
 		if err := os.WriteFile(path, []byte(empty), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := WatchPolicy(path, &reload.Follower{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entry") {
+		if _, err := WatchPolicy(path, &reload.Watcher{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entry") {
 			t.Errorf("a check of %q says %v", empty, err)
 		}
 	}

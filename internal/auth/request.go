@@ -26,7 +26,7 @@ type Options struct {
 	// machines cannot join.
 	Machine func(id string) (Identity, bool)
 
-	Files *reload.Follower // Reloads TokenFile when it changes.
+	Files *reload.Watcher // Reloads TokenFile when it changes.
 }
 
 // Authenticator identifies the client of a request. It is safe for concurrent use.
@@ -55,7 +55,7 @@ func New(o Options) (*Authenticator, error) {
 		return a, nil
 	}
 	var err error
-	a.tokens, err = reload.Follow(o.Files, reload.Source[Tokens]{
+	a.tokens, err = reload.Watch(o.Files, reload.Source[Tokens]{
 		Paths: []string{o.TokenFile}, Read: func() (Tokens, error) { return readTokens(o.TokenFile) }, Entries: Tokens.entries,
 	})
 	return a, err

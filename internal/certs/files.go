@@ -63,15 +63,15 @@ func (a caBundle) entries() (all []string) {
 // Server returns a TLS server configuration that reloads the files in f. New connections use the current files, and
 // existing connections are unaffected. If f has a PeerCA, auth determines whether a client must present a certificate.
 // A certificate that is presented must always be valid. The protos are the ALPN protocols.
-func Server(f Files, auth tls.ClientAuthType, files *reload.Follower, protos ...string) (*tls.Config, error) {
-	pair, err := reload.Follow(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, Patience: keyMismatchGrace})
+func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...string) (*tls.Config, error) {
+	pair, err := reload.Watch(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
 	if err != nil {
 		return nil, err
 	}
 	var peers *reload.Value[caBundle] // Nil if client certificates are not used.
 	if f.PeerCA == "" {
 		auth = tls.NoClientCert
-	} else if peers, err = reload.Follow(files, reload.Source[caBundle]{
+	} else if peers, err = reload.Watch(files, reload.Source[caBundle]{
 		Paths: []string{f.PeerCA}, Read: f.readPeerCAs, Entries: caBundle.entries,
 	}); err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ type place struct {
 	*testing.T
 	ca       *CA
 	files    Files
-	follower *reload.Follower
+	follower *reload.Watcher
 	log      *logged
 }
 
@@ -59,7 +59,7 @@ func newPlace(t *testing.T) *place {
 	p := &place{T: t, ca: newCA(t), log: new(logged), files: Files{
 		Cert: filepath.Join(dir, "s.pem"), Key: filepath.Join(dir, "s-key.pem"), PeerCA: filepath.Join(dir, "ca.pem"),
 	}}
-	p.follower = &reload.Follower{Logger: slog.New(slog.NewTextHandler(p.log, nil))}
+	p.follower = &reload.Watcher{Logger: slog.New(slog.NewTextHandler(p.log, nil))}
 	p.write(p.files.PeerCA, p.ca.PEM)
 	p.serverCert("first")
 	return p
@@ -242,7 +242,7 @@ func TestFilesThatCannotBeServedAreNamed(t *testing.T) {
 		{Files{p.files.Cert, p.files.Cert, ""}, p.files.Cert},
 		{Files{p.files.Cert, p.files.Key, empty}, "no PEM certificate"},
 	} {
-		if _, err := Server(tt.files, tls.NoClientCert, new(reload.Follower)); err == nil || !strings.Contains(err.Error(), tt.want) {
+		if _, err := Server(tt.files, tls.NoClientCert, new(reload.Watcher)); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: error %v, want %q", tt.files, err, tt.want)
 		}
 	}
@@ -341,7 +341,7 @@ func TestInitMakesWhatTheServerTakesAndOverwritesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := func(name string) string { return filepath.Join(dir, name) }
-	server, err := Server(Files{at("eds.pem"), at("eds-key.pem"), at("ca.pem")}, tls.RequireAndVerifyClientCert, new(reload.Follower))
+	server, err := Server(Files{at("eds.pem"), at("eds-key.pem"), at("ca.pem")}, tls.RequireAndVerifyClientCert, new(reload.Watcher))
 	if err != nil {
 		t.Fatal(err)
 	}

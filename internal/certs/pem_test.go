@@ -49,7 +49,7 @@ func TestBundlesAreReadAsTheyAreSaved(t *testing.T) {
 					t.Errorf("the client of the first CA: %t, error %v", ca == p.ca, err)
 				}
 			}
-			_, err := Server(p.files, tls.RequireAndVerifyClientCert, &reload.Follower{Strict: true})
+			_, err := Server(p.files, tls.RequireAndVerifyClientCert, &reload.Watcher{Strict: true})
 			if _, e := Client(Files{PeerCA: p.files.PeerCA}); (e == nil) != (err == nil) || !reload.Usable(e) {
 				t.Errorf("a server says %v, a client %v", err, e)
 			}
@@ -76,7 +76,7 @@ func TestChainsAndKeysAreReadAsTheyAreSaved(t *testing.T) {
 		t.Errorf("it logs %s", log)
 	}
 	p.write(p.files.Cert, append(cert, bytes.Replace(p.ca.PEM, []byte("\n"), nil, 1)...))
-	if _, err := Server(p.files, tls.NoClientCert, &reload.Follower{Strict: true}); err == nil || !strings.Contains(err.Error(), p.files.Cert+": line ") {
+	if _, err := Server(p.files, tls.NoClientCert, &reload.Watcher{Strict: true}); err == nil || !strings.Contains(err.Error(), p.files.Cert+": line ") {
 		t.Errorf("a chain with a damaged authority: %v", err)
 	}
 }

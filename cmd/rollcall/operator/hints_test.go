@@ -32,12 +32,12 @@ func (r *testAPI) enableAuth() (address, dir string) {
 		lines = append(lines, line)
 	}
 	r.check(os.WriteFile(filepath.Join(dir, "tokens"), []byte(strings.Join(lines, "\n")), 0o600))
-	who, err := auth.New(auth.Options{TokenFile: filepath.Join(dir, "tokens"), ClientCA: true, Files: new(reload.Follower)})
+	who, err := auth.New(auth.Options{TokenFile: filepath.Join(dir, "tokens"), ClientCA: true, Files: new(reload.Watcher)})
 	r.check(err)
 	s := httptest.NewUnstartedServer(r.Locked(who))
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	files := certs.Files{Cert: filepath.Join(dir, "eds.pem"), Key: filepath.Join(dir, "eds-key.pem"), PeerCA: filepath.Join(dir, "ca.pem")}
-	s.TLS, err = certs.Server(files, tls.VerifyClientCertIfGiven, new(reload.Follower), "h2", "http/1.1")
+	s.TLS, err = certs.Server(files, tls.VerifyClientCertIfGiven, new(reload.Watcher), "h2", "http/1.1")
 	r.check(err)
 	s.StartTLS()
 	r.Cleanup(s.Close)
@@ -107,7 +107,7 @@ func TestHintsOnTheCertificateOfAServer(t *testing.T) {
 		r.check(errors.Join(os.WriteFile(dir+"/ca.pem", ca.PEM, 0o600), os.WriteFile(dir+"/eds.pem", cert, 0o600), os.WriteFile(dir+"/key.pem", key, 0o600)))
 		s := httptest.NewUnstartedServer(r.Config.Handler)
 		s.Config.ErrorLog = log.New(io.Discard, "", 0)
-		s.TLS, err = certs.Server(certs.Files{Cert: dir + "/eds.pem", Key: dir + "/key.pem"}, tls.NoClientCert, new(reload.Follower), "h2")
+		s.TLS, err = certs.Server(certs.Files{Cert: dir + "/eds.pem", Key: dir + "/key.pem"}, tls.NoClientCert, new(reload.Watcher), "h2")
 		r.check(err)
 		s.StartTLS()
 		defer s.Close()

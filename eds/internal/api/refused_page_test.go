@@ -35,7 +35,7 @@ func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
 	r.hub = events.New(events.Options{Overrides: r.store.InForce, Clients: r.clients.Connected, MaxReaders: 1})
 	r.runHub()
 	r.opts.Events = r.hub.Subscribe
-	files := &reload.Follower{Logger: r.opts.Logger}
+	files := &reload.Watcher{Logger: r.opts.Logger}
 	who, err := auth.New(auth.Options{TokenFile: file, Files: files})
 	if err != nil {
 		t.Fatal(err)

@@ -15,12 +15,12 @@ func TestPipeIsReadOnce(t *testing.T) {
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, reads := &Follower{Logger: slog.New(slog.DiscardHandler)}, 0
-	_, err := Follow(f, Source[int]{Paths: []string{pipe}, Read: func() (int, error) {
+	f, reads := &Watcher{Logger: slog.New(slog.DiscardHandler)}, 0
+	_, err := Watch(f, Source[int]{Paths: []string{pipe}, Read: func() (int, error) {
 		reads++
 		return reads, os.Chtimes(pipe, time.Time{}, time.Unix(1, 0)) // as a writer changes it
 	}})
-	if f.Look(); reads != 1 || err != nil {
+	if f.Poll(); reads != 1 || err != nil {
 		t.Errorf("it is read %d times, %v", reads, err)
 	}
 }

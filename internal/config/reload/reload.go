@@ -22,15 +22,15 @@ import (
 const (
 	// settleTime is how long files that lost an entry or are invalid must stay unchanged before they are acted on. It
 	// is one second, minus a margin for polls that run early.
-	settles = 900 * time.Millisecond
+	settleTime = 900 * time.Millisecond
 
 	// maxUnsettledTime is how long files may keep changing before they are loaded anyway, provided that their number of
 	// entries is stable. A revoked permission must not stay active just because a tool rewrites the file every second.
-	restless = 5 * time.Second
+	maxUnsettledTime = 5 * time.Second
 
 	// retryInterval is how often invalid files are read again while they are unchanged. They may be large, but the
 	// cause of the failure may also be temporary.
-	again = 5 * time.Second
+	retryInterval = 5 * time.Second
 )
 
 // Incomplete is an error whose accompanying value is usable, although the files seem to be missing something.
@@ -49,10 +49,10 @@ func Usable(err error) bool {
 
 // Source describes how to read a T from files.
 type Source[T any] struct {
-	Paths   []string
-	Named   func(T) []string  // Returns additional files that the value refers to. Optional.
-	Read    func() (T, error) // Reads all the files. It may return an Incomplete error.
-	Changed func(T)           // Called after a new value becomes active. Optional.
+	Paths      []string
+	ExtraPaths func(T) []string  // Returns additional files that the value refers to. Optional.
+	Read       func() (T, error) // Reads all the files. It may return an Incomplete error.
+	OnChange   func(T)           // Called after a new value becomes active. Optional.
 
 	// Entries lists the items, such as names and keys, that must not be dropped because a file is only partly written.
 	// It is optional and may return duplicates.
@@ -60,7 +60,7 @@ type Source[T any] struct {
 
 	// GracePeriod is how long the files may be invalid or mismatched before a Problem is reported. Zero means about a
 	// second.
-	Patience time.Duration
+	GracePeriod time.Duration
 }
 
 // Value is a T that is reloaded from files. Get is safe for concurrent use.
@@ -71,31 +71,31 @@ type Value[T any] struct {
 	problem atomic.Pointer[Problem] // Nil if there is no problem.
 
 	// The remaining fields are owned by the polling goroutine.
-	incomplete bool      // Whether the current value was read with an Incomplete error.
-	read, last files     // The files' metadata when the current value was read, and at the last poll.
-	since      time.Time // When lastStats last changed.
-	refused    time.Time // When the files in lastStats were last read and rejected. Zero if they were not.
-	began      time.Time // When the current burst of changes began.
-	few        int       // The number of entries last seen in this burst while one was missing. Zero if unknown.
-	fewSince   time.Time // When entryCount last changed.
+	incomplete             bool      // Whether the current value was read with an Incomplete error.
+	loadedStats, lastStats fileStats // The files' metadata when the current value was read, and at the last poll.
+	changedAt              time.Time // When lastStats last changed.
+	rejectedAt             time.Time // When the files in lastStats were last read and rejected. Zero if they were not.
+	unsettledSince         time.Time // When the current burst of changes began.
+	entryCount             int       // The number of entries last seen in this burst while one was missing. Zero if unknown.
+	entryCountSince        time.Time // When entryCount last changed.
 }
 
 // Watch reads a value and registers it with f, which reloads it when its files change. If it returns an error, the
 // Value contains whatever Read returned until the files become usable.
-func Follow[T any](f *Follower, s Source[T]) (*Value[T], error) {
+func Watch[T any](f *Watcher, s Source[T]) (*Value[T], error) {
 	now := time.Now()
-	v := &Value[T]{source: s, logger: f.Logger, since: now, began: now, fewSince: now}
-	before := look(s.Paths)
+	v := &Value[T]{source: s, logger: f.Logger, changedAt: now, unsettledSince: now, entryCountSince: now}
+	before := statFiles(s.Paths)
 	value, err := s.Read()
 	if err != nil && Usable(err) && !f.Strict {
-		v.warn(err)
+		v.warnIncomplete(err)
 		v.incomplete, err = true, nil
 	}
 	if err != nil {
 		v.problem.Store(&Problem{strings.Join(s.Paths, " "), err.Error()})
 	}
-	v.use(value, before)
-	v.last = v.read
+	v.activate(value, before)
+	v.lastStats = v.loadedStats
 	f.add(v)
 	return v, err
 }
@@ -108,71 +108,71 @@ func (v *Value[T]) Get() (value T) {
 	return value
 }
 
-func (v *Value[T]) use(value T, before files) {
+func (v *Value[T]) activate(value T, before fileStats) {
 	v.current.Store(&value)
-	v.read = look(v.paths()) // This includes files that only the new value refers to.
-	maps.Copy(v.read, before)
+	v.loadedStats = statFiles(v.paths()) // This includes files that only the new value refers to.
+	maps.Copy(v.loadedStats, before)
 }
 
 func (v *Value[T]) paths() []string {
-	if v.source.Named == nil {
+	if v.source.ExtraPaths == nil {
 		return v.source.Paths
 	}
-	return slices.Concat(v.source.Paths, v.source.Named(v.Get()))
+	return slices.Concat(v.source.Paths, v.source.ExtraPaths(v.Get()))
 }
 
 // poll reloads the files if they have changed since the current value was read.
-func (v *Value[T]) look(now time.Time) {
+func (v *Value[T]) poll(now time.Time) {
 	paths := v.paths()
-	is := look(paths)
-	if is.piped() {
+	stats := statFiles(paths)
+	if stats.hasPipe() {
 		return
 	}
-	if !is.same(v.last) {
-		if now.Sub(v.since) >= settles {
-			v.began, v.few, v.fewSince = now, 0, now
+	if !stats.unchangedFrom(v.lastStats) {
+		if now.Sub(v.changedAt) >= settleTime {
+			v.unsettledSince, v.entryCount, v.entryCountSince = now, 0, now
 		}
-		v.last, v.since, v.refused = is, now, time.Time{}
+		v.lastStats, v.changedAt, v.rejectedAt = stats, now, time.Time{}
 	}
-	if v.problem.Load() == nil && is.same(v.read) || now.Sub(v.refused) < again {
+	if v.problem.Load() == nil && stats.unchangedFrom(v.loadedStats) || now.Sub(v.rejectedAt) < retryInterval {
 		return
 	}
 	value, err := v.source.Read()
-	if !look(paths).same(is) {
+	if !statFiles(paths).unchangedFrom(stats) {
 		return // The files changed during the read, so the result may be inconsistent.
 	}
-	usable, settled, lasts := v.usable(value, err), now.Sub(v.since) >= settles, now.Sub(v.began)
+	usable, settled, unsettledFor := v.canReplace(value, err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
 	switch {
-	case usable && (settled || !v.loses(value) || v.stays(value, now)):
+	case usable && (settled || !v.dropsEntries(value) || v.hasStableEntryCount(value, now)):
 		v.incomplete = err != nil
-		v.use(value, is)
-		v.changed(err)
-	case !usable && (settled || lasts >= restless) && lasts >= v.source.Patience:
-		v.refused = now
-		v.fail(Problem{strings.Join(paths, " "), err.Error()})
+		v.activate(value, stats)
+		v.announceChange(err)
+	case !usable && (settled || unsettledFor >= maxUnsettledTime) && unsettledFor >= v.source.GracePeriod:
+		v.rejectedAt = now
+		v.reportProblem(Problem{strings.Join(paths, " "), err.Error()})
 	}
 }
 
 // canReplace reports whether next may replace the current value. An incomplete value may only replace another
 // incomplete one, and not if it has lost all entries, because the file is then probably half written.
-func (v *Value[T]) usable(next T, err error) bool {
-	return err == nil || v.incomplete && Usable(err) && !(v.loses(next) && len(v.source.Entries(next)) == 0)
+func (v *Value[T]) canReplace(next T, err error) bool {
+	return err == nil || v.incomplete && Usable(err) && !(v.dropsEntries(next) && len(v.source.Entries(next)) == 0)
 }
 
 // hasStableEntryCount reports whether the files have had the same number of entries as next for maxUnsettledTime. A
 // file that is being written line by line has more at each poll.
-func (v *Value[T]) stays(next T, now time.Time) bool {
+func (v *Value[T]) hasStableEntryCount(next T, now time.Time) bool {
 	n := len(v.source.Entries(next))
-	if v.few != 0 && v.few != n {
-		v.fewSince = now
+	if v.entryCount != 0 && v.entryCount != n {
+		v.entryCountSince = now
 	}
-	v.few = n
-	return now.Sub(v.fewSince) >= restless
+	v.entryCount = n
+	return now.Sub(v.entryCountSince) >= maxUnsettledTime
 }
 
 // dropsEntries reports whether next lacks an entry of the current value. Comparing counts is not enough: a half-written
 // file that contains a new entry can have as many entries as the old file.
-func (v *Value[T]) loses(next T) bool {
+func (v *Value[T]) dropsEntries(next T) bool {
 	if v.source.Entries == nil {
 		return false
 	}
@@ -184,35 +184,35 @@ func (v *Value[T]) loses(next T) bool {
 }
 
 // announceChange clears the problem, logs the reload and calls OnChange. The error is nil or an Incomplete.
-func (v *Value[T]) changed(err error) {
+func (v *Value[T]) announceChange(err error) {
 	v.problem.Store(nil)
 	if err == nil {
 		v.logger.Info("changed files loaded", "files", strings.Join(v.paths(), " "))
 	} else {
-		v.warn(err)
+		v.warnIncomplete(err)
 	}
-	if v.source.Changed != nil {
-		v.source.Changed(v.Get())
+	if v.source.OnChange != nil {
+		v.source.OnChange(v.Get())
 	}
 }
 
-func (v *Value[T]) warn(err error) {
+func (v *Value[T]) warnIncomplete(err error) {
 	v.logger.Warn("files seem to lack something; using them as they are", "files", strings.Join(v.source.Paths, " "), "err", err)
 }
 
-func (v *Value[T]) fail(p Problem) {
+func (v *Value[T]) reportProblem(p Problem) {
 	if was := v.problem.Swap(&p); was == nil || *was != p {
 		v.logger.Error("changed files cannot be used; keeping the previous contents", "files", p.Files, "err", p.Text)
 	}
 }
 
-func (v *Value[T]) failed() *Problem { return v.problem.Load() }
+func (v *Value[T]) currentProblem() *Problem { return v.problem.Load() }
 
 // fileStats maps paths to file metadata. The value is nil for a missing file.
-type files map[string]os.FileInfo
+type fileStats map[string]os.FileInfo
 
-func look(paths []string) files {
-	seen := make(files, len(paths))
+func statFiles(paths []string) fileStats {
+	seen := make(fileStats, len(paths))
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -224,13 +224,13 @@ func look(paths []string) files {
 }
 
 // unchangedFrom reports whether every file in f has the same identity, size and modification time in before.
-func (f files) same(before files) bool {
-	for path, is := range f {
-		was := before[path]
-		if (is == nil) != (was == nil) {
+func (f fileStats) unchangedFrom(before fileStats) bool {
+	for path, current := range f {
+		previous := before[path]
+		if (current == nil) != (previous == nil) {
 			return false
 		}
-		if is != nil && !(os.SameFile(is, was) && is.Size() == was.Size() && is.ModTime().Equal(was.ModTime())) {
+		if current != nil && !(os.SameFile(current, previous) && current.Size() == previous.Size() && current.ModTime().Equal(previous.ModTime())) {
 			return false
 		}
 	}
@@ -238,9 +238,9 @@ func (f files) same(before files) bool {
 }
 
 // hasPipe reports whether any of the files is a pipe.
-func (f files) piped() bool {
-	for _, is := range f {
-		if is != nil && is.Mode()&os.ModeNamedPipe != 0 {
+func (f fileStats) hasPipe() bool {
+	for _, info := range f {
+		if info != nil && info.Mode()&os.ModeNamedPipe != 0 {
 			return true
 		}
 	}
@@ -250,7 +250,7 @@ func (f files) piped() bool {
 // IsPipe reports whether path is a pipe, such as those created by a shell's <(…) and by sops exec-file. A pipe can only
 // be read once. After that it is empty, or opening it blocks. A value is therefore never reloaded if any of its files
 // is a pipe.
-func IsPipe(path string) bool { return look([]string{path}).piped() }
+func IsPipe(path string) bool { return statFiles([]string{path}).hasPipe() }
 
 // ReadFile is like os.ReadFile, but fails if the file has more than limit bytes. It does not rely on the size that the
 // file system reports.

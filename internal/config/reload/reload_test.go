@@ -27,7 +27,7 @@ func write(t *testing.T, path, content string) {
 // rig follows files whose words are the entries.
 type rig struct {
 	*testing.T
-	follower Follower
+	follower Watcher
 	words    *Value[[]string]
 
 	mu  sync.Mutex
@@ -66,7 +66,7 @@ func newRig(t *testing.T, patience time.Duration, paths ...string) *rig {
 		return words, err
 	}
 	var err error
-	r.words, err = Follow(&r.follower, Source[[]string]{Paths: paths, Read: read, Entries: slices.Clone[[]string], Patience: patience})
+	r.words, err = Watch(&r.follower, Source[[]string]{Paths: paths, Read: read, Entries: slices.Clone[[]string], GracePeriod: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func (r *rig) problems(want int) {
 }
 
 const (
-	atOnce = every + time.Millisecond
+	atOnce = pollInterval + time.Millisecond
 	loaded = `level=INFO msg="changed files loaded"`
 	failed = `level=ERROR msg="changed files cannot be used; keeping the previous contents"`
 )
@@ -147,9 +147,9 @@ func TestRestlessFileCountsWithinSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		write(t, path, "alice bob")
 		r := newRig(t, 0, path)
-		time.Sleep(every / 2) // between two looks: one at the moment of a write may see half of it
+		time.Sleep(pollInterval / 2) // between two looks: one at the moment of a write may see half of it
 		for i := 0; len(r.words.Get()) == 2; i++ {
-			if time.Sleep(every); i > 24 {
+			if time.Sleep(pollInterval); i > 24 {
 				t.Fatal("after 6 seconds the file does not count")
 			}
 			write(t, path, "alice"+strings.Repeat(" ", i%2))
@@ -203,8 +203,8 @@ func TestIncompleteFileIsUsedFromTheStart(t *testing.T) {
 		write(t, path, "alice dubious")
 		r.has(2*time.Second, "alice dubious", warning)
 		r.problems(0)
-		strict := &Follower{Strict: true}
-		if _, err := Follow(strict, r.words.source); err == nil || !Usable(err) {
+		strict := &Watcher{Strict: true}
+		if _, err := Watch(strict, r.words.source); err == nil || !Usable(err) {
 			t.Errorf("a strict follower takes it: %v", err)
 		}
 	})
@@ -236,9 +236,9 @@ func TestNamedFilesAreFollowed(t *testing.T) {
 		write(t, b, "2")
 		write(t, list, a)
 		type contents map[string]string // of the named file
-		v, err := Follow(&Follower{Logger: slog.New(slog.DiscardHandler)}, Source[contents]{
+		v, err := Watch(&Watcher{Logger: slog.New(slog.DiscardHandler)}, Source[contents]{
 			Paths: []string{list},
-			Named: func(c contents) (paths []string) {
+			ExtraPaths: func(c contents) (paths []string) {
 				for path := range c {
 					paths = append(paths, path)
 				}
@@ -258,7 +258,7 @@ func TestNamedFilesAreFollowed(t *testing.T) {
 			want          contents
 		}{{a, "one", contents{a: "one"}}, {list, b, contents{b: "2"}}, {b, "two", contents{b: "two"}}, {a, "1", contents{b: "two"}}} {
 			write(t, step.path, step.content)
-			if v.look(time.Now()); !maps.Equal(v.Get(), step.want) {
+			if v.poll(time.Now()); !maps.Equal(v.Get(), step.want) {
 				t.Errorf("after a change of %s: %v, want %v", step.path, v.Get(), step.want)
 			}
 		}
@@ -267,8 +267,8 @@ func TestNamedFilesAreFollowed(t *testing.T) {
 
 func TestFilesThatCannotBeReadAreFollowedOnceTheyCan(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
-	f := &Follower{Logger: slog.New(slog.DiscardHandler)}
-	v, err := Follow(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
+	f := &Watcher{Logger: slog.New(slog.DiscardHandler)}
+	v, err := Watch(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
 		b, err := os.ReadFile(path)
 		return string(b), err
 	}})
@@ -276,7 +276,7 @@ func TestFilesThatCannotBeReadAreFollowedOnceTheyCan(t *testing.T) {
 		t.Fatalf("a missing file: %v, %v", err, f.Problems())
 	}
 	write(t, path, "one")
-	if f.Look(); v.Get() != "one" || len(f.Problems()) != 0 {
+	if f.Poll(); v.Get() != "one" || len(f.Problems()) != 0 {
 		t.Errorf("%q is in force, with %v", v.Get(), f.Problems())
 	}
 	var none *Value[string]
@@ -288,9 +288,9 @@ func TestFilesThatCannotBeReadAreFollowedOnceTheyCan(t *testing.T) {
 func TestAFileThatCouldNotBeReadIsReadAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	broken := false
-	f := &Follower{Logger: slog.New(slog.DiscardHandler)}
+	f := &Watcher{Logger: slog.New(slog.DiscardHandler)}
 	write(t, path, "one")
-	v, err := Follow(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
+	v, err := Watch(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
 		if broken {
 			return "", errors.New("too many open files")
 		}
@@ -306,7 +306,7 @@ func TestAFileThatCouldNotBeReadIsReadAgain(t *testing.T) {
 		want   string
 	}{{true, "one"}, {false, "three"}} {
 		broken = step.broken
-		if f.Look(); v.Get() != step.want {
+		if f.Poll(); v.Get() != step.want {
 			t.Errorf("broken %t: %q is in force", broken, v.Get())
 		}
 	}
@@ -317,8 +317,8 @@ func TestAFileWithAMistakeIsSeldomReadUntilItChanges(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	synctest.Test(t, func(t *testing.T) {
 		write(t, path, "one")
-		reads, f := new(atomic.Int64), &Follower{Logger: slog.New(slog.DiscardHandler)}
-		v, err := Follow(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
+		reads, f := new(atomic.Int64), &Watcher{Logger: slog.New(slog.DiscardHandler)}
+		v, err := Watch(f, Source[string]{Paths: []string{path}, Read: func() (string, error) {
 			reads.Add(1)
 			b, err := os.ReadFile(path)
 			if string(b) == "bad" {

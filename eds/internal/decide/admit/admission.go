@@ -30,7 +30,7 @@ type AdmissionOptions struct {
 	ServiceKeys string
 	// Path of the file that lists the host names that services may claim. May be empty.
 	RoutePolicy string
-	Files       *reload.Follower                          // Reloads ServiceKeys and RoutePolicy when they change.
+	Files       *reload.Watcher                           // Reloads ServiceKeys and RoutePolicy when they change.
 	Known       []*fleet.Member                           // Members whose addresses were proven before a restart.
 	Challenge   func(context.Context, *fleet.Member) bool // Challenges a member, and reports whether it answered.
 	KeyRemoved  <-chan struct{}                           // Signalled after a gossip key has been removed.
@@ -63,13 +63,13 @@ type Admission struct {
 func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	changed := latest.NewSignal()
 	keys, err := watchFile(o.Files, o.ServiceKeys, reload.Source[*keyfile.Services]{
-		Read: func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) }, Entries: serviceKeyEntries, Changed: func(*keyfile.Services) { changed.Set() },
+		Read: func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) }, Entries: serviceKeyEntries, OnChange: func(*keyfile.Services) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err
 	}
 	hosts, err := watchFile(o.Files, o.RoutePolicy, reload.Source[*route.HostPolicy]{
-		Read: func() (*route.HostPolicy, error) { return readHostPolicy(o.RoutePolicy) }, Entries: (*route.HostPolicy).Entries, Changed: func(*route.HostPolicy) { changed.Set() },
+		Read: func() (*route.HostPolicy, error) { return readHostPolicy(o.RoutePolicy) }, Entries: (*route.HostPolicy).Entries, OnChange: func(*route.HostPolicy) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err

@@ -13,12 +13,12 @@ import (
 const maxPolicySize = 1 << 20
 
 // watchFile loads the file at path and reloads it when it changes. It returns nil if path is empty.
-func watchFile[T any](f *reload.Follower, path string, s reload.Source[*T]) (*reload.Value[*T], error) {
+func watchFile[T any](f *reload.Watcher, path string, s reload.Source[*T]) (*reload.Value[*T], error) {
 	if path == "" {
 		return nil, nil
 	}
 	s.Paths = []string{path}
-	return reload.Follow(f, s)
+	return reload.Watch(f, s)
 }
 
 // serviceKeyEntries lists each pair of service and key, plus "*" if services without a key are locked.

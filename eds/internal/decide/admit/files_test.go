@@ -33,7 +33,7 @@ func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {
 	}
 	write("shop: [other.example.org]")
 	synctest.Test(t, func(t *testing.T) {
-		files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+		files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 		a, err := NewAdmission(AdmissionOptions{RoutePolicy: path, Files: files})
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestServiceKeepsItsKeyWhileItsFileIsWritten(t *testing.T) {
 			}
 		}
 		write(lines[0] + lines[1])
-		files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+		files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 		a, err := NewAdmission(AdmissionOptions{ServiceKeys: path, Files: files})
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func TestServiceWithAKeyClaimsWhatNoPolicyGivesIt(t *testing.T) {
 		if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a, err := NewAdmission(AdmissionOptions{ServiceKeys: path, Files: new(reload.Follower)})
+		a, err := NewAdmission(AdmissionOptions{ServiceKeys: path, Files: new(reload.Watcher)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestRegistrationOfAServiceWithAKeyIsRefusedBeforeItCounts(t *testing.T) {
 	if err := os.WriteFile(path, []byte(line+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a, err := NewAdmission(AdmissionOptions{Options: Options{ServersSign: true, Reserved: reserved.Names{"collector"}}, ServiceKeys: path, Files: &reload.Follower{Logger: slog.New(slog.DiscardHandler)}})
+	a, err := NewAdmission(AdmissionOptions{Options: Options{ServersSign: true, Reserved: reserved.Names{"collector"}}, ServiceKeys: path, Files: &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,14 +68,14 @@ func (f file) named() (secrets, others []string) {
 }
 
 // follow returns what the file at path has, and those that it names. All are read again when they change.
-func follow(path string, files *reload.Follower, logger *slog.Logger) (func() *config, error) {
-	v, err := reload.Follow(files, reload.Source[*config]{
+func follow(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
+	v, err := reload.Watch(files, reload.Source[*config]{
 		Paths: []string{path}, Read: func() (*config, error) { return read(path) },
-		Named: func(c *config) []string {
+		ExtraPaths: func(c *config) []string {
 			secrets, others := c.named()
 			return append(secrets, others...)
 		},
-		Changed: func(c *config) { c.warn(logger) },
+		OnChange: func(c *config) { c.warn(logger) },
 	})
 	if err != nil {
 		return nil, err

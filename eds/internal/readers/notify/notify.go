@@ -32,8 +32,8 @@ const (
 
 // Options are the parts of a Notifier; all are required.
 type Options struct {
-	File       string           // YAML
-	Files      *reload.Follower // of it, and of those that it names
+	File       string          // YAML
+	Files      *reload.Watcher // of it, and of those that it names
 	Self       uuid.UUID
 	Server     string // how people know this server
 	Fleet      string

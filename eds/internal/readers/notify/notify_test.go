@@ -104,7 +104,7 @@ func reopened(t *testing.T, path string, db *bbolt.DB) *notifier {
 	var err error
 	n.Notifier, err = New(Options{
 		File: path, Self: uuid.UUID{1}, Server: "10.0.0.5:7946", Fleet: "shop", Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
-		Files: &reload.Follower{Logger: slog.New(slog.NewTextHandler(&n.log, nil))},
+		Files: &reload.Watcher{Logger: slog.New(slog.NewTextHandler(&n.log, nil))},
 		Sent:  func(err error) { n.errs = append(n.errs, err) }, DB: db, Unreadable: func(string) { n.unreadable++ },
 	})
 	if err != nil {

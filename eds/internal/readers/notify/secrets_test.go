@@ -27,10 +27,10 @@ func TestSecretsAreReadAgain(t *testing.T) {
 	n.run(t, 2*time.Minute)
 	write(t, filepath.Join(dir, "url"), r.URL+"/two\n")
 	write(t, filepath.Join(dir, "authorization"), "Bearer two\n")
-	n.Files.Look()
+	n.Files.Poll()
 	for _, name := range []string{"url", "authorization"} { // for a moment they are empty
 		write(t, filepath.Join(dir, name), "")
-		n.Files.Look()
+		n.Files.Poll()
 	}
 	n.sees()
 	n.run(t, 2*time.Minute)

@@ -27,7 +27,7 @@ func viewer(t *testing.T) (token string, who *auth.Authenticator) {
 	if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	who, err = auth.New(auth.Options{TokenFile: path, Files: new(reload.Follower)})
+	who, err = auth.New(auth.Options{TokenFile: path, Files: new(reload.Watcher)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -190,7 +190,7 @@ func roles(t *testing.T) (who *auth.Authenticator, bearer map[auth.Role]string) 
 	if err := os.WriteFile(path, []byte(strings.Join(file, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	who, err := auth.New(auth.Options{TokenFile: path, Files: new(reload.Follower)})
+	who, err := auth.New(auth.Options{TokenFile: path, Files: new(reload.Watcher)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -248,7 +248,7 @@ func TestARegistrarDoesNothingElse(t *testing.T) {
 	if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	who, err := auth.New(auth.Options{TokenFile: path, Files: new(reload.Follower)})
+	who, err := auth.New(auth.Options{TokenFile: path, Files: new(reload.Watcher)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -330,7 +330,7 @@ func TestABodyThatOutlivesItsTokenIsNotActedUpon(t *testing.T) {
 			if err := os.WriteFile(path, []byte(line), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			files := &reload.Follower{Logger: slog.New(slog.DiscardHandler)}
+			files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 			who, err := auth.New(auth.Options{TokenFile: path, Files: files})
 			if err != nil {
 				t.Fatal(err)

@@ -9,21 +9,21 @@ import (
 )
 
 // pollInterval is how often Run checks the files.
-const every = 250 * time.Millisecond
+const pollInterval = 250 * time.Millisecond
 
 // Watcher polls files for changes. It is safe for concurrent use, except that only one goroutine may call Run or Poll.
-type Follower struct {
+type Watcher struct {
 	Logger *slog.Logger
 	Strict bool // If set, Watch returns an Incomplete error instead of logging a warning.
 
 	mu     sync.Mutex
-	values []value // Append-only.
+	values []watchedValue // Append-only.
 }
 
 // watchedValue is a Value of any type.
-type value interface {
-	look(now time.Time)
-	failed() *Problem
+type watchedValue interface {
+	poll(now time.Time)
+	currentProblem() *Problem
 }
 
 // Problem describes changed files that cannot be used.
@@ -32,46 +32,46 @@ type Problem struct {
 	Text  string // What is wrong with the files.
 }
 
-func (f *Follower) add(v value) {
+func (f *Watcher) add(v watchedValue) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.values = append(f.values, v)
 }
 
-func (f *Follower) all() []value {
+func (f *Watcher) all() []watchedValue {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.values)
 }
 
 // Run polls the files until ctx is done.
-func (f *Follower) Run(ctx context.Context) {
+func (f *Watcher) Run(ctx context.Context) {
 	if len(f.all()) == 0 {
 		return
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			f.Look()
+			f.Poll()
 		}
 	}
 }
 
 // Poll checks the files once.
-func (f *Follower) Look() {
+func (f *Watcher) Poll() {
 	for _, v := range f.all() {
-		v.look(time.Now())
+		v.poll(time.Now())
 	}
 }
 
 // Problems returns the changed files that cannot be used. Their previous contents remain active.
-func (f *Follower) Problems() (problems []Problem) {
+func (f *Watcher) Problems() (problems []Problem) {
 	for _, v := range f.all() {
-		if p := v.failed(); p != nil {
+		if p := v.currentProblem(); p != nil {
 			problems = append(problems, *p)
 		}
 	}
