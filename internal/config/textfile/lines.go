@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// Lines calls f for each line of a file that says something, without spaces and quotes around it. Lines that begin with #
-// are comments. It returns a *LineError for the first error of f, or for what is no text in that line.
+// Lines calls f for each line of a file, with surrounding spaces and quotes removed. It skips empty lines and lines
+// that start with "#". The first error from f is returned as a *LineError. If that line is not valid text, the encoding
+// error is reported instead.
 func Lines(file []byte, f func(line string) error) error {
 	n := 0
 	for b := range bytes.Lines(Text(file)) {
@@ -26,13 +27,13 @@ func Lines(file []byte, f func(line string) error) error {
 	return nil
 }
 
-// WithoutComment returns a line of a file in which a # always begins a comment.
+// WithoutComment removes a trailing comment, for formats in which "#" always starts one.
 func WithoutComment(line string) string {
 	line, _, _ = strings.Cut(line, "#")
 	return plain(line)
 }
 
-// Line returns the text of a file with one line, such as a secret.
+// Line returns the content of a single-line file, such as a secret.
 func Line(file []byte) (string, error) {
 	line := plain(string(Text(file)))
 	if err := checkLine([]byte(line)); err != nil {
@@ -44,7 +45,7 @@ func Line(file []byte) (string, error) {
 	return line, nil
 }
 
-// plain removes spaces around a line, and quotes around all of it, as templates and programs that write JSON leave them.
+// trimLine removes surrounding spaces, and the quotes that templates and JSON tools leave around a whole line.
 func plain(line string) string {
 	line = strings.TrimSpace(line)
 	if n := len(line); n > 1 && line[0] == line[n-1] && (line[0] == '"' || line[0] == '\'') {

@@ -1,5 +1,6 @@
-// Package textfile reads the text of files that people write, as editors, Windows, PowerShell and shells
-// save it. Text is for files whose lines are checked one by one, Decode for all others.
+// Package textfile reads hand-written configuration files in the encodings and line endings that editors, Windows,
+// PowerShell and shells produce. Use Normalize for files whose lines are validated individually, and Decode for all
+// others.
 package textfile
 
 import (
@@ -11,25 +12,24 @@ import (
 	"unicode/utf8"
 )
 
-// LineError is a mistake in a line of a file.
+// LineError is an error at a particular line of a file.
 type LineError struct {
-	Line int // from 1
+	Line int // Starts at 1.
 	Err  error
 }
 
 func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 
-// Unwrap returns the mistake without its line.
+// Unwrap returns the error without the line number.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// The byte order mark in UTF-8 and in both orders of UTF-16.
+// The byte order mark in UTF-8, big-endian UTF-16 and little-endian UTF-16.
 const bom, bigBOM, lowBOM = "\uFEFF", "\xfe\xff", "\xff\xfe"
 
 var ends = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Text returns the text of a file in UTF-8, with "\n" between its lines. UTF-16 is converted; a byte order
-// mark is left out, also where a file was appended to another. It never fails: what is no text stays as it is,
-// and Check says why.
+// Normalize converts a file to UTF-8 with "\n" line endings. It decodes UTF-16 and removes byte order marks, including
+// those left by concatenating files. It never fails: invalid bytes are kept, and Check reports them.
 func Text(file []byte) []byte {
 	big, wide := utf16Order(file)
 	if !wide && bytes.IndexByte(file, '\r') < 0 && !bytes.Contains(file, []byte(bom)) {
@@ -43,14 +43,14 @@ func Text(file []byte) []byte {
 	return []byte(strings.TrimPrefix(s, bom))
 }
 
-// Decode is Text for a file that must be text as a whole.
+// Decode is like Normalize, but returns an error unless the whole file is valid text.
 func Decode(file []byte) ([]byte, error) {
 	text := Text(file)
 	return text, Check(text)
 }
 
-// Check returns a *LineError for the first line that is no text, with the cause. It holds nothing of a
-// line but one byte, since files may have secrets.
+// Check returns a *LineError for the first line that is not valid text. The error quotes at most one byte, because the
+// file may contain secrets.
 func Check(text []byte) error {
 	n := 0
 	for line := range bytes.Lines(text) {
@@ -78,8 +78,8 @@ func checkLine(line []byte) error {
 	return nil
 }
 
-// utf16Order reports whether a file is UTF-16, and which byte of each pair is first. Without a byte order mark the
-// first character decides: all files of rollcall begin with one of ASCII.
+// utf16Order reports whether a file is UTF-16, and its byte order. Without a byte order mark it looks at the first
+// character, which is ASCII in all of rollcall's formats.
 func utf16Order(file []byte) (big, ok bool) {
 	switch {
 	case len(file) < 2 || len(file)%2 != 0:
