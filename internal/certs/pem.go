@@ -27,7 +27,7 @@ func readPEM(path string) ([]byte, error) {
 // NormalizePEM repairs what would stop encoding/pem from finding a block: byte order marks, indentation, non-breaking
 // spaces copied from a web page, and a missing newline between concatenated files.
 func NormalizePEM(file []byte) (text []byte) {
-	for line := range bytes.Lines(textfile.Text(file)) {
+	for line := range bytes.Lines(textfile.Normalize(file)) {
 		line = bytes.ReplaceAll(line, []byte("\u00a0"), []byte(" "))
 		text = append(append(text, bytes.Trim(line, "\ufeff \t\r\n")...), '\n')
 	}

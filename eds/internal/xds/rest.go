@@ -201,7 +201,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (body []byte, status int, 
 	case err != nil:
 		return nil, http.StatusBadRequest, fmt.Errorf("read the body: %w", err)
 	}
-	return textfile.Text(body), 0, nil
+	return textfile.Normalize(body), 0, nil
 }
 
 // pollRequest holds the relevant fields of a DiscoveryRequest in JSON, in both spellings that ProtoJSON allows.

@@ -11,9 +11,9 @@ import (
 // error is reported instead.
 func Lines(file []byte, f func(line string) error) error {
 	n := 0
-	for b := range bytes.Lines(Text(file)) {
+	for b := range bytes.Lines(Normalize(file)) {
 		n++
-		line := plain(string(b))
+		line := trimLine(string(b))
 		if line == "" || line[0] == '#' {
 			continue
 		}
@@ -30,12 +30,12 @@ func Lines(file []byte, f func(line string) error) error {
 // WithoutComment removes a trailing comment, for formats in which "#" always starts one.
 func WithoutComment(line string) string {
 	line, _, _ = strings.Cut(line, "#")
-	return plain(line)
+	return trimLine(line)
 }
 
 // Line returns the content of a single-line file, such as a secret.
 func Line(file []byte) (string, error) {
-	line := plain(string(Text(file)))
+	line := trimLine(string(Normalize(file)))
 	if err := checkLine([]byte(line)); err != nil {
 		return "", err
 	}
@@ -46,7 +46,7 @@ func Line(file []byte) (string, error) {
 }
 
 // trimLine removes surrounding spaces, and the quotes that templates and JSON tools leave around a whole line.
-func plain(line string) string {
+func trimLine(line string) string {
 	line = strings.TrimSpace(line)
 	if n := len(line); n > 1 && line[0] == line[n-1] && (line[0] == '"' || line[0] == '\'') {
 		return strings.TrimSpace(line[1 : n-1])

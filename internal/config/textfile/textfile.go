@@ -24,28 +24,28 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 func (e *LineError) Unwrap() error { return e.Err }
 
 // The byte order mark in UTF-8, big-endian UTF-16 and little-endian UTF-16.
-const bom, bigBOM, lowBOM = "\uFEFF", "\xfe\xff", "\xff\xfe"
+const bom, bomUTF16BE, bomUTF16LE = "\uFEFF", "\xfe\xff", "\xff\xfe"
 
-var ends = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+var newlineReplacer = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 // Normalize converts a file to UTF-8 with "\n" line endings. It decodes UTF-16 and removes byte order marks, including
 // those left by concatenating files. It never fails: invalid bytes are kept, and Check reports them.
-func Text(file []byte) []byte {
-	big, wide := utf16Order(file)
-	if !wide && bytes.IndexByte(file, '\r') < 0 && !bytes.Contains(file, []byte(bom)) {
+func Normalize(file []byte) []byte {
+	bigEndian, isUTF16 := utf16Order(file)
+	if !isUTF16 && bytes.IndexByte(file, '\r') < 0 && !bytes.Contains(file, []byte(bom)) {
 		return file
 	}
 	s := string(file)
-	if wide {
-		s = fromUTF16(file, big)
+	if isUTF16 {
+		s = fromUTF16(file, bigEndian)
 	}
-	s = strings.ReplaceAll(ends.Replace(s), "\n"+bom, "\n")
+	s = strings.ReplaceAll(newlineReplacer.Replace(s), "\n"+bom, "\n")
 	return []byte(strings.TrimPrefix(s, bom))
 }
 
 // Decode is like Normalize, but returns an error unless the whole file is valid text.
 func Decode(file []byte) ([]byte, error) {
-	text := Text(file)
+	text := Normalize(file)
 	return text, Check(text)
 }
 
@@ -80,22 +80,22 @@ func checkLine(line []byte) error {
 
 // utf16Order reports whether a file is UTF-16, and its byte order. Without a byte order mark it looks at the first
 // character, which is ASCII in all of rollcall's formats.
-func utf16Order(file []byte) (big, ok bool) {
+func utf16Order(file []byte) (bigEndian, ok bool) {
 	switch {
 	case len(file) < 2 || len(file)%2 != 0:
 		return false, false
-	case string(file[:2]) == bigBOM, file[0] == 0 && file[1] != 0:
+	case string(file[:2]) == bomUTF16BE, file[0] == 0 && file[1] != 0:
 		return true, true
 	default:
-		return false, string(file[:2]) == lowBOM || file[0] != 0 && file[1] == 0
+		return false, string(file[:2]) == bomUTF16LE || file[0] != 0 && file[1] == 0
 	}
 }
 
-func fromUTF16(file []byte, big bool) string {
+func fromUTF16(file []byte, bigEndian bool) string {
 	units := make([]uint16, len(file)/2)
 	for i := range units {
 		units[i] = uint16(file[2*i]) | uint16(file[2*i+1])<<8
-		if big {
+		if bigEndian {
 			units[i] = units[i]<<8 | units[i]>>8
 		}
 	}

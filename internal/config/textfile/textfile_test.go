@@ -53,7 +53,7 @@ func TestTheLineThatIsNoTextIsNamed(t *testing.T) {
 
 func TestLinesThatAreTextAreReadBesideOthers(t *testing.T) {
 	const file = "# Schl\xfcssel\r\nkey\r\n"
-	if got := string(Text([]byte(file))); got != "# Schl\xfcssel\nkey\n" {
+	if got := string(Normalize([]byte(file))); got != "# Schl\xfcssel\nkey\n" {
 		t.Errorf("%q", got)
 	}
 }
