@@ -1,5 +1,5 @@
-// Package textfiletest writes a file again as editors, Windows, PowerShell, shells, templates and web pages save it, and
-// checks that a reader takes it for the same.
+// Package textfiletest re-encodes a file in the ways that editors, Windows, PowerShell, shells, templates and web pages
+// do, and checks that a parser gives the same result for each.
 package textfiletest
 
 import (
@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	mark    = "\uFEFF" // byte order mark
+	mark    = "\uFEFF" // The byte order mark.
 	umlaut  = "ü"
-	windows = "\xfc" // the same in Windows-1252
+	windows = "\xfc" // The umlaut in Windows-1252.
 )
 
-// Variants returns a clean file, which has "\n" at the end of each line, in other forms.
+// Variants returns other encodings of a clean file, by description. Every line of clean must end with "\n".
 func Variants(clean string) map[string]string {
 	crlf := strings.ReplaceAll(clean, "\n", "\r\n")
 	return map[string]string{
@@ -35,8 +35,8 @@ func Variants(clean string) map[string]string {
 	}
 }
 
-// Check fails the test unless read returns the same for each variant of a clean file. Where that has an ü, it also tries
-// Windows-1252, which may be refused with the line and the cause.
+// Check fails the test unless read returns the same result for every variant of a clean file. If the file contains "ü",
+// Check also tries Windows-1252, which read may reject with an error that gives the line and the cause.
 func Check[T any](t *testing.T, clean string, read func(file string) (T, error)) {
 	t.Helper()
 	want, err := read(clean)
@@ -58,7 +58,7 @@ func Check[T any](t *testing.T, clean string, read func(file string) (T, error))
 	}
 }
 
-// UTF16 returns a text in UTF-16.
+// UTF16 encodes s as UTF-16.
 func UTF16(s string, order binary.AppendByteOrder) string {
 	b := make([]byte, 0, 2*len(s))
 	for _, unit := range utf16.Encode([]rune(s)) {
