@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	mark    = "\uFEFF" // The byte order mark.
-	umlaut  = "ü"
-	windows = "\xfc" // The umlaut in Windows-1252.
+	bom               = "\uFEFF" // The byte order mark.
+	umlaut            = "ü"
+	umlautWindows1252 = "\xfc" // The umlaut in Windows-1252.
 )
 
 // Variants returns other encodings of a clean file, by description. Every line of clean must end with "\n".
 func Variants(clean string) map[string]string {
 	crlf := strings.ReplaceAll(clean, "\n", "\r\n")
 	return map[string]string{
-		"UTF-8 with a byte order mark": mark + clean,
+		"UTF-8 with a byte order mark": bom + clean,
 		"Windows":                      crlf,
-		"Notepad":                      mark + crlf,
-		"PowerShell":                   UTF16(mark+crlf, binary.LittleEndian),
+		"Notepad":                      bom + crlf,
+		"PowerShell":                   UTF16(bom+crlf, binary.LittleEndian),
 		"UTF-16 without a mark":        UTF16(clean, binary.LittleEndian),
-		"big-endian UTF-16":            UTF16(mark+clean, binary.BigEndian),
+		"big-endian UTF-16":            UTF16(bom+clean, binary.BigEndian),
 		"no last line end":             strings.TrimSuffix(clean, "\n"),
 		"empty lines":                  "\n" + clean + "\n \n\t\n",
 		"spaces at line ends":          strings.ReplaceAll(clean, "\n", "  \n"),
@@ -53,7 +53,7 @@ func Check[T any](t *testing.T, clean string, read func(file string) (T, error))
 		return
 	}
 	line := fmt.Sprintf("%d: byte 0xfc is not UTF-8", 1+strings.Count(before, "\n"))
-	if got, err := read(strings.ReplaceAll(clean, umlaut, windows)); err == nil && !reflect.DeepEqual(got, want) || err != nil && !strings.Contains(err.Error(), line) {
+	if got, err := read(strings.ReplaceAll(clean, umlaut, umlautWindows1252)); err == nil && !reflect.DeepEqual(got, want) || err != nil && !strings.Contains(err.Error(), line) {
 		t.Errorf("Windows-1252 is read as %+v, %v, want an error with %q", got, err, line)
 	}
 }
