@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// HostPort reads the address of a server: host:port, with an IPv6 address in brackets. Where there is a usual
-// port, which is not 0, the host alone is enough.
+// HostPort parses a server address of the form host:port, with IPv6 addresses in brackets. If defaultPort is not 0, the
+// port may be omitted.
 func HostPort(text string, usual uint16) (host string, port uint16, err error) {
 	form := "want host:port, such as 10.0.0.5:18000"
 	if usual != 0 {
@@ -40,7 +40,7 @@ func HostPort(text string, usual uint16) (host string, port uint16, err error) {
 	return host, uint16(n), nil
 }
 
-// Host returns the host of a URL or of host:port, as people copy them where a host alone is wanted.
+// Host extracts the host from a URL or from host:port, which people often paste where only a host is expected.
 func Host(text string) string {
 	if u, err := url.Parse(text); err == nil && u.Host != "" {
 		text = u.Host

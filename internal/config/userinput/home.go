@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// AtHome replaces ~ at the beginning of a path by the home folder of this user, if one is known.
+// ExpandHome replaces a leading "~" in path with the current user's home directory, if that is known.
 func AtHome(path string) string {
 	rest, ok := strings.CutPrefix(path, "~")
 	if !ok || rest != "" && rest[0] != '/' {

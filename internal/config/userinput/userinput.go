@@ -1,5 +1,6 @@
-// Package userinput reads what people type in flags, variables and requests: lists, addresses, durations and sizes.
-// An error says which form is wanted, with an example; the caller names the flag and its value.
+// Package userinput parses the values that people type in flags, environment variables and requests: lists, addresses,
+// durations and sizes. Errors describe the expected form with an example, and the caller adds the flag's name and
+// value.
 package userinput
 
 import (
@@ -11,8 +12,8 @@ import (
 	"time"
 )
 
-// Unquote takes a pair of quotes off a whole value. Shells do that, but the files of docker run --env-file
-// and the args of Kubernetes keep them.
+// Unquote removes a pair of quotes around a whole value. A shell would do that, but docker run --env-file and the args
+// of a Kubernetes container keep them.
 func Unquote(value string) (plain string, quoted bool) {
 	if len(value) < 2 || value[0] != '"' && value[0] != '\'' {
 		return value, false
@@ -24,9 +25,9 @@ func Unquote(value string) (plain string, quoted bool) {
 	return inner, true
 }
 
-// List reads values that are separated by commas or by lines. Space around a value does not count. A value in
-// double quotes may have commas, and "" for a quote. An empty text has no values, and none follows a comma at the
-// end, which the loop of a template leaves.
+// List parses values separated by commas or newlines, and trims the space around each. A value in double quotes may
+// contain commas, and "" for a literal quote. An empty string has no values. A trailing comma, which template loops
+// often leave, is ignored.
 func List(text string) []string {
 	values := []string{}
 	text = strings.TrimSpace(text)
@@ -38,7 +39,7 @@ func List(text string) []string {
 	return values
 }
 
-// next returns the first value of a list, and what follows its separator.
+// cutValue returns the first value of a list and the text after its separator.
 func next(text string) (value, rest string) {
 	const separators = ",\n"
 	text = strings.TrimSpace(text)
@@ -56,8 +57,8 @@ func next(text string) (value, rest string) {
 	return value, rest[1:]
 }
 
-// quoted returns the value in quotes with which a text begins, and the rest from its separator on; false where
-// the quotes are part of a value.
+// cutQuoted returns the quoted value at the start of text, and the rest starting at the separator. It returns false if
+// the quotes do not enclose a whole value.
 func quoted(text string) (value, rest string, ok bool) {
 	if !strings.HasPrefix(text, `"`) {
 		return "", "", false
@@ -80,13 +81,13 @@ func quoted(text string) (value, rest string, ok bool) {
 
 var days = regexp.MustCompile(`^([0-9]{1,5})d`)
 
-// Duration reads a duration as Go writes it, which may begin with days: 500ms, 1h30m, 7d, 1d12h.
+// Duration parses a Go duration with an optional leading number of days, such as 500ms, 1h30m, 7d or 1d12h.
 func Duration(text string) (time.Duration, error) {
 	errForm := errors.New("want a duration with its unit, such as 500ms, 10s, 1h30m or 7d")
 	var whole time.Duration
 	rest := strings.ReplaceAll(text, " ", "")
 	if m := days.FindStringSubmatch(rest); m != nil {
-		n, _ := strconv.Atoi(m[1]) // the pattern allows only digits
+		n, _ := strconv.Atoi(m[1]) // The pattern only matches digits.
 		whole, rest = time.Duration(n)*24*time.Hour, rest[len(m[0]):]
 		if rest == "" {
 			return whole, nil
@@ -103,7 +104,7 @@ var units = map[string]int64{
 	"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
 }
 
-// Size reads a number of bytes: 67108864, 64MiB or 64 MB.
+// Size parses a number of bytes, such as 67108864, 64MiB or 64 MB.
 func Size(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
 		return n, nil
