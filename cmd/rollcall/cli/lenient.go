@@ -61,7 +61,7 @@ type listValue struct {
 func (l *listValue) Replace(values []string) error {
 	for i, value := range values {
 		if l.expandHome {
-			values[i] = userinput.AtHome(value)
+			values[i] = userinput.ExpandHome(value)
 		}
 	}
 	return l.sliceValue.Replace(values)

@@ -49,7 +49,7 @@ func (p *pathValue) Set(text string) error {
 	delete(p.flag.Annotations, mistakesAnnotation)
 	name := "--" + p.flag.Name
 	plain, quoted := userinput.Unquote(strings.TrimSpace(text))
-	expanded := userinput.AtHome(plain)
+	expanded := userinput.ExpandHome(plain)
 	if _, err := os.Stat(filepath.Join(text, p.markerFile)); err == nil && expanded != text && text != "" {
 		literal, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
 		recordMistake(p.flag, name, "using the existing path with a literal ~ or quotes, which earlier versions treated as "+
@@ -78,5 +78,5 @@ func ExpandProgramPath(path string) string {
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}
-	return userinput.AtHome(path)
+	return userinput.ExpandHome(path)
 }

@@ -12,21 +12,21 @@ import (
 
 // HostPort parses a server address of the form host:port, with IPv6 addresses in brackets. If defaultPort is not 0, the
 // port may be omitted.
-func HostPort(text string, usual uint16) (host string, port uint16, err error) {
+func HostPort(text string, defaultPort uint16) (host string, port uint16, err error) {
 	form := "want host:port, such as 10.0.0.5:18000"
-	if usual != 0 {
-		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6", usual)
+	if defaultPort != 0 {
+		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6", defaultPort)
 	}
 	if scheme, _, ok := strings.Cut(text, "://"); ok {
 		return "", 0, fmt.Errorf("%s, without %s://", form, scheme)
 	}
-	if usual != 0 {
+	if defaultPort != 0 {
 		bare := text
 		if inner, ok := strings.CutPrefix(text, "["); ok && strings.HasSuffix(inner, "]") {
 			bare = strings.TrimSuffix(inner, "]")
 		}
 		if _, err := netip.ParseAddr(bare); err == nil || text != "" && !strings.Contains(text, ":") {
-			return bare, usual, nil
+			return bare, defaultPort, nil
 		}
 	}
 	host, number, err := net.SplitHostPort(text)

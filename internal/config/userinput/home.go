@@ -8,7 +8,7 @@ import (
 )
 
 // ExpandHome replaces a leading "~" in path with the current user's home directory, if that is known.
-func AtHome(path string) string {
+func ExpandHome(path string) string {
 	rest, ok := strings.CutPrefix(path, "~")
 	if !ok || rest != "" && rest[0] != '/' {
 		return path

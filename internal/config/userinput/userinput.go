@@ -33,17 +33,17 @@ func List(text string) []string {
 	text = strings.TrimSpace(text)
 	for text != "" {
 		var value string
-		value, text = next(text)
+		value, text = cutValue(text)
 		values = append(values, value)
 	}
 	return values
 }
 
 // cutValue returns the first value of a list and the text after its separator.
-func next(text string) (value, rest string) {
+func cutValue(text string) (value, rest string) {
 	const separators = ",\n"
 	text = strings.TrimSpace(text)
-	value, rest, ok := quoted(text)
+	value, rest, ok := cutQuoted(text)
 	if !ok {
 		end := strings.IndexAny(text, separators)
 		if end < 0 {
@@ -59,7 +59,7 @@ func next(text string) (value, rest string) {
 
 // cutQuoted returns the quoted value at the start of text, and the rest starting at the separator. It returns false if
 // the quotes do not enclose a whole value.
-func quoted(text string) (value, rest string, ok bool) {
+func cutQuoted(text string) (value, rest string, ok bool) {
 	if !strings.HasPrefix(text, `"`) {
 		return "", "", false
 	}
@@ -79,28 +79,28 @@ func quoted(text string) (value, rest string, ok bool) {
 	return "", "", false
 }
 
-var days = regexp.MustCompile(`^([0-9]{1,5})d`)
+var daysPattern = regexp.MustCompile(`^([0-9]{1,5})d`)
 
 // Duration parses a Go duration with an optional leading number of days, such as 500ms, 1h30m, 7d or 1d12h.
 func Duration(text string) (time.Duration, error) {
 	errForm := errors.New("want a duration with its unit, such as 500ms, 10s, 1h30m or 7d")
-	var whole time.Duration
+	var dayPart time.Duration
 	rest := strings.ReplaceAll(text, " ", "")
-	if m := days.FindStringSubmatch(rest); m != nil {
+	if m := daysPattern.FindStringSubmatch(rest); m != nil {
 		n, _ := strconv.Atoi(m[1]) // The pattern only matches digits.
-		whole, rest = time.Duration(n)*24*time.Hour, rest[len(m[0]):]
+		dayPart, rest = time.Duration(n)*24*time.Hour, rest[len(m[0]):]
 		if rest == "" {
-			return whole, nil
+			return dayPart, nil
 		}
 	}
-	clock, err := time.ParseDuration(rest)
-	if err != nil || whole > 0 && clock < 0 || clock > math.MaxInt64-whole {
+	timePart, err := time.ParseDuration(rest)
+	if err != nil || dayPart > 0 && timePart < 0 || timePart > math.MaxInt64-dayPart {
 		return 0, errForm
 	}
-	return whole + clock, nil
+	return dayPart + timePart, nil
 }
 
-var units = map[string]int64{
+var sizeUnits = map[string]int64{
 	"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
 }
 
@@ -111,7 +111,7 @@ func Size(text string) (int64, error) {
 	}
 	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
 	n, err := strconv.ParseInt(text[:digits], 10, 64)
-	unit, ok := units[strings.TrimSpace(text[digits:])]
+	unit, ok := sizeUnits[strings.TrimSpace(text[digits:])]
 	if err != nil || !ok || n > math.MaxInt64/unit {
 		return 0, errors.New("want a number of bytes, such as 67108864 or 64MiB")
 	}

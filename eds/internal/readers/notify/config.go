@@ -146,7 +146,7 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 		}
 	}
 	for _, file := range []*string{&c.WebhookFile, &c.AuthorizationFile, &c.CAFile} {
-		if *file = userinput.AtHome(*file); *file != "" && !filepath.IsAbs(*file) {
+		if *file = userinput.ExpandHome(*file); *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(dir, *file)
 		}
 	}
