@@ -8,13 +8,14 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// hardSpace is the non-breaking space, which web pages and word processors have in place of others.
+// nbsp is the non-breaking space, which text copied from web pages and word processors often contains.
 const hardSpace = "\u00a0"
 
-// spacing is where YAML wants spaces: at the beginning of a line, and after what separates values.
+// syntaxSpaces matches the places where YAML requires ordinary spaces: at the start of a line and after a separator.
 var spacing = regexp.MustCompile(`(?m)^[ \x{a0}]*(?:-[ \x{a0}]+)*|[:,[{][ \x{a0}]+`)
 
-// glued is what may be before a comment without a space: to go-yaml 2 it was one, and policies may have it.
+// unspacedComment matches a comment that directly follows punctuation. go-yaml v2 accepted that, so existing policy
+// files may rely on it.
 var glued = regexp.MustCompile(`([\[\]{}"',])#`)
 
 const gluedComment = "found a comment without preceding whitespace"
@@ -26,11 +27,12 @@ func plainSpaces(text []byte) []byte {
 	return spacing.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(hardSpace), []byte(" ")) })
 }
 
-// cleaner has how many values are in each one that aliases stand for; 0 while they are counted.
+// cleaner maps each anchored node to the number of values that it contains. The count is 0 while the node is being
+// visited, which detects cycles.
 type cleaner map[*yaml.Node]int
 
-// clean makes values what was meant, and returns how many n has. After it, the fields of << are in their mappings,
-// each name is a text, and no value contains itself.
+// clean normalizes n in place and returns the number of values in it, with aliases expanded. Afterwards, merge keys
+// (<<) are resolved, every key is a scalar, and no value contains itself.
 func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 	n = Value(n)
 	if known, ok := c[n]; ok {
@@ -71,7 +73,8 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 	return values, nil
 }
 
-// checkName finds what a template leaves that was not filled in, or with nothing.
+// checkName rejects the invalid keys that a template leaves when it is not rendered, or is rendered with an empty
+// value.
 func checkName(n *yaml.Node) error {
 	switch {
 	case n.Kind != yaml.ScalarNode:
@@ -82,7 +85,7 @@ func checkName(n *yaml.Node) error {
 	return nil
 }
 
-// merge puts the fields of the mappings that << names into n, whose own fields win.
+// merge resolves merge keys (<<) by copying the referenced fields into n. The fields of n take precedence.
 func (c cleaner) merge(n *yaml.Node) error {
 	var own, from []*yaml.Node
 	names := make(map[string]bool)
@@ -120,10 +123,10 @@ func (c cleaner) merge(n *yaml.Node) error {
 	return nil
 }
 
-// quotes are pairs that word processors write, and YAML takes for text.
+// curlyQuotes are the pairs of quotes that word processors insert. YAML treats them as ordinary text.
 var quotes = [][2]string{{"“", "”"}, {"„", "“"}, {"‘", "’"}, {"«", "»"}}
 
-// trim removes hard spaces and curly quotes around a text that has no quotes of YAML.
+// trimScalar removes non-breaking spaces and curly quotes around a scalar that has no YAML quotes.
 func trim(n *yaml.Node) {
 	s := strings.Trim(n.Value, hardSpace)
 	for _, q := range quotes {
@@ -137,7 +140,7 @@ func trim(n *yaml.Node) {
 	}
 	var again yaml.Node
 	if yaml.Load([]byte(s), &again) == nil && Value(&again).Kind == yaml.ScalarNode {
-		n.Tag = Value(&again).Tag // it may be a number
+		n.Tag = Value(&again).Tag // The trimmed value may be a number.
 	}
 	n.Value = s
 }

@@ -10,17 +10,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// badStart is what go-yaml says of a tab, too.
+// badStartMessage is go-yaml's error for an invalid first character, which includes a tab.
 const badStart = "found character that cannot start any token"
 
-// badAlias is what go-yaml says of * without a name, such as the one for every service. One that has other characters behind it,
-// such as *.example.org, is an alias to it, of an anchor that the file lacks.
+// badAliasMessage is go-yaml's error for a bare "*", such as the wildcard for all services. It parses a value such as
+// *.example.org as an alias, and reports an unknown anchor instead.
 const (
 	badAlias    = "did not find expected alphabetic or numeric character"
 	otherAnchor = "unknown anchor "
 )
 
-// plain says in other words what go-yaml does, and whether the line counts in which the value begins.
+// explanations maps go-yaml's messages to clearer ones. If begins is set, the error is reported at the line where the
+// value begins.
 var plain = map[string]struct {
 	text   string
 	begins bool
@@ -39,14 +40,14 @@ var plain = map[string]struct {
 
 const quoteStars = `a text that begins with * wants quotes around it, such as "*" or "*.example.org": without them it stands for a value marked with &`
 
-// explain names the line and the cause of what go-yaml cannot read.
+// explain converts a go-yaml error into one with a line number and a clear cause.
 func explain(text []byte, err error) *textfile.LineError {
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok {
 		return &textfile.LineError{Line: 1, Err: err}
 	}
 	line, said := e.Mark.Line, e.Message
-	if line == 0 { // the reader has the byte alone
+	if line == 0 { // Errors from go-yaml's reader only have a byte offset.
 		line = 1 + bytes.Count(text[:min(e.Mark.Index, len(text))], []byte("\n"))
 	}
 	if strings.HasPrefix(said, otherAnchor) {
@@ -63,19 +64,19 @@ func explain(text []byte, err error) *textfile.LineError {
 			line = e.ContextMark.Line
 		}
 		last := 1 + bytes.Count(bytes.TrimRight(text, " \t\n"), []byte("\n"))
-		line = min(line, last) // a file may end too early
+		line = min(line, last) // An unexpected end of file is reported past the last line.
 	}
 	return &textfile.LineError{Line: line, Err: errors.New(said)}
 }
 
-// tabbed reports whether a tab is in the space before a line.
+// isTabIndented reports whether the indentation of a line contains a tab.
 func tabbed(text []byte, line int) bool {
 	text = lineAt(text, line)
 	return bytes.Contains(text[:len(text)-len(bytes.TrimLeft(text, " \t"))], []byte("\t"))
 }
 
-// foreign returns what to do about a line that is no YAML, and its number: the one with the error, or the first, after which
-// all else may seem wrong.
+// findNonYAMLLine looks for a Markdown fence or a // comment, and returns its line number and a hint. It checks the
+// line with the error, and also the first line, where a mistake can cause errors further down.
 func foreign(text []byte, line int) (at int, do string) {
 	for _, at := range []int{1, line} {
 		switch begin := bytes.TrimSpace(lineAt(text, at)); {
@@ -88,7 +89,7 @@ func foreign(text []byte, line int) (at int, do string) {
 	return 0, ""
 }
 
-// lineAt returns a line, counted from 1; nil if there is none.
+// lineAt returns the line with the given number, starting at 1, or nil if there is none.
 func lineAt(text []byte, line int) []byte {
 	lines := bytes.SplitN(text, []byte("\n"), line+1)
 	if len(lines) < line {

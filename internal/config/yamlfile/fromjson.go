@@ -10,18 +10,18 @@ import (
 	"strconv"
 )
 
-// FromJSON returns a JSON document as YAML, with the keys in order. Readers of YAML 1.1 and of 1.2 read the same.
+// FromJSON converts a JSON document to YAML with sorted keys. The result means the same in YAML 1.1 and 1.2.
 func FromJSON(document []byte) ([]byte, error) {
 	var v any
 	in := json.NewDecoder(bytes.NewReader(document))
-	in.UseNumber() // as it is written
+	in.UseNumber() // Keep numbers exactly as written.
 	if err := in.Decode(&v); err != nil {
 		return nil, fmt.Errorf("write yaml: %w", err)
 	}
 	return append(bytes.TrimLeft(appendYAML(nil, v, "\n"), " \n"), '\n'), nil
 }
 
-// appendYAML adds v behind a colon or a dash. Each of its lines begins with line.
+// appendYAML appends v after a colon or a dash. Each line starts with indent, which includes the newline.
 func appendYAML(b []byte, v any, line string) []byte {
 	switch v := v.(type) {
 	case map[string]any:
@@ -57,13 +57,14 @@ func orNull(v any) any {
 	return v
 }
 
-// What needs no quotes, whichever version of YAML a reader has: in YAML 1.1 on, yes and y are no texts.
+// A string needs no quotes if it matches plainScalar and not reservedWord. YAML 1.1 reads words such as on, yes and y
+// as booleans.
 var (
 	words = regexp.MustCompile(`^[A-Za-z][\w./-]*( [\w./-]+)*$`)
 	other = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
 )
 
-// quoted writes a text, with the escapes that Go and YAML share.
+// quoteIfNeeded formats s as a YAML string, using only the escapes that Go and YAML share.
 func quoted(s string) string {
 	if words.MatchString(s) && !other.MatchString(s) {
 		return s

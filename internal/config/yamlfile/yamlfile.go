@@ -1,5 +1,5 @@
-// Package yamlfile reads YAML, and so JSON, that people write. Texts stay as they are written, so that no, 007 and
-// 1.10 do, and each value has its line. What is wrong with a file is a *textfile.LineError in plain words.
+// Package yamlfile parses hand-written YAML, and therefore also JSON. Scalars are kept as written, so that no, 007 and
+// 1.10 are not converted, and every value has a line number. Errors are a *textfile.LineError with a plain explanation.
 package yamlfile
 
 import (
@@ -17,13 +17,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// maxValues bounds how many values a file has, each counted as often as an alias stands for it: 4 MiB have no more without one.
+// maxValues limits the number of values in a file after aliases are expanded. A 4 MiB file without aliases cannot
+// exceed it.
 const maxValues = 4 << 20
 
-// ErrDocuments says that a file has more than one document.
+// ErrDocuments means that a file has more than one document.
 var ErrDocuments = errors.New("a second document begins here: want one in a file")
 
-// Parse returns the value in a file; an empty mapping where it has none. With ErrDocuments it returns the first one, too.
+// Parse returns the root value of a file, or an empty mapping if the file has none. If the error is ErrDocuments, it
+// also returns the first document.
 func Parse(file []byte) (*yaml.Node, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
@@ -49,7 +51,7 @@ func Parse(file []byte) (*yaml.Node, error) {
 	return root, err
 }
 
-// jsonEnd returns where the object ends with which text begins, and 0 if it does not begin with one.
+// jsonEnd returns the offset at which the JSON object at the start of text ends, or 0 if there is none.
 func jsonEnd(text []byte) int {
 	var object map[string]json.RawMessage
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -59,7 +61,7 @@ func jsonEnd(text []byte) int {
 	return int(d.InputOffset())
 }
 
-// first returns the value of the first document that has one.
+// firstDocument returns the value of the first non-empty document.
 func first(text []byte) (root *yaml.Node, err error) {
 	documents, err := yaml.NewLoader(bytes.NewReader(text))
 	if err != nil {
@@ -75,7 +77,7 @@ func first(text []byte) (root *yaml.Node, err error) {
 		case err != nil:
 			e := explain(text, err)
 			return root, second(e.Line, fmt.Errorf("%w: %w", ErrDocuments, e.Err))
-		case IsNull(&d): // comments alone, or a line --- at the end
+		case IsNull(&d): // The document has only comments, or follows a final "---".
 		case root != nil:
 			return root, second(Value(&d).Line, ErrDocuments)
 		default:
@@ -84,13 +86,13 @@ func first(text []byte) (root *yaml.Node, err error) {
 	}
 }
 
-// second is the error about a further document. Earlier releases read the first one of policies alone, so a server with such a
-// file has to start.
+// extraDocumentError reports an additional document as a reload.Incomplete error. Earlier releases ignored all but the
+// first document of a policy, so a server must still start with such a file.
 func second(line int, err error) error {
 	return &reload.Incomplete{Err: &textfile.LineError{Line: line, Err: err}}
 }
 
-// Value returns the value that a document has, or that an alias stands for.
+// Resolve returns the content of a document node or the target of an alias. It returns other nodes unchanged.
 func Value(n *yaml.Node) *yaml.Node {
 	switch {
 	case n.Kind == yaml.AliasNode:
@@ -101,13 +103,13 @@ func Value(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// IsNull reports whether nothing is given.
+// IsNull reports whether n is null or an empty document.
 func IsNull(n *yaml.Node) bool {
 	n = Value(n)
 	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" || n.Kind == yaml.DocumentNode
 }
 
-// Fields returns the names and values of a mapping, in their order.
+// Fields iterates over the keys and values of a mapping, in order.
 func Fields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	return func(yield func(name, value *yaml.Node) bool) {
 		for i := 0; i+1 < len(n.Content); i += 2 {
@@ -118,7 +120,7 @@ func Fields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	}
 }
 
-// Texts returns the texts of a list; false for what is none.
+// Scalars returns the items of a list. It returns false if n is not a list of scalars.
 func Texts(n *yaml.Node) (texts []*yaml.Node, ok bool) {
 	if n = Value(n); n.Kind != yaml.SequenceNode {
 		return nil, false
@@ -132,14 +134,14 @@ func Texts(n *yaml.Node) (texts []*yaml.Node, ok bool) {
 	return texts, true
 }
 
-// List is a name, and the texts that it stands for.
+// List is a named list of scalars.
 type List struct {
 	Name  *yaml.Node
 	Texts []*yaml.Node
 }
 
-// entries returns the texts of a list, and one that is none: !web, which YAML takes for a tag, or web: in brackets. Earlier
-// releases read past these, so that a server with such a file has to start.
+// listItems returns the scalars of a list. It skips an item such as "!web", which YAML reads as a tag, or "web:", and
+// returns it as invalid. Earlier releases ignored such items, so a server must still start with them.
 func entries(n *yaml.Node) (texts []*yaml.Node, odd *yaml.Node, ok bool) {
 	if n.Kind != yaml.SequenceNode {
 		return nil, nil, false
@@ -157,8 +159,8 @@ func entries(n *yaml.Node) (texts []*yaml.Node, odd *yaml.Node, ok bool) {
 	return texts, odd, true
 }
 
-// Lists reads a file of names with a list of texts each, such as a policy; of says of what, with an example. What it returns with
-// a reload.Incomplete error can be used.
+// Lists parses a file that maps names to lists of scalars, such as a policy. The description says in error messages
+// what the lists contain, with an example. If the error is a reload.Incomplete, the result is still usable.
 func Lists(file []byte, of string) ([]List, error) {
 	root, err := Parse(file)
 	if root == nil {
@@ -186,7 +188,7 @@ func Lists(file []byte, of string) ([]List, error) {
 	return lists, err
 }
 
-// Wrong returns a mistake in the line of n.
+// ErrorAt returns an error for the line of n.
 func Wrong(n *yaml.Node, format string, args ...any) error {
 	return &textfile.LineError{Line: n.Line, Err: fmt.Errorf(format, args...)}
 }
