@@ -32,7 +32,7 @@ func parsePolicy(file []byte) (Policy, error) {
 		for _, service := range l.Texts {
 			if service.Value != everyService {
 				if err := fleet.CheckService(service.Value); err != nil {
-					return Policy{}, yamlfile.Wrong(service, "%q: %w", id, err)
+					return Policy{}, yamlfile.ErrorAt(service, "%q: %w", id, err)
 				}
 			}
 			p.services[id][service.Value] = true

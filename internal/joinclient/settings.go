@@ -75,18 +75,18 @@ func parseSettings(text []byte) (Settings, error) {
 	s := make(Settings)
 	for name, value := range yamlfile.Fields(root) {
 		if !slices.Contains(allowedSettings, name.Value) {
-			return nil, yamlfile.Wrong(name, "%q is no setting of a machine that has joined: put it into a file of --config", name.Value)
+			return nil, yamlfile.ErrorAt(name, "%q is no setting of a machine that has joined: put it into a file of --config", name.Value)
 		}
-		texts, list := yamlfile.Texts(value)
+		texts, list := yamlfile.Scalars(value)
 		if !list {
 			texts = append(texts, value)
 		}
 		for _, t := range texts {
 			if t.Value == "" {
-				return nil, yamlfile.Wrong(t, "%s has no text", name.Value)
+				return nil, yamlfile.ErrorAt(t, "%s has no text", name.Value)
 			}
 			if file := fileSettings[name.Value]; file != "" && t.Value != file {
-				return nil, yamlfile.Wrong(t, "%s is %q: want %s, which is in this folder", name.Value, t.Value, file)
+				return nil, yamlfile.ErrorAt(t, "%s is %q: want %s, which is in this folder", name.Value, t.Value, file)
 			}
 			s[name.Value] = append(s[name.Value], t.Value)
 		}

@@ -35,7 +35,7 @@ func applyConfigFile(c *cobra.Command) error {
 		return Usage(fmt.Errorf("--%s: %w", configFlag, err))
 	}
 	if settings.Kind != yaml.MappingNode {
-		return Usage(fmt.Errorf("--%s: %w", configFlag, FileError(path, yamlfile.Wrong(settings, "want lines such as data-dir: /var/lib/rollcall"))))
+		return Usage(fmt.Errorf("--%s: %w", configFlag, FileError(path, yamlfile.ErrorAt(settings, "want lines such as data-dir: /var/lib/rollcall"))))
 	}
 	var errs []error
 	seen := make(map[string]bool)
@@ -65,12 +65,12 @@ func yamlFlagValues(n *yaml.Node) ([]string, error) {
 	if yamlfile.IsNull(n) {
 		return nil, nil
 	}
-	if n = yamlfile.Value(n); n.Kind == yaml.ScalarNode {
+	if n = yamlfile.Resolve(n); n.Kind == yaml.ScalarNode {
 		return []string{n.Value}, nil
 	}
 	values := make([]string, 0, len(n.Content))
 	for i, v := range n.Content {
-		if v = yamlfile.Value(v); v.Kind != yaml.ScalarNode {
+		if v = yamlfile.Resolve(v); v.Kind != yaml.ScalarNode {
 			return nil, errors.New("a value must be a string, a list of strings or a mapping of strings")
 		}
 		if n.Kind == yaml.MappingNode && i%2 == 1 {

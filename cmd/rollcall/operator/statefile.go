@@ -39,7 +39,7 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 		return nil, err
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, cli.FileError(path, yamlfile.Wrong(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
+		return nil, cli.FileError(path, yamlfile.ErrorAt(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
 	}
 	var b bytes.Buffer
 	if err := encodeJSON(&b, root, "", "", 0); err != nil {
@@ -64,11 +64,11 @@ func isStringField(parent, name string) bool {
 // encodeJSON writes n as JSON. n is the value of the field name inside the field parent. Keys and string fields keep
 // their spelling, so that off does not become false and 1.10 does not become 1.1.
 func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) error {
-	switch n = yamlfile.Value(n); {
+	switch n = yamlfile.Resolve(n); {
 	case b.Len() > maxStateBytes:
-		return yamlfile.Wrong(n, "the file is longer than %d bytes as JSON", maxStateBytes)
+		return yamlfile.ErrorAt(n, "the file is longer than %d bytes as JSON", maxStateBytes)
 	case depth > maxDepth:
-		return yamlfile.Wrong(n, "values are nested more than %d levels deep", maxDepth)
+		return yamlfile.ErrorAt(n, "values are nested more than %d levels deep", maxDepth)
 	case n.Kind == yaml.ScalarNode:
 		b.Write(scalarJSON(n, isStringField(parent, name)))
 		return nil
@@ -87,7 +87,7 @@ func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) e
 	}
 	b.WriteByte('{')
 	for field, v := range yamlfile.Fields(n) {
-		if field != yamlfile.Value(n.Content[0]) {
+		if field != yamlfile.Resolve(n.Content[0]) {
 			b.WriteByte(',')
 		}
 		b.Write(append(stringJSON(field.Value), ':'))
@@ -120,10 +120,10 @@ func (d *stateFile) lineOf(pointer string) int {
 	for token := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
 		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token)
 		next := -1
-		switch n = yamlfile.Value(n); n.Kind {
+		switch n = yamlfile.Resolve(n); n.Kind {
 		case yaml.MappingNode:
 			for i := 0; i+1 < len(n.Content); i += 2 {
-				if yamlfile.Value(n.Content[i]).Value == token { // If a key is duplicated, the last one wins.
+				if yamlfile.Resolve(n.Content[i]).Value == token { // If a key is duplicated, the last one wins.
 					next, line = i+1, n.Content[i].Line
 				}
 			}

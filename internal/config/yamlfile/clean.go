@@ -9,22 +9,22 @@ import (
 )
 
 // nbsp is the non-breaking space, which text copied from web pages and word processors often contains.
-const hardSpace = "\u00a0"
+const nbsp = "\u00a0"
 
 // syntaxSpaces matches the places where YAML requires ordinary spaces: at the start of a line and after a separator.
-var spacing = regexp.MustCompile(`(?m)^[ \x{a0}]*(?:-[ \x{a0}]+)*|[:,[{][ \x{a0}]+`)
+var syntaxSpaces = regexp.MustCompile(`(?m)^[ \x{a0}]*(?:-[ \x{a0}]+)*|[:,[{][ \x{a0}]+`)
 
 // unspacedComment matches a comment that directly follows punctuation. go-yaml v2 accepted that, so existing policy
 // files may rely on it.
-var glued = regexp.MustCompile(`([\[\]{}"',])#`)
+var unspacedComment = regexp.MustCompile(`([\[\]{}"',])#`)
 
-const gluedComment = "found a comment without preceding whitespace"
+const unspacedCommentMessage = "found a comment without preceding whitespace"
 
-func plainSpaces(text []byte) []byte {
-	if !bytes.Contains(text, []byte(hardSpace)) {
+func replaceNBSP(text []byte) []byte {
+	if !bytes.Contains(text, []byte(nbsp)) {
 		return text
 	}
-	return spacing.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(hardSpace), []byte(" ")) })
+	return syntaxSpaces.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(nbsp), []byte(" ")) })
 }
 
 // cleaner maps each anchored node to the number of values that it contains. The count is 0 while the node is being
@@ -34,10 +34,10 @@ type cleaner map[*yaml.Node]int
 // clean normalizes n in place and returns the number of values in it, with aliases expanded. Afterwards, merge keys
 // (<<) are resolved, every key is a scalar, and no value contains itself.
 func (c cleaner) clean(n *yaml.Node) (values int, err error) {
-	n = Value(n)
+	n = Resolve(n)
 	if known, ok := c[n]; ok {
 		if known == 0 {
-			return 0, Wrong(n, "the value &%s contains itself", n.Anchor)
+			return 0, ErrorAt(n, "the value &%s contains itself", n.Anchor)
 		}
 		return known, nil
 	}
@@ -46,7 +46,7 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 	}
 	switch n.Kind {
 	case yaml.ScalarNode:
-		trim(n)
+		trimScalar(n)
 	case yaml.MappingNode:
 		if err := c.merge(n); err != nil {
 			return 0, err
@@ -55,7 +55,7 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 	values = 1
 	for i, v := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 {
-			if err := checkName(Value(v)); err != nil {
+			if err := checkName(Resolve(v)); err != nil {
 				return 0, err
 			}
 		}
@@ -64,7 +64,7 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 			return 0, err
 		}
 		if values += more; values > maxValues {
-			return 0, Wrong(v, "the file has more than %d values: use fewer aliases", maxValues)
+			return 0, ErrorAt(v, "the file has more than %d values: use fewer aliases", maxValues)
 		}
 	}
 	if n.Anchor != "" {
@@ -78,31 +78,31 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 func checkName(n *yaml.Node) error {
 	switch {
 	case n.Kind != yaml.ScalarNode:
-		return Wrong(n, "a name is no text: a template that is not filled in has {{ }}, and other brackets want quotes")
+		return ErrorAt(n, "a name is no text: a template that is not filled in has {{ }}, and other brackets want quotes")
 	case n.Value == "" && n.Style == 0:
-		return Wrong(n, "there is no name before the colon")
+		return ErrorAt(n, "there is no name before the colon")
 	}
 	return nil
 }
 
 // merge resolves merge keys (<<) by copying the referenced fields into n. The fields of n take precedence.
 func (c cleaner) merge(n *yaml.Node) error {
-	var own, from []*yaml.Node
+	var fields, sources []*yaml.Node
 	names := make(map[string]bool)
 	for name, value := range Fields(n) {
 		switch {
 		case name.ShortTag() != "!!merge":
-			own, names[name.Value] = append(own, name, value), true
+			fields, names[name.Value] = append(fields, name, value), true
 		case value.Kind == yaml.SequenceNode:
-			from = append(from, value.Content...)
+			sources = append(sources, value.Content...)
 		default:
-			from = append(from, value)
+			sources = append(sources, value)
 		}
 	}
-	seen := make(map[*yaml.Node]bool, len(from))
-	for _, other := range from {
-		if other = Value(other); other.Kind != yaml.MappingNode {
-			return Wrong(other, "<< wants a mapping, such as *common")
+	seen := make(map[*yaml.Node]bool, len(sources))
+	for _, other := range sources {
+		if other = Resolve(other); other.Kind != yaml.MappingNode {
+			return ErrorAt(other, "<< wants a mapping, such as *common")
 		}
 		if seen[other] {
 			continue
@@ -113,23 +113,23 @@ func (c cleaner) merge(n *yaml.Node) error {
 		}
 		for name, value := range Fields(other) {
 			if !names[name.Value] {
-				own, names[name.Value] = append(own, name, value), true
+				fields, names[name.Value] = append(fields, name, value), true
 			}
 		}
 	}
-	if from != nil {
-		n.Content = own
+	if sources != nil {
+		n.Content = fields
 	}
 	return nil
 }
 
 // curlyQuotes are the pairs of quotes that word processors insert. YAML treats them as ordinary text.
-var quotes = [][2]string{{"“", "”"}, {"„", "“"}, {"‘", "’"}, {"«", "»"}}
+var curlyQuotes = [][2]string{{"“", "”"}, {"„", "“"}, {"‘", "’"}, {"«", "»"}}
 
 // trimScalar removes non-breaking spaces and curly quotes around a scalar that has no YAML quotes.
-func trim(n *yaml.Node) {
-	s := strings.Trim(n.Value, hardSpace)
-	for _, q := range quotes {
+func trimScalar(n *yaml.Node) {
+	s := strings.Trim(n.Value, nbsp)
+	for _, q := range curlyQuotes {
 		inner, opens := strings.CutPrefix(s, q[0])
 		if inner, closes := strings.CutSuffix(inner, q[1]); opens && closes && !strings.ContainsAny(inner, q[0]+q[1]) {
 			s = inner
@@ -138,9 +138,9 @@ func trim(n *yaml.Node) {
 	if n.Style != 0 || s == n.Value {
 		return
 	}
-	var again yaml.Node
-	if yaml.Load([]byte(s), &again) == nil && Value(&again).Kind == yaml.ScalarNode {
-		n.Tag = Value(&again).Tag // The trimmed value may be a number.
+	var reparsed yaml.Node
+	if yaml.Load([]byte(s), &reparsed) == nil && Resolve(&reparsed).Kind == yaml.ScalarNode {
+		n.Tag = Resolve(&reparsed).Tag // The trimmed value may be a number.
 	}
 	n.Value = s
 }

@@ -11,18 +11,18 @@ import (
 )
 
 // badStartMessage is go-yaml's error for an invalid first character, which includes a tab.
-const badStart = "found character that cannot start any token"
+const badStartMessage = "found character that cannot start any token"
 
 // badAliasMessage is go-yaml's error for a bare "*", such as the wildcard for all services. It parses a value such as
 // *.example.org as an alias, and reports an unknown anchor instead.
 const (
-	badAlias    = "did not find expected alphabetic or numeric character"
-	otherAnchor = "unknown anchor "
+	badAliasMessage     = "did not find expected alphabetic or numeric character"
+	unknownAnchorPrefix = "unknown anchor "
 )
 
 // explanations maps go-yaml's messages to clearer ones. If begins is set, the error is reported at the line where the
 // value begins.
-var plain = map[string]struct {
+var explanations = map[string]struct {
 	text   string
 	begins bool
 }{
@@ -32,13 +32,13 @@ var plain = map[string]struct {
 	"found unexpected end of stream":                 {"the text that begins with a quotation mark wants another one at its end", true},
 	"could not find expected ':'":                    {"want a colon and a space after a name, such as name: value", true},
 	"mapping values are not allowed in this context": {"a colon is not expected here: indent the line as the one above it, or put quotes around a text that has one", false},
-	badStart:                              {"a text that begins with @, ` or % wants quotes around it", false},
-	badAlias:                              {quoteStars, false},
-	"did not find expected key":           {"the line is not indented as those above it, or has more than one value", false},
-	"did not find expected '-' indicator": {"want another value of the list above, after a -, or a line that is indented as its name", false},
+	badStartMessage:                                  {"a text that begins with @, ` or % wants quotes around it", false},
+	badAliasMessage:                                  {quoteStarHint, false},
+	"did not find expected key":                      {"the line is not indented as those above it, or has more than one value", false},
+	"did not find expected '-' indicator":            {"want another value of the list above, after a -, or a line that is indented as its name", false},
 }
 
-const quoteStars = `a text that begins with * wants quotes around it, such as "*" or "*.example.org": without them it stands for a value marked with &`
+const quoteStarHint = `a text that begins with * wants quotes around it, such as "*" or "*.example.org": without them it stands for a value marked with &`
 
 // explain converts a go-yaml error into one with a line number and a clear cause.
 func explain(text []byte, err error) *textfile.LineError {
@@ -46,38 +46,38 @@ func explain(text []byte, err error) *textfile.LineError {
 	if !ok {
 		return &textfile.LineError{Line: 1, Err: err}
 	}
-	line, said := e.Mark.Line, e.Message
+	line, message := e.Mark.Line, e.Message
 	if line == 0 { // Errors from go-yaml's reader only have a byte offset.
 		line = 1 + bytes.Count(text[:min(e.Mark.Index, len(text))], []byte("\n"))
 	}
-	if strings.HasPrefix(said, otherAnchor) {
-		said = badAlias
+	if strings.HasPrefix(message, unknownAnchorPrefix) {
+		message = badAliasMessage
 	}
-	p, known := plain[said]
-	switch at, begins := foreign(text, line); {
-	case begins != "":
-		line, said = at, begins
-	case strings.Contains(said, " tab ") || said == badStart && tabbed(text, line):
-		said = "the line is indented with a tab: YAML wants spaces"
+	p, known := explanations[message]
+	switch at, hint := findNonYAMLLine(text, line); {
+	case hint != "":
+		line, message = at, hint
+	case strings.Contains(message, " tab ") || message == badStartMessage && isTabIndented(text, line):
+		message = "the line is indented with a tab: YAML wants spaces"
 	case known:
-		if said = p.text; p.begins && e.ContextMark.Line > 0 {
+		if message = p.text; p.begins && e.ContextMark.Line > 0 {
 			line = e.ContextMark.Line
 		}
 		last := 1 + bytes.Count(bytes.TrimRight(text, " \t\n"), []byte("\n"))
 		line = min(line, last) // An unexpected end of file is reported past the last line.
 	}
-	return &textfile.LineError{Line: line, Err: errors.New(said)}
+	return &textfile.LineError{Line: line, Err: errors.New(message)}
 }
 
 // isTabIndented reports whether the indentation of a line contains a tab.
-func tabbed(text []byte, line int) bool {
+func isTabIndented(text []byte, line int) bool {
 	text = lineAt(text, line)
 	return bytes.Contains(text[:len(text)-len(bytes.TrimLeft(text, " \t"))], []byte("\t"))
 }
 
 // findNonYAMLLine looks for a Markdown fence or a // comment, and returns its line number and a hint. It checks the
 // line with the error, and also the first line, where a mistake can cause errors further down.
-func foreign(text []byte, line int) (at int, do string) {
+func findNonYAMLLine(text []byte, line int) (at int, hint string) {
 	for _, at := range []int{1, line} {
 		switch begin := bytes.TrimSpace(lineAt(text, at)); {
 		case bytes.HasPrefix(begin, []byte("```")):

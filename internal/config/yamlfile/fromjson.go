@@ -22,29 +22,29 @@ func FromJSON(document []byte) ([]byte, error) {
 }
 
 // appendYAML appends v after a colon or a dash. Each line starts with indent, which includes the newline.
-func appendYAML(b []byte, v any, line string) []byte {
+func appendYAML(b []byte, v any, indent string) []byte {
 	switch v := v.(type) {
 	case map[string]any:
 		if len(v) == 0 {
 			return append(b, " {}"...)
 		}
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			b = append(append(append(b, line...), quoted(key)...), ':')
-			b = appendYAML(b, v[key], line+"  ")
+			b = append(append(append(b, indent...), quoteIfNeeded(key)...), ':')
+			b = appendYAML(b, v[key], indent+"  ")
 		}
 		return b
 	case []any:
 		if len(v) == 0 {
 			return append(b, " []"...)
 		}
-		for _, one := range v {
-			b = append(append(b, line...), '-')
-			entry := appendYAML(nil, one, line+"  ")
+		for _, item := range v {
+			b = append(append(b, indent...), '-')
+			entry := appendYAML(nil, item, indent+"  ")
 			b = append(append(b, ' '), bytes.TrimLeft(entry, " \n")...)
 		}
 		return b
 	case string:
-		return append(append(b, ' '), quoted(v)...)
+		return append(append(b, ' '), quoteIfNeeded(v)...)
 	default:
 		return fmt.Appendf(b, " %v", orNull(v))
 	}
@@ -60,13 +60,13 @@ func orNull(v any) any {
 // A string needs no quotes if it matches plainScalar and not reservedWord. YAML 1.1 reads words such as on, yes and y
 // as booleans.
 var (
-	words = regexp.MustCompile(`^[A-Za-z][\w./-]*( [\w./-]+)*$`)
-	other = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
+	plainScalar  = regexp.MustCompile(`^[A-Za-z][\w./-]*( [\w./-]+)*$`)
+	reservedWord = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
 )
 
 // quoteIfNeeded formats s as a YAML string, using only the escapes that Go and YAML share.
-func quoted(s string) string {
-	if words.MatchString(s) && !other.MatchString(s) {
+func quoteIfNeeded(s string) string {
+	if plainScalar.MatchString(s) && !reservedWord.MatchString(s) {
 		return s
 	}
 	return strconv.QuoteToGraphic(s)

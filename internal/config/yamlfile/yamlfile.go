@@ -31,22 +31,22 @@ func Parse(file []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	text = plainSpaces(text)
-	root, err := first(text)
-	if e, ok := errors.AsType[*yaml.LoadError](err); ok && e.Message == gluedComment {
-		text = glued.ReplaceAll(text, []byte("$1 #"))
-		root, err = first(text)
+	text = replaceNBSP(text)
+	root, err := firstDocument(text)
+	if e, ok := errors.AsType[*yaml.LoadError](err); ok && e.Message == unspacedCommentMessage {
+		text = unspacedComment.ReplaceAll(text, []byte("$1 #"))
+		root, err = firstDocument(text)
 	}
 	if end := jsonEnd(text); err != nil && root == nil && end > 0 {
-		if root, _ = first(text[:end]); root != nil {
-			err = second(1+bytes.Count(text[:end], []byte("\n")), fmt.Errorf("%w: %w", ErrDocuments, explain(text, err).Err))
+		if root, _ = firstDocument(text[:end]); root != nil {
+			err = extraDocumentError(1+bytes.Count(text[:end], []byte("\n")), fmt.Errorf("%w: %w", ErrDocuments, explain(text, err).Err))
 		}
 	}
 	if err != nil && !errors.Is(err, ErrDocuments) {
 		return nil, explain(text, err)
 	}
-	if _, wrong := (cleaner{}).clean(root); wrong != nil {
-		return nil, wrong
+	if _, cleanErr := (cleaner{}).clean(root); cleanErr != nil {
+		return nil, cleanErr
 	}
 	return root, err
 }
@@ -62,7 +62,7 @@ func jsonEnd(text []byte) int {
 }
 
 // firstDocument returns the value of the first non-empty document.
-func first(text []byte) (root *yaml.Node, err error) {
+func firstDocument(text []byte) (root *yaml.Node, err error) {
 	documents, err := yaml.NewLoader(bytes.NewReader(text))
 	if err != nil {
 		return nil, err
@@ -76,24 +76,24 @@ func first(text []byte) (root *yaml.Node, err error) {
 			return nil, err
 		case err != nil:
 			e := explain(text, err)
-			return root, second(e.Line, fmt.Errorf("%w: %w", ErrDocuments, e.Err))
+			return root, extraDocumentError(e.Line, fmt.Errorf("%w: %w", ErrDocuments, e.Err))
 		case IsNull(&d): // The document has only comments, or follows a final "---".
 		case root != nil:
-			return root, second(Value(&d).Line, ErrDocuments)
+			return root, extraDocumentError(Resolve(&d).Line, ErrDocuments)
 		default:
-			root = Value(&d)
+			root = Resolve(&d)
 		}
 	}
 }
 
 // extraDocumentError reports an additional document as a reload.Incomplete error. Earlier releases ignored all but the
 // first document of a policy, so a server must still start with such a file.
-func second(line int, err error) error {
+func extraDocumentError(line int, err error) error {
 	return &reload.Incomplete{Err: &textfile.LineError{Line: line, Err: err}}
 }
 
 // Resolve returns the content of a document node or the target of an alias. It returns other nodes unchanged.
-func Value(n *yaml.Node) *yaml.Node {
+func Resolve(n *yaml.Node) *yaml.Node {
 	switch {
 	case n.Kind == yaml.AliasNode:
 		return n.Alias
@@ -105,7 +105,7 @@ func Value(n *yaml.Node) *yaml.Node {
 
 // IsNull reports whether n is null or an empty document.
 func IsNull(n *yaml.Node) bool {
-	n = Value(n)
+	n = Resolve(n)
 	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" || n.Kind == yaml.DocumentNode
 }
 
@@ -113,7 +113,7 @@ func IsNull(n *yaml.Node) bool {
 func Fields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	return func(yield func(name, value *yaml.Node) bool) {
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			if !yield(Value(n.Content[i]), Value(n.Content[i+1])) {
+			if !yield(Resolve(n.Content[i]), Resolve(n.Content[i+1])) {
 				return
 			}
 		}
@@ -121,12 +121,12 @@ func Fields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 }
 
 // Scalars returns the items of a list. It returns false if n is not a list of scalars.
-func Texts(n *yaml.Node) (texts []*yaml.Node, ok bool) {
-	if n = Value(n); n.Kind != yaml.SequenceNode {
+func Scalars(n *yaml.Node) (texts []*yaml.Node, ok bool) {
+	if n = Resolve(n); n.Kind != yaml.SequenceNode {
 		return nil, false
 	}
 	for _, v := range n.Content {
-		if v = Value(v); v.Kind != yaml.ScalarNode {
+		if v = Resolve(v); v.Kind != yaml.ScalarNode {
 			return nil, false
 		}
 		texts = append(texts, v)
@@ -142,45 +142,45 @@ type List struct {
 
 // listItems returns the scalars of a list. It skips an item such as "!web", which YAML reads as a tag, or "web:", and
 // returns it as invalid. Earlier releases ignored such items, so a server must still start with them.
-func entries(n *yaml.Node) (texts []*yaml.Node, odd *yaml.Node, ok bool) {
+func listItems(n *yaml.Node) (texts []*yaml.Node, invalid *yaml.Node, ok bool) {
 	if n.Kind != yaml.SequenceNode {
 		return nil, nil, false
 	}
 	for _, v := range n.Content {
-		switch v = Value(v); {
+		switch v = Resolve(v); {
 		case v.Kind == yaml.ScalarNode && (v.Value != "" || v.Style&yaml.TaggedStyle == 0):
 			texts = append(texts, v)
 		case v.Kind == yaml.ScalarNode, v.Kind == yaml.MappingNode && len(v.Content) == 2 && IsNull(v.Content[1]):
-			odd = v
+			invalid = v
 		default:
 			return nil, nil, false
 		}
 	}
-	return texts, odd, true
+	return texts, invalid, true
 }
 
 // Lists parses a file that maps names to lists of scalars, such as a policy. The description says in error messages
 // what the lists contain, with an example. If the error is a reload.Incomplete, the result is still usable.
-func Lists(file []byte, of string) ([]List, error) {
+func Lists(file []byte, description string) ([]List, error) {
 	root, err := Parse(file)
 	if root == nil {
 		return nil, err
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, Wrong(root, "want names with lists of %s", of)
+		return nil, ErrorAt(root, "want names with lists of %s", description)
 	}
 	var lists []List
 	lines := make(map[string]int)
 	for name, value := range Fields(root) {
-		texts, odd, ok := entries(value)
+		texts, invalid, ok := listItems(value)
 		if !ok && !IsNull(value) {
-			return nil, Wrong(name, "%q wants a list of %s", name.Value, of)
+			return nil, ErrorAt(name, "%q wants a list of %s", name.Value, description)
 		}
-		if odd != nil && err == nil {
-			err = &reload.Incomplete{Err: Wrong(odd, "%q has a value with a ! before it or a colon behind it, which stands for nothing: want %s", name.Value, of)}
+		if invalid != nil && err == nil {
+			err = &reload.Incomplete{Err: ErrorAt(invalid, "%q has a value with a ! before it or a colon behind it, which stands for nothing: want %s", name.Value, description)}
 		}
 		if line := lines[name.Value]; line > 0 {
-			return nil, Wrong(name, "%q is given twice, first in line %d", name.Value, line)
+			return nil, ErrorAt(name, "%q is given twice, first in line %d", name.Value, line)
 		}
 		lines[name.Value] = name.Line
 		lists = append(lists, List{name, texts})
@@ -189,6 +189,6 @@ func Lists(file []byte, of string) ([]List, error) {
 }
 
 // ErrorAt returns an error for the line of n.
-func Wrong(n *yaml.Node, format string, args ...any) error {
+func ErrorAt(n *yaml.Node, format string, args ...any) error {
 	return &textfile.LineError{Line: n.Line, Err: fmt.Errorf(format, args...)}
 }

@@ -58,13 +58,13 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 		service := l.Name.Value
 		if service != all {
 			if err := fleet.CheckService(service); err != nil {
-				return nil, yamlfile.Wrong(l.Name, "%w", err)
+				return nil, yamlfile.ErrorAt(l.Name, "%w", err)
 			}
 		}
 		p.hosts[service] = nil // also an empty list is an entry
 		for _, host := range l.Texts {
 			if name := strings.TrimPrefix(host.Value, "*."); host.Value != all && !fleet.IsHostName(name) {
-				return nil, yamlfile.Wrong(host, "service %q: %q is not a host: want one such as shop.example.org or *.example.org", service, host.Value)
+				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org or *.example.org", service, host.Value)
 			}
 			p.hosts[service] = append(p.hosts[service], strings.ToLower(host.Value))
 		}

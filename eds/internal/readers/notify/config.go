@@ -113,7 +113,7 @@ func read(path string) (*config, error) {
 // decode reads the fields of root, and checks them. Files are relative to dir.
 func (c *config) decode(root *yaml.Node, dir string) error {
 	if root.Kind != yaml.MappingNode {
-		return yamlfile.Wrong(root, "want lines such as webhook_file: slack-url")
+		return yamlfile.ErrorAt(root, "want lines such as webhook_file: slack-url")
 	}
 	into := make(map[string]any) // pointers to the fields
 	for field, v := range reflect.ValueOf(&c.file).Elem().Fields() {
@@ -125,7 +125,7 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 		case into[key] == nil:
 			return unknownKey(name, slices.Sorted(maps.Keys(into)))
 		case c.lines[key] > 0:
-			return yamlfile.Wrong(name, "%s is given twice, first in line %d", key, c.lines[key])
+			return yamlfile.ErrorAt(name, "%s is given twice, first in line %d", key, c.lines[key])
 		}
 		c.lines[key] = name.Line
 		if yamlfile.IsNull(value) {
@@ -140,7 +140,7 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 			*into = urls
 		case *string:
 			if value.Kind != yaml.ScalarNode {
-				return yamlfile.Wrong(name, "%s wants one text: put it in quotes if it begins with a bracket", key)
+				return yamlfile.ErrorAt(name, "%s wants one text: put it in quotes if it begins with a bracket", key)
 			}
 			*into = value.Value
 		}
@@ -155,19 +155,19 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 
 func unknownKey(name *yaml.Node, known []string) error {
 	if near := spelling.Nearest(name.Value, known); near != "" {
-		return yamlfile.Wrong(name, "%q is unknown: did you mean %s?", name.Value, near)
+		return yamlfile.ErrorAt(name, "%q is unknown: did you mean %s?", name.Value, near)
 	}
-	return yamlfile.Wrong(name, "%q is unknown: want one of %s", name.Value, strings.Join(known, ", "))
+	return yamlfile.ErrorAt(name, "%q is unknown: want one of %s", name.Value, strings.Join(known, ", "))
 }
 
 func readURLs(name, value *yaml.Node) (urls []string, err error) {
-	list, ok := yamlfile.Texts(value)
+	list, ok := yamlfile.Scalars(value)
 	if !ok {
-		return nil, yamlfile.Wrong(name, "%s wants a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
+		return nil, yamlfile.ErrorAt(name, "%s wants a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
 	}
 	for _, u := range list {
 		if err := checkURL(u.Value); err != nil {
-			return nil, yamlfile.Wrong(u, "%s: %w", name.Value, err)
+			return nil, yamlfile.ErrorAt(u, "%s: %w", name.Value, err)
 		}
 		urls = append(urls, u.Value)
 	}
