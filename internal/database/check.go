@@ -14,10 +14,10 @@ import (
 const (
 	magic         = 0xED0CDAED
 	formatVersion = 2
-	headerSize    = 16 // of a page: id, flags, count, overflow
-	elementSize   = 16 // of an entry in a branch or a leaf
+	headerSize    = 16 // A page header: id, flags, count, overflow.
+	elementSize   = 16 // An entry in a branch or leaf page.
 	metaSize      = 64
-	bucketSize    = 16 // root, sequence
+	bucketSize    = 16 // A bucket header: root, sequence.
 
 	branchPage   = 0x01
 	leafPage     = 0x02
@@ -26,15 +26,15 @@ const (
 	bucketFlag = 0x01
 	noFreelist = ^uint64(0)
 
-	firstPage = 2 // after the two headers
+	firstPage = 2 // Pages 0 and 1 are the meta pages.
 )
 
 var order = binary.NativeEndian
 
-// meta is one of the two headers: bbolt writes them in turn.
+// meta is the content of a meta page. bbolt has two, and writes them alternately.
 type meta struct {
 	pageSize             uint64
-	root, freelist, high uint64 // high: the first page beyond those in use
+	root, freelist, high uint64 // high is the first page after those in use.
 	transaction          uint64
 }
 
@@ -47,15 +47,14 @@ type checker struct {
 	todo []subtree
 }
 
-// subtree is a page to visit, and the keys that may be below it.
+// subtree is a page to visit, with the range of keys that it may contain.
 type subtree struct {
 	page     uint64
-	from, to []byte // to is excluded; nil: no bound
+	from, to []byte // The range excludes to. Nil means unbounded.
 }
 
-// check reports what is wrong with the structure of a bbolt file: whatever passes
-// makes bbolt neither panic nor loop. It reads the file with plain reads, and
-// reports whether one of the two headers is no good, which bbolt can do without.
+// checkFile validates the structure of a bbolt file, using ordinary reads instead of mmap. A file that passes cannot
+// make bbolt panic or loop. It also reports whether only one of the two meta pages is valid, which bbolt tolerates.
 func check(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	m, oneHeader, err := readMeta(file, size)
 	if err != nil {
@@ -78,7 +77,8 @@ func check(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	return oneHeader, nil
 }
 
-// readMeta finds the header that bbolt would use: the newest one that is good.
+// readMeta returns the meta page that bbolt would use, which is the newest valid one, and whether it is the only valid
+// one.
 func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
 	first, err := metaAt(file, 0)
 	good := 0
@@ -129,7 +129,7 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 	return m, nil
 }
 
-// read reads a page that has not been read before, with its overflow.
+// readPage reads a page with its overflow pages. It fails if any of them has been read before.
 func (c *checker) read(id uint64) ([]byte, error) {
 	if id < firstPage || id >= c.high {
 		return nil, fmt.Errorf("it is outside of the file's %d pages", c.high)
@@ -156,7 +156,7 @@ func (c *checker) read(id uint64) ([]byte, error) {
 	return b, err
 }
 
-// visit checks one page of a tree, and notes those below it.
+// visit checks one page of a tree, and queues its children.
 func (c *checker) visit(at subtree) error {
 	b, err := c.read(at.page)
 	if err != nil {
@@ -201,7 +201,7 @@ func (c *checker) branch(b []byte, at subtree) error {
 	return nil
 }
 
-// inOrder checks that key follows before and is within the bounds of its page.
+// checkKeyOrder checks that key sorts after before and is within the range of its page.
 func inOrder(before, key []byte, at subtree) error {
 	switch {
 	case len(key) == 0:
@@ -249,7 +249,7 @@ func (c *checker) leaf(b []byte, at subtree) error {
 	return nil
 }
 
-// bucket notes the tree of a bucket, or checks the one page that it holds itself.
+// checkBucket queues a bucket's root page, or checks the page directly if the bucket is inline.
 func (c *checker) bucket(value []byte) error {
 	if len(value) < bucketSize {
 		return errors.New("its description is truncated")
@@ -265,7 +265,7 @@ func (c *checker) bucket(value []byte) error {
 	return c.leaf(page, subtree{})
 }
 
-// part is what an entry refers to, counted from its own place.
+// entryData returns the size bytes at offset pos from the start of an entry.
 func part(from []byte, pos uint64, size uint32) ([]byte, error) {
 	end := pos + uint64(size)
 	if end > uint64(len(from)) {
@@ -274,7 +274,7 @@ func part(from []byte, pos uint64, size uint32) ([]byte, error) {
 	return from[pos:end:end], nil
 }
 
-// free checks the list of pages that bbolt may write to: none of them is in use.
+// checkFreelist verifies that no page on the free list is in use.
 func (c *checker) free() error {
 	if c.freelist == noFreelist {
 		return nil
@@ -287,7 +287,7 @@ func (c *checker) free() error {
 		return fmt.Errorf("page %d is of another type", c.freelist)
 	}
 	count, ids := uint64(order.Uint16(b[10:])), b[headerSize:]
-	if count == 0xFFFF { // the number follows
+	if count == 0xFFFF { // The count overflowed, and is stored in the first element.
 		count, ids = order.Uint64(ids), ids[8:]
 	}
 	if count > uint64(len(ids))/8 {

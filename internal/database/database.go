@@ -33,15 +33,15 @@ func (e *DamagedError) Error() string {
 // Unwrap returns the cause.
 func (e *DamagedError) Unwrap() error { return e.Reason }
 
-// DB is an open database. Any goroutine may call its methods.
+// DB is an open database. It is safe for concurrent use.
 type DB struct {
 	bolt    *bbolt.DB
-	file    fs.FileInfo // of the file as it was opened
+	file    fs.FileInfo // Identifies the file that was opened.
 	logger  *slog.Logger
 	panics  panics.Catcher
 	broken  atomic.Bool
-	faulted atomic.Bool // a page could not be read; logged once
-	failing atomic.Bool // the last write failed
+	faulted atomic.Bool // Set once a page could not be read, so that this is logged only once.
+	failing atomic.Bool // Whether the last write failed.
 }
 
 // View runs fn in a read transaction.
@@ -49,8 +49,7 @@ func (d *DB) View(fn func(*bbolt.Tx) error) error {
 	return d.guard(func() error { return d.bolt.View(fn) })
 }
 
-// Update runs fn in a write transaction. What fn did is rolled back when it fails
-// or panics.
+// Update runs fn in a write transaction, which is rolled back if fn fails or panics.
 func (d *DB) Update(fn func(*bbolt.Tx) error) error {
 	err := d.update(fn)
 	d.failing.Store(err != nil)
@@ -69,7 +68,7 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 	}
 	finished := false
 	defer func() {
-		if !finished { // bbolt itself panicked, in a commit or a rollback
+		if !finished { // bbolt itself panicked during a commit or rollback.
 			d.broken.Store(true)
 		}
 	}()
@@ -82,8 +81,8 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 	})
 }
 
-// inPlace returns an error if the open file is no longer the one at its path: what is
-// written to it would be lost at the next start.
+// checkNotReplaced returns an error if the open file has been deleted or replaced, because writes to it would be lost
+// at the next start.
 func (d *DB) inPlace() error {
 	now, err := os.Stat(d.bolt.Path())
 	switch {
@@ -97,8 +96,8 @@ func (d *DB) inPlace() error {
 	return nil
 }
 
-// guard turns a panic of fn into an error, and a fault on a page that the disk
-// cannot deliver into a panic.
+// recoverFaults runs fn and converts a panic into an error. That includes a fault on a memory-mapped page that the disk
+// cannot read.
 func (d *DB) guard(fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -116,13 +115,13 @@ func (d *DB) guard(fn func() error) (err error) {
 	return fn()
 }
 
-// nilPage is where addresses of what nil points to end; a fault there is a bug.
+// nilPageSize is the address below which a fault is a nil dereference, and so a bug rather than a disk error.
 const nilPage = 4096
 
-// errFault replaces a page fault.
+// errFault is returned in place of a page fault.
 var errFault = errors.New("a page of the database could not be read from disk")
 
-// fault logs the first page fault; later writes may return the error again.
+// reportFault returns errFault, and logs it the first time.
 func (d *DB) fault() error {
 	if !d.faulted.Swap(true) {
 		d.logger.Error("a page of the database could not be read from disk, so overrides cannot be changed: check the disk, then restart this server", "path", d.bolt.Path())
@@ -130,9 +129,9 @@ func (d *DB) fault() error {
 	return errFault
 }
 
-// Close closes the file. It waits for transactions that have not ended.
+// Close waits for open transactions and closes the file.
 func (d *DB) Close() error {
-	if d.broken.Load() { // bbolt would wait for ever for its own locks
+	if d.broken.Load() { // bbolt would block forever on its own locks.
 		return ErrBroken
 	}
 	return d.bolt.Close()

@@ -18,28 +18,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// File is the name of the database in its folder.
+// File is the name of the database file in the data directory.
 const File = "rollcall.db"
 
-// ErrInUse says that another process has the database open.
+// ErrInUse means that another process has the database open.
 var ErrInUse = errors.New("in use by another process")
 
-// Options say how to open a database.
+// Options configure Open.
 type Options struct {
-	Dir     string        // made when missing
-	Wait    time.Duration // for another process to close the file
-	Recover bool          // move a damaged file aside and start with a new one
+	Dir     string        // Created if missing.
+	Wait    time.Duration // How long to wait for another process to close the file.
+	Recover bool          // Whether to move a damaged file aside and start with a new one.
 
-	// Buckets are the names that this program keeps at the top: a file that has
-	// others only is another program's.
+	// Buckets lists rollcall's top-level buckets. A file that contains only other buckets belongs to another
+	// application.
 	Buckets []string
 
 	Logger *slog.Logger
-	Panics panics.Catcher // of panics in transactions
+	Panics panics.Catcher // Reports panics in transactions.
 }
 
-// Open opens the database in a folder. The error is a *DamagedError when the
-// contents of the file cannot be used.
+// Open opens the database in opts.Dir. It returns a *DamagedError if the contents of the file cannot be used.
 func Open(opts Options) (*DB, error) {
 	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data folder: %w", err)
@@ -77,11 +76,11 @@ func (o Options) open(path string) (*DB, error) {
 	return o.openBolt(path)
 }
 
-// create makes a new file, and leaves none when that fails half-way.
+// create creates a new database file, and removes it again if that fails halfway.
 func (o Options) create(path string) (*DB, error) {
 	db, err := o.openBolt(path)
 	if err != nil && !errors.Is(err, ErrInUse) {
-		_ = os.Remove(path) // it may not exist, and never became a database
+		_ = os.Remove(path) // The file may not exist, and contains no data if it does.
 	}
 	return db, err
 }
@@ -113,7 +112,7 @@ func (o Options) inspect(path string) error {
 	return nil
 }
 
-// openBolt opens a file whose structure is sound for writing.
+// openBolt opens a file for writing. Its structure must already have been checked.
 func (o Options) openBolt(path string) (*DB, error) {
 	bolt, err := boltOpen(path, &bbolt.Options{Timeout: o.Wait})
 	if err != nil {
@@ -130,7 +129,7 @@ func (o Options) openBolt(path string) (*DB, error) {
 	return db, nil
 }
 
-// boltOpen is bbolt.Open without its panics.
+// boltOpen is like bbolt.Open, but converts panics into errors.
 func boltOpen(path string, opts *bbolt.Options) (db *bbolt.DB, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -147,14 +146,15 @@ func boltOpen(path string, opts *bbolt.Options) (db *bbolt.DB, err error) {
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return nil, ErrInUse
-	case err != nil && strings.Contains(err.Error(), "file size too small"): // bbolt has no value for it
+	case err != nil && strings.Contains(err.Error(), "file size too small"):
+		// bbolt has no sentinel for this error.
 		return nil, &DamagedError{path, err}
 	default:
 		return db, err
 	}
 }
 
-// identify refuses a database of another program.
+// checkOwnership rejects a database that belongs to another application.
 func (o Options) identify(tx *bbolt.Tx) error {
 	own, foreign := false, ""
 	err := tx.ForEach(func(name []byte, b *bbolt.Bucket) error {

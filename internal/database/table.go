@@ -9,11 +9,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Table is a bucket with a JSON document for each key. V is its type.
+// Table is a bucket that stores one JSON document of type V per key.
 type Table[V any] struct{ Bucket string }
 
-// Read hands each key and its document to take. A document that cannot be read, or that take refuses, goes to skip:
-// it keeps nobody from the others.
+// Read calls accept with each key and its document. If a document cannot be decoded or accept rejects it, Read passes
+// the error to skip and continues.
 func (t Table[V]) Read(tx *bbolt.Tx, take func(key string, v V) error, skip func(error)) error {
 	b := tx.Bucket([]byte(t.Bucket))
 	if b == nil {
@@ -32,13 +32,13 @@ func (t Table[V]) Read(tx *bbolt.Tx, take func(key string, v V) error, skip func
 	})
 }
 
-// Write writes some documents, and removes the keys in forget.
+// Write stores the documents in put and deletes the keys in remove.
 func (t Table[V]) Write(tx *bbolt.Tx, put map[string]V, forget []string) error {
 	b, err := tx.CreateBucketIfNotExists([]byte(t.Bucket))
 	if err != nil {
 		return err
 	}
-	for _, key := range slices.Sorted(maps.Keys(put)) { // in order, pages are filled one after the other
+	for _, key := range slices.Sorted(maps.Keys(put)) { // Sorted inserts fill the pages sequentially.
 		doc, err := json.Marshal(put[key])
 		if err = errors.Join(err, b.Put([]byte(key), doc)); err != nil {
 			return err
