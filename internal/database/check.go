@@ -29,7 +29,7 @@ const (
 	firstPage = 2 // Pages 0 and 1 are the meta pages.
 )
 
-var order = binary.NativeEndian
+var byteOrder = binary.NativeEndian
 
 // meta is the content of a meta page. bbolt has two, and writes them alternately.
 type meta struct {
@@ -55,7 +55,7 @@ type subtree struct {
 
 // checkFile validates the structure of a bbolt file, using ordinary reads instead of mmap. A file that passes cannot
 // make bbolt panic or loop. It also reports whether only one of the two meta pages is valid, which bbolt tolerates.
-func check(file io.ReaderAt, size int64) (oneHeader bool, err error) {
+func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	m, oneHeader, err := readMeta(file, size)
 	if err != nil {
 		return oneHeader, err
@@ -71,7 +71,7 @@ func check(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 			return oneHeader, fmt.Errorf("page %d: %w", next.page, err)
 		}
 	}
-	if err := c.free(); err != nil {
+	if err := c.checkFreelist(); err != nil {
 		return oneHeader, fmt.Errorf("list of free pages: %w", err)
 	}
 	return oneHeader, nil
@@ -113,15 +113,15 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 	sum := fnv.New64a()
 	sum.Write(b[:metaSize-8])
 	m := meta{
-		pageSize: uint64(order.Uint32(b[8:])), root: order.Uint64(b[16:]), freelist: order.Uint64(b[32:]),
-		high: order.Uint64(b[40:]), transaction: order.Uint64(b[48:]),
+		pageSize: uint64(byteOrder.Uint32(b[8:])), root: byteOrder.Uint64(b[16:]), freelist: byteOrder.Uint64(b[32:]),
+		high: byteOrder.Uint64(b[40:]), transaction: byteOrder.Uint64(b[48:]),
 	}
 	switch {
-	case order.Uint32(b) != magic:
+	case byteOrder.Uint32(b) != magic:
 		return meta{}, errors.New("it is not a database")
-	case order.Uint32(b[4:]) != formatVersion:
-		return meta{}, fmt.Errorf("its format is version %d: want %d", order.Uint32(b[4:]), formatVersion)
-	case order.Uint64(b[metaSize-8:]) != sum.Sum64():
+	case byteOrder.Uint32(b[4:]) != formatVersion:
+		return meta{}, fmt.Errorf("its format is version %d: want %d", byteOrder.Uint32(b[4:]), formatVersion)
+	case byteOrder.Uint64(b[metaSize-8:]) != sum.Sum64():
 		return meta{}, errors.New("the checksums of its headers do not match")
 	case m.pageSize < 1024 || m.pageSize > 1024<<14 || m.pageSize&(m.pageSize-1) != 0:
 		return meta{}, fmt.Errorf("its page size is %d", m.pageSize)
@@ -130,7 +130,7 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 }
 
 // readPage reads a page with its overflow pages. It fails if any of them has been read before.
-func (c *checker) read(id uint64) ([]byte, error) {
+func (c *checker) readPage(id uint64) ([]byte, error) {
 	if id < firstPage || id >= c.high {
 		return nil, fmt.Errorf("it is outside of the file's %d pages", c.high)
 	}
@@ -138,10 +138,10 @@ func (c *checker) read(id uint64) ([]byte, error) {
 	if _, err := c.file.ReadAt(header, int64(id*c.pageSize)); err != nil {
 		return nil, err
 	}
-	if own := order.Uint64(header); own != id {
-		return nil, fmt.Errorf("its header names page %d", own)
+	if headerID := byteOrder.Uint64(header); headerID != id {
+		return nil, fmt.Errorf("its header names page %d", headerID)
 	}
-	pages := uint64(order.Uint32(header[12:])) + 1
+	pages := uint64(byteOrder.Uint32(header[12:])) + 1
 	if pages > c.high-id {
 		return nil, fmt.Errorf("its %d pages reach beyond the end", pages)
 	}
@@ -158,51 +158,51 @@ func (c *checker) read(id uint64) ([]byte, error) {
 
 // visit checks one page of a tree, and queues its children.
 func (c *checker) visit(at subtree) error {
-	b, err := c.read(at.page)
+	b, err := c.readPage(at.page)
 	if err != nil {
 		return err
 	}
-	switch order.Uint16(b[8:]) {
+	switch byteOrder.Uint16(b[8:]) {
 	case branchPage:
-		return c.branch(b, at)
+		return c.checkBranch(b, at)
 	case leafPage:
-		return c.leaf(b, at)
+		return c.checkLeaf(b, at)
 	default:
-		return fmt.Errorf("its type is %#x", order.Uint16(b[8:]))
+		return fmt.Errorf("its type is %#x", byteOrder.Uint16(b[8:]))
 	}
 }
 
-func (c *checker) branch(b []byte, at subtree) error {
-	count := int(order.Uint16(b[10:]))
+func (c *checker) checkBranch(b []byte, at subtree) error {
+	count := int(byteOrder.Uint16(b[10:]))
 	if count == 0 {
 		return errors.New("it has no pages below it")
 	}
 	if headerSize+count*elementSize > len(b) {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
-	below := make([]subtree, 0, count)
+	children := make([]subtree, 0, count)
 	var before []byte
 	for i := range count {
 		e := b[headerSize+i*elementSize:]
-		key, err := part(e, uint64(order.Uint32(e)), order.Uint32(e[4:]))
+		key, err := entryData(e, uint64(byteOrder.Uint32(e)), byteOrder.Uint32(e[4:]))
 		if err != nil {
 			return err
 		}
 		if i > 0 {
-			below[i-1].to = key
+			children[i-1].to = key
 		}
-		if err := inOrder(before, key, at); err != nil {
+		if err := checkKeyOrder(before, key, at); err != nil {
 			return err
 		}
 		before = key
-		below = append(below, subtree{page: order.Uint64(e[8:]), from: key, to: at.to})
+		children = append(children, subtree{page: byteOrder.Uint64(e[8:]), from: key, to: at.to})
 	}
-	c.todo = append(c.todo, below...)
+	c.todo = append(c.todo, children...)
 	return nil
 }
 
 // checkKeyOrder checks that key sorts after before and is within the range of its page.
-func inOrder(before, key []byte, at subtree) error {
+func checkKeyOrder(before, key []byte, at subtree) error {
 	switch {
 	case len(key) == 0:
 		return errors.New("a key is empty")
@@ -215,31 +215,31 @@ func inOrder(before, key []byte, at subtree) error {
 	}
 }
 
-func (c *checker) leaf(b []byte, at subtree) error {
-	count := int(order.Uint16(b[10:]))
+func (c *checker) checkLeaf(b []byte, at subtree) error {
+	count := int(byteOrder.Uint16(b[10:]))
 	if headerSize+count*elementSize > len(b) {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
 	var before []byte
 	for i := range count {
 		e := b[headerSize+i*elementSize:]
-		flags, pos, keySize, valueSize := order.Uint32(e), uint64(order.Uint32(e[4:])), order.Uint32(e[8:]), order.Uint32(e[12:])
-		key, err := part(e, pos, keySize)
+		flags, pos, keySize, valueSize := byteOrder.Uint32(e), uint64(byteOrder.Uint32(e[4:])), byteOrder.Uint32(e[8:]), byteOrder.Uint32(e[12:])
+		key, err := entryData(e, pos, keySize)
 		if err != nil {
 			return err
 		}
-		if err := inOrder(before, key, at); err != nil {
+		if err := checkKeyOrder(before, key, at); err != nil {
 			return err
 		}
 		before = key
-		value, err := part(e, pos+uint64(keySize), valueSize)
+		value, err := entryData(e, pos+uint64(keySize), valueSize)
 		if err != nil {
 			return err
 		}
 		switch flags {
 		case 0:
 		case bucketFlag:
-			if err := c.bucket(value); err != nil {
+			if err := c.checkBucket(value); err != nil {
 				return fmt.Errorf("bucket %.40q: %w", key, err)
 			}
 		default:
@@ -250,23 +250,23 @@ func (c *checker) leaf(b []byte, at subtree) error {
 }
 
 // checkBucket queues a bucket's root page, or checks the page directly if the bucket is inline.
-func (c *checker) bucket(value []byte) error {
+func (c *checker) checkBucket(value []byte) error {
 	if len(value) < bucketSize {
 		return errors.New("its description is truncated")
 	}
-	if root := order.Uint64(value); root != 0 {
+	if root := byteOrder.Uint64(value); root != 0 {
 		c.todo = append(c.todo, subtree{page: root})
 		return nil
 	}
 	page := value[bucketSize:]
-	if len(page) < headerSize || order.Uint16(page[8:]) != leafPage {
+	if len(page) < headerSize || byteOrder.Uint16(page[8:]) != leafPage {
 		return errors.New("its page is no leaf")
 	}
-	return c.leaf(page, subtree{})
+	return c.checkLeaf(page, subtree{})
 }
 
 // entryData returns the size bytes at offset pos from the start of an entry.
-func part(from []byte, pos uint64, size uint32) ([]byte, error) {
+func entryData(from []byte, pos uint64, size uint32) ([]byte, error) {
 	end := pos + uint64(size)
 	if end > uint64(len(from)) {
 		return nil, errors.New("an entry reaches beyond its page")
@@ -275,26 +275,26 @@ func part(from []byte, pos uint64, size uint32) ([]byte, error) {
 }
 
 // checkFreelist verifies that no page on the free list is in use.
-func (c *checker) free() error {
+func (c *checker) checkFreelist() error {
 	if c.freelist == noFreelist {
 		return nil
 	}
-	b, err := c.read(c.freelist)
+	b, err := c.readPage(c.freelist)
 	if err != nil {
 		return err
 	}
-	if order.Uint16(b[8:]) != freelistPage {
+	if byteOrder.Uint16(b[8:]) != freelistPage {
 		return fmt.Errorf("page %d is of another type", c.freelist)
 	}
-	count, ids := uint64(order.Uint16(b[10:])), b[headerSize:]
+	count, ids := uint64(byteOrder.Uint16(b[10:])), b[headerSize:]
 	if count == 0xFFFF { // The count overflowed, and is stored in the first element.
-		count, ids = order.Uint64(ids), ids[8:]
+		count, ids = byteOrder.Uint64(ids), ids[8:]
 	}
 	if count > uint64(len(ids))/8 {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
 	for i := range count {
-		id := order.Uint64(ids[8*i:])
+		id := byteOrder.Uint64(ids[8*i:])
 		if id < firstPage || id >= c.high || c.seen[id] {
 			return fmt.Errorf("page %d is in use, listed twice or outside of the file", id)
 		}

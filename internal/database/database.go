@@ -46,7 +46,7 @@ type DB struct {
 
 // View runs fn in a read transaction.
 func (d *DB) View(fn func(*bbolt.Tx) error) error {
-	return d.guard(func() error { return d.bolt.View(fn) })
+	return d.recoverFaults(func() error { return d.bolt.View(fn) })
 }
 
 // Update runs fn in a write transaction, which is rolled back if fn fails or panics.
@@ -63,7 +63,7 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 	if d.broken.Load() {
 		return ErrBroken
 	}
-	if err := d.inPlace(); err != nil {
+	if err := d.checkNotReplaced(); err != nil {
 		return err
 	}
 	finished := false
@@ -72,9 +72,9 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 			d.broken.Store(true)
 		}
 	}()
-	return d.guard(func() error {
+	return d.recoverFaults(func() error {
 		err := d.bolt.Update(func(tx *bbolt.Tx) error {
-			return d.guard(func() error { return fn(tx) })
+			return d.recoverFaults(func() error { return fn(tx) })
 		})
 		finished = true
 		return err
@@ -83,7 +83,7 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 
 // checkNotReplaced returns an error if the open file has been deleted or replaced, because writes to it would be lost
 // at the next start.
-func (d *DB) inPlace() error {
+func (d *DB) checkNotReplaced() error {
 	now, err := os.Stat(d.bolt.Path())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -98,15 +98,15 @@ func (d *DB) inPlace() error {
 
 // recoverFaults runs fn and converts a panic into an error. That includes a fault on a memory-mapped page that the disk
 // cannot read.
-func (d *DB) guard(fn func() error) (err error) {
+func (d *DB) recoverFaults(fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		v := recover()
 		if v == nil {
 			return
 		}
-		if f, ok := v.(interface{ Addr() uintptr }); ok && f.Addr() >= nilPage {
-			err = d.fault()
+		if f, ok := v.(interface{ Addr() uintptr }); ok && f.Addr() >= nilPageSize {
+			err = d.reportFault()
 			return
 		}
 		d.panics.Report(panics.Database, v)
@@ -116,13 +116,13 @@ func (d *DB) guard(fn func() error) (err error) {
 }
 
 // nilPageSize is the address below which a fault is a nil dereference, and so a bug rather than a disk error.
-const nilPage = 4096
+const nilPageSize = 4096
 
 // errFault is returned in place of a page fault.
 var errFault = errors.New("a page of the database could not be read from disk")
 
 // reportFault returns errFault, and logs it the first time.
-func (d *DB) fault() error {
+func (d *DB) reportFault() error {
 	if !d.faulted.Swap(true) {
 		d.logger.Error("a page of the database could not be read from disk, so overrides cannot be changed: check the disk, then restart this server", "path", d.bolt.Path())
 	}

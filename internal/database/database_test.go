@@ -23,7 +23,7 @@ func opened(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error)
 	t.Helper()
 	log := new(bytes.Buffer)
 	db, err := Open(Options{
-		Dir: dir, Wait: 50 * time.Millisecond, Recover: recovers, Buckets: []string{"fruit", "trees"},
+		Dir: dir, LockTimeout: 50 * time.Millisecond, Recover: recovers, Buckets: []string{"fruit", "trees"},
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Panics: panics.Catcher{Logger: slog.New(slog.NewTextHandler(log, nil))},
 	})
 	return db, log, err

@@ -26,9 +26,9 @@ var ErrInUse = errors.New("in use by another process")
 
 // Options configure Open.
 type Options struct {
-	Dir     string        // Created if missing.
-	Wait    time.Duration // How long to wait for another process to close the file.
-	Recover bool          // Whether to move a damaged file aside and start with a new one.
+	Dir         string        // Created if missing.
+	LockTimeout time.Duration // How long to wait for another process to close the file.
+	Recover     bool          // Whether to move a damaged file aside and start with a new one.
 
 	// Buckets lists rollcall's top-level buckets. A file that contains only other buckets belongs to another
 	// application.
@@ -88,7 +88,7 @@ func (o Options) create(path string) (*DB, error) {
 // inspect takes bbolt's lock for readers, which keeps writers out, and checks the
 // structure of the file without bbolt, which would panic on damage.
 func (o Options) inspect(path string) error {
-	locked, err := boltOpen(path, &bbolt.Options{Timeout: o.Wait, ReadOnly: true})
+	locked, err := boltOpen(path, &bbolt.Options{Timeout: o.LockTimeout, ReadOnly: true})
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (o Options) inspect(path string) error {
 	if err != nil {
 		return err
 	}
-	oneHeader, err := check(f, info.Size())
+	oneHeader, err := checkFile(f, info.Size())
 	if err != nil {
 		return &DamagedError{path, err}
 	}
@@ -114,7 +114,7 @@ func (o Options) inspect(path string) error {
 
 // openBolt opens a file for writing. Its structure must already have been checked.
 func (o Options) openBolt(path string) (*DB, error) {
-	bolt, err := boltOpen(path, &bbolt.Options{Timeout: o.Wait})
+	bolt, err := boltOpen(path, &bbolt.Options{Timeout: o.LockTimeout})
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (o Options) openBolt(path string) (*DB, error) {
 		return nil, errors.Join(err, bolt.Close())
 	}
 	db := &DB{bolt: bolt, file: file, logger: o.Logger, panics: o.Panics}
-	if err := db.View(o.identify); err != nil {
+	if err := db.View(o.checkOwnership); err != nil {
 		return nil, errors.Join(&DamagedError{path, err}, db.Close())
 	}
 	return db, nil
@@ -155,8 +155,8 @@ func boltOpen(path string, opts *bbolt.Options) (db *bbolt.DB, err error) {
 }
 
 // checkOwnership rejects a database that belongs to another application.
-func (o Options) identify(tx *bbolt.Tx) error {
-	own, foreign := false, ""
+func (o Options) checkOwnership(tx *bbolt.Tx) error {
+	hasOwnBucket, foreign := false, ""
 	err := tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 		switch {
 		case !slices.Contains(o.Buckets, string(name)):
@@ -164,11 +164,11 @@ func (o Options) identify(tx *bbolt.Tx) error {
 		case b == nil:
 			return fmt.Errorf("%q is not a bucket", name)
 		default:
-			own = true
+			hasOwnBucket = true
 		}
 		return nil
 	})
-	if err == nil && !own && foreign != "" {
+	if err == nil && !hasOwnBucket && foreign != "" {
 		return fmt.Errorf("it belongs to another program: it has bucket %.40q and none of rollcall's buckets", foreign)
 	}
 	return err

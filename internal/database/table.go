@@ -14,7 +14,7 @@ type Table[V any] struct{ Bucket string }
 
 // Read calls accept with each key and its document. If a document cannot be decoded or accept rejects it, Read passes
 // the error to skip and continues.
-func (t Table[V]) Read(tx *bbolt.Tx, take func(key string, v V) error, skip func(error)) error {
+func (t Table[V]) Read(tx *bbolt.Tx, accept func(key string, v V) error, skip func(error)) error {
 	b := tx.Bucket([]byte(t.Bucket))
 	if b == nil {
 		return nil
@@ -23,7 +23,7 @@ func (t Table[V]) Read(tx *bbolt.Tx, take func(key string, v V) error, skip func
 		var v V
 		err := json.Unmarshal(doc, &v)
 		if err == nil {
-			err = take(string(key), v)
+			err = accept(string(key), v)
 		}
 		if err != nil {
 			skip(err)
@@ -33,7 +33,7 @@ func (t Table[V]) Read(tx *bbolt.Tx, take func(key string, v V) error, skip func
 }
 
 // Write stores the documents in put and deletes the keys in remove.
-func (t Table[V]) Write(tx *bbolt.Tx, put map[string]V, forget []string) error {
+func (t Table[V]) Write(tx *bbolt.Tx, put map[string]V, remove []string) error {
 	b, err := tx.CreateBucketIfNotExists([]byte(t.Bucket))
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (t Table[V]) Write(tx *bbolt.Tx, put map[string]V, forget []string) error {
 			return err
 		}
 	}
-	for _, key := range forget {
+	for _, key := range remove {
 		if err := b.Delete([]byte(key)); err != nil {
 			return err
 		}
