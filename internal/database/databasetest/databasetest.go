@@ -1,4 +1,4 @@
-// Package databasetest makes databases for tests.
+// Package databasetest creates databases for tests.
 package databasetest
 
 import (
@@ -8,8 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// New returns an empty database that is closed when the test ends. It has to be called outside of
-// virtual time.
+// New returns an empty database that is closed when the test ends. It must be called outside a synctest bubble.
 func New(t testing.TB) *bbolt.DB {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
