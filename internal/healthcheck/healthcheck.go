@@ -1,8 +1,8 @@
-// Package healthcheck has what all health checkers share: how an answer is read, and the staggered schedule by which several
-// processes check one program once per interval.
+// Package healthcheck contains what all HTTP health checkers share: how to interpret a response, and a staggered
+// schedule that lets several processes together check an application once per interval.
 //
-// The status line decides. The page is read after it, since many programs log an error where a
-// connection is closed while they write.
+// Only the status code determines the result. The body is still read, because many applications log an error if the
+// connection closes while they are writing.
 package healthcheck
 
 import (
@@ -10,14 +10,14 @@ import (
 	"net/http"
 )
 
-// limit is how many bytes of a page are read: far more than a health page has.
+// maxBodySize is how many bytes of a response body are read. Health check responses are far smaller.
 const limit = 64 << 10
 
-// Healthy reports whether the program says that it can serve.
+// Healthy reports whether the response has a 2xx status.
 func Healthy(resp *http.Response) bool { return resp.StatusCode/100 == 2 }
 
-// Finish reads the page of an answer until its end, its limit, or an error such as a time-out, and
-// closes it. It reports whether the page has ended: to be long or slow is no failure.
+// DrainBody discards up to maxBodySize bytes of the response body and closes it. It reports whether it reached the end.
+// A long or slow body does not fail the check.
 func Finish(resp *http.Response) (ended bool) {
 	defer resp.Body.Close()
 	_, err := io.CopyN(io.Discard, resp.Body, limit)

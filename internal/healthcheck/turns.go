@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Turn is one process's place among those that check a program. The zero value is the
-// only one.
+// Turn is one process's slot in a round-robin schedule: it is number Index of Count processes that check the same
+// application. The zero value means that it is the only one.
 type Turn struct{ Share, Shares int }
 
-// Next returns when this process's next turn is, now that it has an answer. The turns of
-// the program at addr are an interval apart, or twice that, four times, and so on, where
-// its answer took longer: checks that wait for each other would take all of its time. The
-// others have their turns before this process has another.
+// Next returns when this process should next check the application at addr, after a check that has just finished.
+// Checks by all processes together are one interval apart. If the check took longer than that, the interval is doubled
+// until it fits, because overlapping checks would keep the application constantly busy. Every other process gets its
+// turn before this one checks again.
 func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, took time.Duration) time.Time {
 	for took > interval {
 		interval *= 2
@@ -29,9 +29,9 @@ func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, took time.Durat
 	return now.Add(wait)
 }
 
-// spread gives each address a place of its own, the same in every process.
+// addrOffset hashes an address to an offset in the schedule. Every process computes the same offset.
 func spread(addr netip.AddrPort) time.Duration {
 	h := fnv.New64a()
-	_, _ = io.WriteString(h, addr.String()) // it never fails
+	_, _ = io.WriteString(h, addr.String()) // Writing to a hash never fails.
 	return time.Duration(h.Sum64() >> 1)
 }
