@@ -243,7 +243,7 @@ func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 	if err != nil {
 		return fmt.Errorf("GET http://%s%s did not respond in time", addr, safePath)
 	}
-	defer healthcheck.Finish(resp)
+	defer healthcheck.DrainBody(resp)
 	if !healthcheck.Healthy(resp) {
 		return fmt.Errorf("GET http://%s%s answers %s", addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
 	}

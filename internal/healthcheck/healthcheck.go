@@ -11,15 +11,15 @@ import (
 )
 
 // maxBodySize is how many bytes of a response body are read. Health check responses are far smaller.
-const limit = 64 << 10
+const maxBodySize = 64 << 10
 
 // Healthy reports whether the response has a 2xx status.
 func Healthy(resp *http.Response) bool { return resp.StatusCode/100 == 2 }
 
 // DrainBody discards up to maxBodySize bytes of the response body and closes it. It reports whether it reached the end.
 // A long or slow body does not fail the check.
-func Finish(resp *http.Response) (ended bool) {
+func DrainBody(resp *http.Response) (complete bool) {
 	defer resp.Body.Close()
-	_, err := io.CopyN(io.Discard, resp.Body, limit)
+	_, err := io.CopyN(io.Discard, resp.Body, maxBodySize)
 	return err == io.EOF
 }

@@ -9,7 +9,7 @@ import (
 
 // Turn is one process's slot in a round-robin schedule: it is number Index of Count processes that check the same
 // application. The zero value means that it is the only one.
-type Turn struct{ Share, Shares int }
+type Turn struct{ Index, Count int }
 
 // Next returns when this process should next check the application at addr, after a check that has just finished.
 // Checks by all processes together are one interval apart. If the check took longer than that, the interval is doubled
@@ -19,10 +19,10 @@ func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, took time.Durat
 	for took > interval {
 		interval *= 2
 	}
-	now = now.Add(took * time.Duration(max(t.Shares, 1)-1))
-	period := interval * time.Duration(max(t.Shares, 1))
-	place := spread(addr)%interval + time.Duration(t.Share)*interval
-	wait := (place - time.Duration(now.UnixNano())%period + period) % period
+	now = now.Add(took * time.Duration(max(t.Count, 1)-1))
+	period := interval * time.Duration(max(t.Count, 1))
+	offset := addrOffset(addr)%interval + time.Duration(t.Index)*interval
+	wait := (offset - time.Duration(now.UnixNano())%period + period) % period
 	if wait == 0 {
 		wait = period
 	}
@@ -30,7 +30,7 @@ func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, took time.Durat
 }
 
 // addrOffset hashes an address to an offset in the schedule. Every process computes the same offset.
-func spread(addr netip.AddrPort) time.Duration {
+func addrOffset(addr netip.AddrPort) time.Duration {
 	h := fnv.New64a()
 	_, _ = io.WriteString(h, addr.String()) // Writing to a hash never fails.
 	return time.Duration(h.Sum64() >> 1)

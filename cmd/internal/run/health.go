@@ -91,7 +91,7 @@ func checkHTTP(url string) func(context.Context) (func(), error) {
 		if !healthcheck.Healthy(resp) {
 			err = fmt.Errorf("%s answers %s", url, resp.Status)
 		}
-		return func() { healthcheck.Finish(resp) }, err
+		return func() { healthcheck.DrainBody(resp) }, err
 	}
 }
 
@@ -166,7 +166,7 @@ func (e *Endpoint) nextCheckDelay(now time.Time, err error, took time.Duration, 
 	case err != nil:
 		return max(e.HealthInterval, took*time.Duration(servers+1))
 	default:
-		t := healthcheck.Turn{Share: servers, Shares: servers + 1}
+		t := healthcheck.Turn{Index: servers, Count: servers + 1}
 		return t.Next(now, e.Address, e.HealthInterval, took).Sub(now)
 	}
 }

@@ -44,12 +44,12 @@ func turnOf(self uuid.UUID, members []*fleet.Member) (t healthcheck.Turn) {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
 			continue
 		}
-		t.Shares++
+		t.Count++
 		if bytes.Compare(m.ID[:], self[:]) < 0 {
-			t.Share++
+			t.Index++
 		}
 	}
-	t.Shares++ // Count this server too.
+	t.Count++ // Count this server too.
 	return t
 }
 
@@ -172,7 +172,7 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 			t.Gossip = netip.AddrPort{}
 		}
 		if t.Turn = turn; !t.Registered {
-			t.Turn.Shares++ // The registrar takes the last turn.
+			t.Turn.Count++ // The registrar takes the last turn.
 		}
 	}
 	return t

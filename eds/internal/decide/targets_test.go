@@ -118,7 +118,7 @@ func TestEDSServersHaveTheirTurnsByID(t *testing.T) {
 	}
 	members := []*fleet.Member{server(1, fleet.Alive), server(2, fleet.Dead), server(3, fleet.Alive), server(5, fleet.Alive),
 		{ID: uuid.UUID{4}, Role: fleet.RoleUpstream, Liveness: fleet.Alive}}
-	for self, want := range map[byte]healthcheck.Turn{1: {Share: 0, Shares: 3}, 3: {Share: 1, Shares: 3}, 5: {Share: 2, Shares: 3}, 4: {Share: 2, Shares: 4}} { // 4: it is not in the list
+	for self, want := range map[byte]healthcheck.Turn{1: {Index: 0, Count: 3}, 3: {Index: 1, Count: 3}, 5: {Index: 2, Count: 3}, 4: {Index: 2, Count: 4}} { // 4: it is not in the list
 		if got := turnOf(uuid.UUID{self}, members); got != want {
 			t.Errorf("server %d has turn %+v, want %+v", self, got, want)
 		}
@@ -134,9 +134,9 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		want   *probe.Target // of how it is asked alone
 	}{
 		{fleet.Probe{Kind: fleet.ProbeHTTP}, gossips, &probe.Target{Gossip: gossips}},
-		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{ThirdParty: true, Gossip: gossips, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{ThirdParty: true, Turn: healthcheck.Turn{Share: 1, Shares: 4}}},
-		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{ThirdParty: true, Registered: true, Turn: healthcheck.Turn{Share: 1, Shares: 3}}},
+		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{ThirdParty: true, Gossip: gossips, Turn: healthcheck.Turn{Index: 1, Count: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, elsewhere, &probe.Target{ThirdParty: true, Turn: healthcheck.Turn{Index: 1, Count: 4}}},
+		{fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true}, netip.AddrPort{}, &probe.Target{ThirdParty: true, Registered: true, Turn: healthcheck.Turn{Index: 1, Count: 3}}},
 		{fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, gossips, &probe.Target{Gossip: gossips}},
 		{fleet.Probe{Kind: fleet.ProbeNone}, netip.AddrPort{}, nil},
 	} {
@@ -144,7 +144,7 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		if !tt.gossip.IsValid() {
 			m.Registered.By = "a program"
 		}
-		got := targetOf(m, healthcheck.Turn{Share: 1, Shares: 3})
+		got := targetOf(m, healthcheck.Turn{Index: 1, Count: 3})
 		if want := tt.want; want != nil {
 			want.Key, want.Kind = probe.KeyOf(m), tt.probe.Kind
 		}

@@ -68,7 +68,7 @@ func (w *watcher) timeout() time.Duration {
 }
 
 // takesTurns reports whether others check the endpoint too, so that each must only check it in its turn.
-func (w *watcher) takesTurns() bool { return w.target.Turn.Shares > 1 && !w.mode().isPersistent() }
+func (w *watcher) takesTurns() bool { return w.target.Turn.Count > 1 && !w.mode().isPersistent() }
 
 // isSuspect reports whether the last check leaves the endpoint's health in doubt. Every server then checks it in each
 // interval, instead of taking turns.

@@ -183,7 +183,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 			}
 			target := first.targets[0]
 			target.ThirdParty, target.Gossip, target.Interval, target.Timeout = true, noPort, interval, 5*time.Second
-			target.Turn = healthcheck.Turn{Share: i, Shares: servers}
+			target.Turn = healthcheck.Turn{Index: i, Count: servers}
 			s.p.Watch(listOf([]Target{target}))
 		}
 		synctest.Wait()
@@ -220,7 +220,7 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 	const servers, timeout = 3, 5 * time.Second
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		target := s.targets[0]
-		target.ThirdParty, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Shares: servers}
+		target.ThirdParty, target.Gossip, target.Timeout, target.Turn = true, noPort, timeout, healthcheck.Turn{Count: servers}
 		s.watch(target)
 		s.pass(10 * time.Second)
 		s.do(0, "hang")

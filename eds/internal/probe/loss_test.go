@@ -212,7 +212,7 @@ func makeThirdParty(s *testbed) {
 func inTurns(s *testbed) {
 	makeThirdParty(s)
 	for i := range s.targets {
-		s.targets[i].Turn.Shares = 4
+		s.targets[i].Turn.Count = 4
 	}
 }
 

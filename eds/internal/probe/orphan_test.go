@@ -36,7 +36,7 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 					t.Errorf("%d checks in a minute, in which this server has 20 turns", n)
 				}
 			}, func(s *testbed) {
-				s.targets[0].ThirdParty, s.targets[0].Turn = true, healthcheck.Turn{Shares: 3}
+				s.targets[0].ThirdParty, s.targets[0].Turn = true, healthcheck.Turn{Count: 3}
 			})
 		})
 	}

@@ -40,7 +40,7 @@ func readResponses(conn io.Reader, yield responseFunc) error {
 		if !yield(good, id, false) {
 			return nil
 		}
-		if ended := healthcheck.Finish(resp); !yield(good, id, true) || !ended || resp.Close {
+		if ended := healthcheck.DrainBody(resp); !yield(good, id, true) || !ended || resp.Close {
 			return nil
 		}
 		limited.N = maxResponseSize

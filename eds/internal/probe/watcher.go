@@ -160,7 +160,7 @@ func (w *watcher) onTimeout(now time.Time) {
 	}
 	// An application that serves one request at a time is still busy with the abandoned ones, so every server that
 	// checks it gives it time to catch up.
-	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Shares)); w.mode() == modeHTTPOneShot && w.nextTick.Before(rest) {
+	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Count)); w.mode() == modeHTTPOneShot && w.nextTick.Before(rest) {
 		w.nextTick = rest
 	}
 }
