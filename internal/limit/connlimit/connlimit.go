@@ -1,4 +1,4 @@
-// Package connlimit bounds what clients keep open: all of them together, and each address alone.
+// Package connlimit limits how many connections or requests clients keep open, both in total and per address.
 package connlimit
 
 import (
@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// Places are to be had by parties (fleet.Party). Any goroutine may call its methods.
+// Limiter hands out a limited number of slots. A party is a client's address as grouped by fleet.Party. It is safe for
+// concurrent use.
 type Places struct {
 	most, each int
 
@@ -15,19 +16,19 @@ type Places struct {
 	by    map[netip.Addr]int
 }
 
-// New returns so many Places, of which one party can have each.
+// New returns a Limiter with maxTotal slots, of which one party may use maxPerParty.
 func New(most, each int) *Places {
 	return &Places{most: most, each: max(1, each), by: make(map[netip.Addr]int)}
 }
 
-// Taken returns how many are taken.
+// InUse returns the number of acquired slots.
 func (p *Places) Taken() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.taken
 }
 
-// Take takes one for a party, and reports whether there was one. It is given back by Give.
+// TryAcquire takes a slot for party, and reports whether one was available. The caller must return it with Release.
 func (p *Places) Take(party netip.Addr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -39,7 +40,7 @@ func (p *Places) Take(party netip.Addr) bool {
 	return true
 }
 
-// Give gives back what Take took.
+// Release returns a slot that was taken by TryAcquire.
 func (p *Places) Give(party netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
