@@ -8,44 +8,44 @@ import (
 
 // Limiter hands out a limited number of slots. A party is a client's address as grouped by fleet.Party. It is safe for
 // concurrent use.
-type Places struct {
-	most, each int
+type Limiter struct {
+	maxTotal, maxPerParty int
 
-	mu    sync.Mutex
-	taken int
-	by    map[netip.Addr]int
+	mu      sync.Mutex
+	inUse   int
+	byParty map[netip.Addr]int
 }
 
 // New returns a Limiter with maxTotal slots, of which one party may use maxPerParty.
-func New(most, each int) *Places {
-	return &Places{most: most, each: max(1, each), by: make(map[netip.Addr]int)}
+func New(maxTotal, maxPerParty int) *Limiter {
+	return &Limiter{maxTotal: maxTotal, maxPerParty: max(1, maxPerParty), byParty: make(map[netip.Addr]int)}
 }
 
 // InUse returns the number of acquired slots.
-func (p *Places) Taken() int {
+func (p *Limiter) InUse() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.taken
+	return p.inUse
 }
 
 // TryAcquire takes a slot for party, and reports whether one was available. The caller must return it with Release.
-func (p *Places) Take(party netip.Addr) bool {
+func (p *Limiter) TryAcquire(party netip.Addr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.taken >= p.most || p.by[party] >= p.each {
+	if p.inUse >= p.maxTotal || p.byParty[party] >= p.maxPerParty {
 		return false
 	}
-	p.taken++
-	p.by[party]++
+	p.inUse++
+	p.byParty[party]++
 	return true
 }
 
 // Release returns a slot that was taken by TryAcquire.
-func (p *Places) Give(party netip.Addr) {
+func (p *Limiter) Release(party netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.taken--
-	if p.by[party]--; p.by[party] == 0 {
-		delete(p.by, party)
+	p.inUse--
+	if p.byParty[party]--; p.byParty[party] == 0 {
+		delete(p.byParty, party)
 	}
 }

@@ -12,12 +12,12 @@ func TestOnePartyLeavesPlacesForOthers(t *testing.T) {
 		party netip.Addr
 		want  bool
 	}{{greedy, true}, {greedy, true}, {greedy, false}, {other, true}, {other, false}} {
-		if got := p.Take(tt.party); got != tt.want {
-			t.Errorf("with %d taken, %s gets one: %v", p.Taken(), tt.party, got)
+		if got := p.TryAcquire(tt.party); got != tt.want {
+			t.Errorf("with %d taken, %s gets one: %v", p.InUse(), tt.party, got)
 		}
 	}
-	p.Give(greedy)
-	if !p.Take(other) || p.Taken() != 3 {
+	p.Release(greedy)
+	if !p.TryAcquire(other) || p.InUse() != 3 {
 		t.Error("a place that was given back cannot be taken")
 	}
 }

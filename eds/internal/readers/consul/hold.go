@@ -12,11 +12,11 @@ const writeTime = 30 * time.Second // for a reader to receive its answer
 // hold returns once e is over, or the time of q.
 func (s *Server) hold(w http.ResponseWriter, r *http.Request, q query, e edition) *refusal {
 	party := fleet.PartyOf(r.RemoteAddr)
-	if !s.places.Take(party) {
+	if !s.places.TryAcquire(party) {
 		s.opts.Refused(RefusedBlocking)
 		return full
 	}
-	defer s.places.Give(party)
+	defer s.places.Release(party)
 	most := q.hold()
 	control := http.NewResponseController(w) // a server without deadlines has none to move
 	_ = control.SetReadDeadline(time.Time{})

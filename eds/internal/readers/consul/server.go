@@ -55,7 +55,7 @@ type Server struct {
 	http.Handler
 	opts    Options
 	lists   lists
-	places  *connlimit.Places // of queries that are held
+	places  *connlimit.Limiter // of queries that are held
 	readers *readers
 	turns   *fairsem.Budget // of answers that are made for one reader
 	updated latest.Signal
@@ -103,5 +103,5 @@ func (s *Server) Held() int {
 	if s == nil {
 		return 0
 	}
-	return s.places.Taken()
+	return s.places.InUse()
 }

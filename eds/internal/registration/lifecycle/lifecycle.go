@@ -62,7 +62,7 @@ type Options struct {
 	Accepts  func(ctx context.Context, addr netip.AddrPort) bool // Reports whether addr accepts a connection.
 	CheckNow func(endpoint probe.Key)                            // Requests an immediate health check.
 	// Limits the requests that applications keep open.
-	HeldSlots *connlimit.Places
+	HeldSlots *connlimit.Limiter
 	LocalAddr netip.Addr // This server's gossip IP address.
 	// Queries the drain status at the other EDS servers.
 	PeerDrainStatus func(ctx context.Context, endpoint probe.Key) DrainStatus
@@ -158,13 +158,13 @@ func (w *Watch) Close() {
 // Hold records that an endpoint's application keeps a request open until release is called. Releasing triggers a health
 // check, because the process may have exited. ok is false if too many requests are open.
 func (t *Tracker) Hold(party netip.Addr, endpoint probe.Key) (release func(), ok bool) {
-	if !t.HeldSlots.Take(party) {
+	if !t.HeldSlots.TryAcquire(party) {
 		return nil, false
 	}
 	releaseStore := t.Store.Hold(endpoint)
 	return func() {
 		releaseStore()
-		t.HeldSlots.Give(party)
+		t.HeldSlots.Release(party)
 		t.CheckNow(endpoint)
 	}, true
 }
