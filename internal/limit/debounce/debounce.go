@@ -1,14 +1,16 @@
-// Package debounce says how long changes that follow each other closely wait for each
-// other, so that they are acted upon together and none of them late. It reads no
-// clock.
+// Package debounce computes how long to delay a change so that a burst of changes is handled as one batch, without
+// delaying any of them for long. It never reads the clock: callers pass the time.
 package debounce
 
 import "time"
 
-// How long a change waits after one that was acted upon: Together, and Busy once
-// changes keep coming. An urgent one waits for Urgent, and so may Ahead in a row; each
-// that waits its time gives one of these back. The first Early changes after a Rest wait
-// for Urgent, too: a new member makes three, when it joins, proves itself, and answers.
+// After a flush, the next change waits for NormalDelay, or for BusyDelay if changes keep arriving.
+//
+// An urgent change only waits for UrgentDelay. At most MaxUrgentBurst flushes in a row may take that shortcut, and each
+// flush that waits the full delay earns one back.
+//
+// The first FastChanges changes after an IdleTime without flushes also wait only for UrgentDelay. A new member causes
+// three changes: it joins, proves its identity, and passes its health check.
 const (
 	Together = 10 * time.Millisecond
 	Busy     = 20 * time.Millisecond
@@ -18,16 +20,16 @@ const (
 	Rest     = 100 * time.Millisecond
 )
 
-// Pace is of one goroutine that acts upon changes. Its zero value has not acted yet.
+// Debouncer is the debounce state of one goroutine. The zero value is ready to use.
 type Pace struct {
-	last   time.Time // when it has acted
+	last   time.Time // When Flushed was last called.
 	pause  time.Duration
-	waited bool // some change has had to since
-	ahead  int  // how many urgent ones did not wait their time
-	early  int  // how many were acted upon since the last Rest
+	waited bool // Whether a change has had to wait since the last flush.
+	ahead  int  // How much of MaxUrgentBurst has been used.
+	early  int  // The number of flushes since the last idle period.
 }
 
-// Wait returns how long a change that there is now has to wait; 0 if it does not.
+// Wait returns how long a change that is pending now must wait, or 0 if it can be handled immediately.
 func (p *Pace) Wait(now time.Time, urgent bool) time.Duration {
 	pause := p.pause
 	if p.early < Early || urgent && p.ahead < Ahead {
@@ -38,7 +40,7 @@ func (p *Pace) Wait(now time.Time, urgent bool) time.Duration {
 	return wait
 }
 
-// Acted notes that all changes there were have been acted upon by now.
+// Flushed records that all pending changes have been handled.
 func (p *Pace) Acted(now time.Time) {
 	since := now.Sub(p.last)
 	if since >= Rest {
