@@ -56,9 +56,9 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		slow := at
-		for range debounce.Early {
+		for range debounce.FastChanges {
 			p.change()
-			time.Sleep(debounce.Busy)
+			time.Sleep(debounce.BusyDelay)
 		}
 		p.change()
 		time.Sleep(time.Millisecond)
@@ -67,7 +67,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		time.Sleep(time.Second)
 		stop()
 		wg.Wait()
-		if n := len(at); n != len(slow)+debounce.Early+2 || at[n-1].Sub(at[n-2]) != debounce.Urgent {
+		if n := len(at); n != len(slow)+debounce.FastChanges+2 || at[n-1].Sub(at[n-2]) != debounce.UrgentDelay {
 			t.Errorf("an urgent change that follows another closely was acted upon at %v", at[len(slow):])
 		}
 		at = slow
@@ -75,9 +75,9 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 			t.Fatalf("acted upon at %v, want the first at %v", at, began)
 		}
 		for i := 1; i < len(at); i++ {
-			least := debounce.Together
-			if i < debounce.Early {
-				least = debounce.Urgent
+			least := debounce.NormalDelay
+			if i < debounce.FastChanges {
+				least = debounce.UrgentDelay
 			}
 			if d := at[i].Sub(at[i-1]); d < least {
 				t.Errorf("Snapshot %d came %s after the one before", i, d)
@@ -89,7 +89,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		if d := at[len(at)-1].Sub(last); d < -time.Millisecond || d > 50*time.Millisecond {
 			t.Errorf("the last change was acted upon %s after it", d)
 		}
-		if len(at) > 6+debounce.Early-1 {
+		if len(at) > 6+debounce.FastChanges-1 {
 			t.Errorf("%d Snapshots for 100 ms of changes", len(at))
 		}
 	})

@@ -12,48 +12,48 @@ import "time"
 // The first FastChanges changes after an IdleTime without flushes also wait only for UrgentDelay. A new member causes
 // three changes: it joins, proves its identity, and passes its health check.
 const (
-	Together = 10 * time.Millisecond
-	Busy     = 20 * time.Millisecond
-	Urgent   = 2 * time.Millisecond
-	Ahead    = 4
-	Early    = 3
-	Rest     = 100 * time.Millisecond
+	NormalDelay    = 10 * time.Millisecond
+	BusyDelay      = 20 * time.Millisecond
+	UrgentDelay    = 2 * time.Millisecond
+	MaxUrgentBurst = 4
+	FastChanges    = 3
+	IdleTime       = 100 * time.Millisecond
 )
 
 // Debouncer is the debounce state of one goroutine. The zero value is ready to use.
-type Pace struct {
-	last   time.Time // When Flushed was last called.
-	pause  time.Duration
-	waited bool // Whether a change has had to wait since the last flush.
-	ahead  int  // How much of MaxUrgentBurst has been used.
-	early  int  // The number of flushes since the last idle period.
+type Debouncer struct {
+	lastFlush        time.Time // When Flushed was last called.
+	delay            time.Duration
+	waited           bool // Whether a change has had to wait since the last flush.
+	urgentBurst      int  // How much of MaxUrgentBurst has been used.
+	flushesSinceIdle int  // The number of flushes since the last idle period.
 }
 
 // Wait returns how long a change that is pending now must wait, or 0 if it can be handled immediately.
-func (p *Pace) Wait(now time.Time, urgent bool) time.Duration {
-	pause := p.pause
-	if p.early < Early || urgent && p.ahead < Ahead {
-		pause = min(pause, Urgent)
+func (p *Debouncer) Wait(now time.Time, urgent bool) time.Duration {
+	delay := p.delay
+	if p.flushesSinceIdle < FastChanges || urgent && p.urgentBurst < MaxUrgentBurst {
+		delay = min(delay, UrgentDelay)
 	}
-	wait := max(p.last.Add(pause).Sub(now), 0)
+	wait := max(p.lastFlush.Add(delay).Sub(now), 0)
 	p.waited = p.waited || wait > 0
 	return wait
 }
 
 // Flushed records that all pending changes have been handled.
-func (p *Pace) Acted(now time.Time) {
-	since := now.Sub(p.last)
-	if since >= Rest {
-		p.early = 0
+func (p *Debouncer) Flushed(now time.Time) {
+	since := now.Sub(p.lastFlush)
+	if since >= IdleTime {
+		p.flushesSinceIdle = 0
 	}
-	p.early++
-	if since < p.pause && p.early > Early {
-		p.ahead++
+	p.flushesSinceIdle++
+	if since < p.delay && p.flushesSinceIdle > FastChanges {
+		p.urgentBurst++
 	} else {
-		p.ahead = max(p.ahead-1, 0)
+		p.urgentBurst = max(p.urgentBurst-1, 0)
 	}
-	if p.last, p.pause = now, Together; p.waited {
-		p.pause = Busy
+	if p.lastFlush, p.delay = now, NormalDelay; p.waited {
+		p.delay = BusyDelay
 	}
 	p.waited = false
 }

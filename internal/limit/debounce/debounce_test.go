@@ -7,7 +7,7 @@ import (
 
 func TestChangeWaitsForThoseThatFollowCloselyAndNoLonger(t *testing.T) {
 	start := time.Unix(1, 0)
-	var p Pace
+	var p Debouncer
 	for _, step := range []struct {
 		at, wait time.Duration
 		why      string
@@ -29,35 +29,35 @@ func TestChangeWaitsForThoseThatFollowCloselyAndNoLonger(t *testing.T) {
 		if wait := p.Wait(now, false); wait != step.wait {
 			t.Errorf("after %s it waits %s, want %s: %s", step.at, wait, step.wait, step.why)
 		} else if wait == 0 {
-			p.Acted(now)
+			p.Flushed(now)
 		}
 	}
 }
 
 func TestUrgentChangesSkipTheWaitUpToABound(t *testing.T) {
 	start := time.Unix(1, 0)
-	var p Pace
-	for range Early {
-		p.Acted(start)
+	var p Debouncer
+	for range FastChanges {
+		p.Flushed(start)
 	}
 	now := start
-	for i := range Ahead {
+	for i := range MaxUrgentBurst {
 		now = now.Add(time.Millisecond)
-		if wait := p.Wait(now, true); wait != Urgent-time.Millisecond {
+		if wait := p.Wait(now, true); wait != UrgentDelay-time.Millisecond {
 			t.Fatalf("urgent change %d waits %s", i, wait)
 		}
-		now = now.Add(Urgent)
+		now = now.Add(UrgentDelay)
 		if wait := p.Wait(now, true); wait != 0 {
 			t.Fatalf("urgent change %d still waits %s", i, wait)
 		}
-		p.Acted(now)
+		p.Flushed(now)
 	}
-	if wait := p.Wait(now.Add(Urgent), true); wait != Busy-Urgent {
-		t.Errorf("after %d that went ahead it waits %s", Ahead, wait)
+	if wait := p.Wait(now.Add(UrgentDelay), true); wait != BusyDelay-UrgentDelay {
+		t.Errorf("after %d that went ahead it waits %s", MaxUrgentBurst, wait)
 	}
-	now = now.Add(Busy)
-	p.Acted(now) // one that has waited its time
-	if wait := p.Wait(now.Add(Urgent), true); wait != 0 {
+	now = now.Add(BusyDelay)
+	p.Flushed(now) // one that has waited its time
+	if wait := p.Wait(now.Add(UrgentDelay), true); wait != 0 {
 		t.Errorf("after one that waited its time an urgent one waits %s", wait)
 	}
 }

@@ -159,7 +159,7 @@ func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
 // burst makes a number of changes, 100 µs apart, and passes them on as the registry's
 // goroutine does: the first one at once, those that follow it closely together.
 func (r *rollcall) burst(service, mark, times int) time.Time {
-	var changes debounce.Pace
+	var changes debounce.Debouncer
 	var at time.Time
 	start := time.Now()
 	for i := range times {
@@ -174,7 +174,7 @@ func (r *rollcall) burst(service, mark, times int) time.Time {
 		if wait == 0 {
 			r.changes++
 			r.Update(r.snapshot)
-			changes.Acted(time.Now())
+			changes.Flushed(time.Now())
 		}
 	}
 	return at
