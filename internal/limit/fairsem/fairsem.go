@@ -1,5 +1,5 @@
-// Package fairsem shares a limited amount among connections, in turns by address: of bytes that they
-// send before their peer is authenticated, or of answers that are made at once.
+// Package fairsem provides a weighted semaphore that serves waiting addresses round-robin. It limits resources that
+// connections share, such as the bytes that unauthenticated peers send, or the number of responses being built at once.
 package fairsem
 
 import (
@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Budget is a limited amount that connections share. A request that does not fit waits. Addresses
-// take turns, and one address has at most a quarter of the whole at a time, or a single larger
-// share. This machine's own addresses are not limited. Any goroutine may call its methods.
+// Semaphore is a weighted semaphore that is fair between parties. A party is a client's address. One party may use at
+// most a quarter of the capacity at a time, unless it makes a single larger request. Loopback addresses are exempt from
+// that limit. It is safe for concurrent use.
 type Budget struct {
 	Options
 
@@ -22,38 +22,38 @@ type Budget struct {
 	used   int64
 	by     map[netip.Addr]int64
 	queues map[netip.Addr][]*turn
-	order  []netip.Addr // those with a queue, the next one first
+	order  []netip.Addr // The parties that have waiters, in the order in which they will be served.
 	queued int
 }
 
-// turn is a request that waits.
+// waiter is a queued request for n units.
 type turn struct {
 	n     int64
-	given chan struct{} // closed when the request is granted
+	given chan struct{} // Closed when the request is granted.
 }
 
-// The errors of Take.
+// The errors that Acquire returns.
 var (
 	ErrFull     = errors.New("too many connections are waiting")
 	ErrOverdue  = errors.New("timed out waiting for room in the budget")
 	ErrTooLarge = errors.New("message is larger than the whole budget")
 )
 
-// Options configure a Budget.
+// Options configure a Semaphore.
 type Options struct {
 	Total   int64
-	Waiting int           // who may wait at once,
-	Each    int           // and how many of one address; 0: as many
-	Most    time.Duration // for how long
+	Waiting int           // The maximum number of queued requests.
+	Each    int           // The maximum number of queued requests of one party. Zero means MaxWaiters.
+	Most    time.Duration // How long a request may stay queued.
 }
 
-// New returns a budget that is completely free.
+// New returns a Semaphore with its whole capacity available.
 func New(o Options) *Budget {
 	o.Each = cmp.Or(o.Each, o.Waiting)
 	return &Budget{Options: o, by: make(map[netip.Addr]int64), queues: make(map[netip.Addr][]*turn)}
 }
 
-// Take returns once the party has n, which it must return with Give.
+// Acquire blocks until it has taken n units for party. The caller must return them with Release.
 func (b *Budget) Take(ctx context.Context, party netip.Addr, n int64) error {
 	b.mu.Lock()
 	switch {
@@ -84,7 +84,7 @@ func (b *Budget) Take(ctx context.Context, party netip.Addr, n int64) error {
 	}
 }
 
-// leave withdraws a request, unless it has just been granted.
+// cancelWait withdraws a request and returns cause. It returns nil if the request has just been granted.
 func (b *Budget) leave(party netip.Addr, t *turn, why error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,11 +93,11 @@ func (b *Budget) leave(party netip.Addr, t *turn, why error) error {
 		return nil
 	}
 	b.drop(party, i)
-	b.serve() // it may have blocked others
+	b.serve() // The withdrawn request may have been blocking others.
 	return why
 }
 
-// Give returns n to the budget.
+// Release returns n units that party acquired.
 func (b *Budget) Give(party netip.Addr, n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,8 +108,8 @@ func (b *Budget) Give(party netip.Addr, n int64) {
 	b.serve()
 }
 
-// serve grants what fits. If the next request does not fit, what becomes free is reserved for it,
-// so that small requests do not starve large ones. The caller holds mu.
+// grantWaiters grants the requests that fit. It stops at the first that exceeds the free capacity, so that small
+// requests cannot starve large ones. The caller must hold mu.
 func (b *Budget) serve() {
 	for i := 0; i < len(b.order); {
 		party := b.order[i]
@@ -123,7 +123,7 @@ func (b *Budget) serve() {
 			b.used += t.n
 			b.by[party] += t.n
 			b.drop(party, 0)
-			if len(b.queues[party]) > 0 { // it is another party's turn
+			if len(b.queues[party]) > 0 { // Move this party to the back of the line.
 				j := slices.Index(b.order, party)
 				b.order = append(slices.Delete(b.order, j, j+1), party)
 			}
@@ -133,15 +133,15 @@ func (b *Budget) serve() {
 	}
 }
 
-// mayHave reports whether the party's own share has room for n. The caller holds mu.
+// fitsPartyLimit reports whether n more units are within the party's own limit. The caller must hold mu.
 func (b *Budget) mayHave(party netip.Addr, n int64) bool {
 	return unlimited(party) || b.by[party] == 0 || b.by[party]+n <= b.Total/4
 }
 
-// unlimited reports whether a party is this machine, or none that is known.
+// isExempt reports whether party is a loopback address or unknown.
 func unlimited(party netip.Addr) bool { return party.IsLoopback() || !party.IsValid() }
 
-// drop removes a waiting request. The caller holds mu.
+// removeWaiter removes a request from the party's queue. The caller must hold mu.
 func (b *Budget) drop(party netip.Addr, i int) {
 	b.queued--
 	if b.queues[party] = slices.Delete(b.queues[party], i, i+1); len(b.queues[party]) == 0 {
