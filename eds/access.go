@@ -110,7 +110,7 @@ func (ac accessControl) limitListener(lis net.Listener, a Access, reason string)
 
 // withMiddleware puts authentication, rate limits and size limits in front of next. Request bodies are charged to
 // bodyBudget.
-func (ac accessControl) withMiddleware(next http.Handler, a Access, listen netip.Addr, bodyBudget *fairsem.Budget, catcher panics.Catcher) http.Handler {
+func (ac accessControl) withMiddleware(next http.Handler, a Access, listen netip.Addr, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) http.Handler {
 	return middleware.New(next, middleware.Options{
 		Auth: ac.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
 		MaxBody: middleware.DefaultMaxBody, BodyBudget: bodyBudget, Refused: ac.countRefusal, Logger: catcher.Logger, Panics: catcher,

@@ -26,7 +26,7 @@ type httpPort struct {
 // newConsulServer creates the server for the separate port of Consul's API. On loopback it has no TLS, so that
 // unconfigured Consul clients can use it. Machine certificates cannot be checked then, so the port requires no
 // authentication unless a token file is configured.
-func newConsulServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Budget, catcher panics.Catcher) *http.Server {
+func newConsulServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) *http.Server {
 	opts.HTTP = opts.ConsulHTTP
 	if opts.ConsulHTTP.Addr().Unmap().IsLoopback() {
 		access.httpTLS = nil
@@ -38,7 +38,7 @@ func newConsulServer(opts Options, access accessControl, handler http.Handler, b
 }
 
 // newHTTPServer creates the server for the HTTP port.
-func newHTTPServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Budget, catcher panics.Catcher) *http.Server {
+func newHTTPServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) *http.Server {
 	srv := &http.Server{
 		Handler:           access.withMiddleware(handler, opts.Access, opts.HTTP.Addr(), bodyBudget, catcher),
 		TLSConfig:         access.httpTLS,

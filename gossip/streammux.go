@@ -67,7 +67,7 @@ type streamMux struct {
 	streams chan net.Conn
 	slots   chan struct{} // One slot per open or queued connection. While it is full, no connection is accepted.
 
-	connBudget, byteBudget *fairsem.Budget
+	connBudget, byteBudget *fairsem.Semaphore
 	once                   sync.Once
 	ctx                    context.Context // Cancelled by Shutdown.
 	cancel                 context.CancelFunc
@@ -90,8 +90,8 @@ type streamMuxOptions struct {
 func newStreamMux(t memberlist.Transport, o streamMuxOptions) *streamMux {
 	s := &streamMux{
 		Transport: t, streamMuxOptions: o, streams: make(chan net.Conn), slots: make(chan struct{}, o.maxConns+maxQueued),
-		connBudget: fairsem.New(fairsem.Options{Total: int64(o.maxConns), Waiting: o.maxConns + maxQueued, Each: maxQueued / 4, Most: maxQueueWait}),
-		byteBudget: fairsem.New(fairsem.Options{Total: o.maxBytes, Waiting: o.maxConns, Most: maxQueueWait}),
+		connBudget: fairsem.New(fairsem.Options{Total: int64(o.maxConns), MaxWaiters: o.maxConns + maxQueued, MaxWaitersPerParty: maxQueued / 4, MaxWait: maxQueueWait}),
+		byteBudget: fairsem.New(fairsem.Options{Total: o.maxBytes, MaxWaiters: o.maxConns, MaxWait: maxQueueWait}),
 		unrouted:   make(map[net.Conn]bool),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -137,7 +137,7 @@ func (s *streamMux) run() {
 // admit waits until the connection limit allows conn, and then routes it.
 func (s *streamMux) admit(conn net.Conn) {
 	a := &admittedConn{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), mux: s}
-	if err := s.connBudget.Take(s.ctx, a.party, 1); err != nil {
+	if err := s.connBudget.Acquire(s.ctx, a.party, 1); err != nil {
 		s.reject(conn, err)
 		_ = conn.Close()
 		<-s.slots
@@ -181,7 +181,7 @@ func (s *streamMux) route(a *admittedConn) {
 	size, err := a.readHeader()
 	s.remove(a.Conn)
 	if err == nil && size > 0 {
-		if err = s.byteBudget.Take(s.ctx, a.party, size); err == nil {
+		if err = s.byteBudget.Acquire(s.ctx, a.party, size); err == nil {
 			a.reserved = size
 		} else {
 			s.reject(a.Conn, err)
@@ -298,9 +298,9 @@ func (a *admittedConn) Close() error {
 func (a *admittedConn) release() {
 	a.once.Do(func() {
 		if a.reserved > 0 {
-			a.mux.byteBudget.Give(a.party, a.reserved)
+			a.mux.byteBudget.Release(a.party, a.reserved)
 		}
-		a.mux.connBudget.Give(a.party, 1)
+		a.mux.connBudget.Release(a.party, 1)
 		<-a.mux.slots
 	})
 }

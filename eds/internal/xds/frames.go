@@ -40,7 +40,7 @@ var errTooManyIncomplete = errors.New("too many incomplete messages on one conne
 // gives access to a connection after TLS decryption.
 type meteredCredentials struct {
 	credentials.TransportCredentials
-	budget    *fairsem.Budget
+	budget    *fairsem.Semaphore
 	onRefused func() // Called for each connection that is closed because the budget is exhausted.
 	failures  *certs.Failures
 }
@@ -67,7 +67,7 @@ func (m meteredCredentials) Clone() credentials.TransportCredentials {
 // may call Read, but any goroutine may call Close.
 type meteredConn struct {
 	net.Conn
-	budget    *fairsem.Budget
+	budget    *fairsem.Semaphore
 	onRefused func()
 	onPingAck func() // Called for each ping ACK. It may be nil.
 	party     netip.Addr
@@ -102,7 +102,7 @@ type partialMessage struct {
 	reserved  int64 // Bytes that this message has taken from the budget.
 }
 
-func newMeteredConn(conn net.Conn, budget *fairsem.Budget, onRefused func()) *meteredConn {
+func newMeteredConn(conn net.Conn, budget *fairsem.Semaphore, onRefused func()) *meteredConn {
 	m := &meteredConn{
 		Conn: conn, budget: budget, onRefused: onRefused, party: fleet.PartyOf(conn.RemoteAddr().String()), skip: len(http2Preface), messages: make(map[uint32]*partialMessage),
 	}
@@ -128,7 +128,7 @@ func (m *meteredConn) Close() error {
 	m.mu.Lock()
 	m.closed = true
 	if m.reserved > 0 {
-		m.budget.Give(m.party, m.reserved)
+		m.budget.Release(m.party, m.reserved)
 		m.reserved = 0
 	}
 	m.mu.Unlock()
@@ -137,7 +137,7 @@ func (m *meteredConn) Close() error {
 
 // reserve takes n bytes from the budget, and waits for them if necessary.
 func (m *meteredConn) reserve(n int) error {
-	if err := m.budget.Take(m.ctx, m.party, int64(n)); err != nil {
+	if err := m.budget.Acquire(m.ctx, m.party, int64(n)); err != nil {
 		if m.ctx.Err() == nil {
 			m.onRefused()
 		}
@@ -146,7 +146,7 @@ func (m *meteredConn) reserve(n int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
-		m.budget.Give(m.party, int64(n))
+		m.budget.Release(m.party, int64(n))
 		return net.ErrClosed
 	}
 	m.reserved += int64(n)
@@ -157,7 +157,7 @@ func (m *meteredConn) release(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if n > 0 && !m.closed {
-		m.budget.Give(m.party, n)
+		m.budget.Release(m.party, n)
 		m.reserved -= n
 	}
 }

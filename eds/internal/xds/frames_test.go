@@ -53,7 +53,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add([]byte(http2.ClientPreface), uint64(1))
 	f.Add(append([]byte(http2.ClientPreface), 0, 0, 9, 0, 8, 0, 0, 0, 1, 3, 0, 0, 255, 255, 0, 0, 0, 0), uint64(2))
 	f.Fuzz(func(t *testing.T, sent []byte, seed uint64) {
-		room, random := fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), rand.New(rand.NewPCG(seed, 0))
+		room, random := fairsem.New(fairsem.Options{Total: 1 << 20, MaxWaiters: 10}), rand.New(rand.NewPCG(seed, 0))
 		m := newMeteredConn(readerConn{r: bytes.NewReader(sent)}, room, func() {})
 		var got []byte
 		for {
@@ -68,7 +68,7 @@ func FuzzFrames(f *testing.F) {
 			t.Error("what is read is not what was sent")
 		}
 		must(t, m.Close())
-		if err := room.Take(t.Context(), m.party, 1<<20); err != nil {
+		if err := room.Acquire(t.Context(), m.party, 1<<20); err != nil {
 			t.Errorf("something is kept: %v", err)
 		}
 	})
@@ -104,8 +104,8 @@ func TestIncompleteMessagesAreBounded(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), budgetTimeout)
 	defer cancel()
-	must(t, s.requestBudget.Take(ctx, fleet.PartyOf("127.0.0.1:1"), room)) // all of it is there again
-	s.requestBudget.Give(fleet.PartyOf("127.0.0.1:1"), room)
+	must(t, s.requestBudget.Acquire(ctx, fleet.PartyOf("127.0.0.1:1"), room)) // all of it is there again
+	s.requestBudget.Release(fleet.PartyOf("127.0.0.1:1"), room)
 	honest := openADS(t, s.conn)
 	honest.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{"a"}})
 	_, err = honest.recv()

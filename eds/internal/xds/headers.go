@@ -21,7 +21,7 @@ const (
 
 // limitHeaders returns an interceptor that rejects streams whose headers do not fit in the budget.
 func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
-	budget := fairsem.New(fairsem.Options{Total: maxTotalHeaderBytes, Waiting: maxHeaderWaiters})
+	budget := fairsem.New(fairsem.Options{Total: maxTotalHeaderBytes, MaxWaiters: maxHeaderWaiters})
 	return func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		size := headerSize(stream) - freeHeaderBytes
 		if size <= 0 {
@@ -29,11 +29,11 @@ func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
 		}
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
-		if budget.Take(stream.Context(), from, size) != nil {
+		if budget.Acquire(stream.Context(), from, size) != nil {
 			s.opts.Refused(refusedBytes)
 			return status.Errorf(codes.ResourceExhausted, "stream headers are using too much memory: send less than %d bytes of headers", freeHeaderBytes)
 		}
-		defer budget.Give(from, size)
+		defer budget.Release(from, size)
 		return handler(srv, stream)
 	}
 }

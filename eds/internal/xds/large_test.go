@@ -108,7 +108,7 @@ func TestPartsOfLargeMessagesCountUntilTheyAreComplete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			all := halves(t, tt.write)
 			for _, most := range []int{1, 7, 100, len(all)} {
-				m := newMeteredConn(readerConn{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 10}), func() {})
+				m := newMeteredConn(readerConn{r: bytes.NewReader(all)}, fairsem.New(fairsem.Options{Total: 1 << 20, MaxWaiters: 10}), func() {})
 				var got bytes.Buffer
 				if _, err := io.CopyBuffer(&got, struct{ io.Reader }{m}, make([]byte, most)); err != nil {
 					t.Fatal(err)

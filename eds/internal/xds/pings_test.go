@@ -29,7 +29,7 @@ type busyClient struct {
 func newBusyClient(t *testing.T) *busyClient {
 	near, far := net.Pipe()
 	failures := certs.NewFailures("xds", slog.New(slog.DiscardHandler), func() {})
-	conn, _, err := meteredCredentials{insecure.NewCredentials(), fairsem.New(fairsem.Options{Total: 1 << 20, Waiting: 1}), func() {}, failures}.ServerHandshake(near)
+	conn, _, err := meteredCredentials{insecure.NewCredentials(), fairsem.New(fairsem.Options{Total: 1 << 20, MaxWaiters: 1}), func() {}, failures}.ServerHandshake(near)
 	must(t, err)
 	c := &busyClient{Conn: conn, framer: http2.NewFramer(far, far)}
 	var reading sync.WaitGroup

@@ -221,18 +221,18 @@ func (s *Server) limitAuxiliaryStreams() grpc.StreamServerInterceptor {
 		}
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
-		if budget.Take(stream.Context(), from, 1) != nil {
+		if budget.Acquire(stream.Context(), from, 1) != nil {
 			s.opts.Refused(refusedClient)
 			return status.Errorf(codes.ResourceExhausted, "too many streams of this kind: at most %d are allowed, at most a quarter of them from one address", budget.Total)
 		}
-		defer budget.Give(from, 1)
+		defer budget.Release(from, 1)
 		return handler(srv, stream)
 	}
 }
 
 // newStreamBudget returns a budget for limit streams. A stream that does not fit is rejected without waiting.
-func newStreamBudget(limit int) *fairsem.Budget {
-	return fairsem.New(fairsem.Options{Total: int64(limit), Waiting: limit})
+func newStreamBudget(limit int) *fairsem.Semaphore {
+	return fairsem.New(fairsem.Options{Total: int64(limit), MaxWaiters: limit})
 }
 
 // cancelStreamsWith returns an interceptor that also cancels every stream when ctx is done. The health and reflection

@@ -116,11 +116,11 @@ func (s *Server) answer(r *http.Request, q query, e edition, make func() []byte)
 		return e.answers.get(r.Pattern+strconv.FormatBool(q.passing), accepts, make), nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
-	if err := s.turns.Take(r.Context(), party, 1); err != nil {
+	if err := s.turns.Acquire(r.Context(), party, 1); err != nil {
 		s.opts.Refused(middleware.RefusedRate)
 		return nil, busy
 	}
-	defer s.turns.Give(party, 1)
+	defer s.turns.Release(party, 1)
 	return encode(make(), accepts), nil
 }
 

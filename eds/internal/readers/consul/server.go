@@ -57,7 +57,7 @@ type Server struct {
 	lists   lists
 	places  *connlimit.Limiter // of queries that are held
 	readers *readers
-	turns   *fairsem.Budget // of answers that are made for one reader
+	turns   *fairsem.Semaphore // of answers that are made for one reader
 	updated latest.Signal
 	closed  context.Context // done once no query is to be held
 	close   context.CancelFunc
@@ -67,7 +67,7 @@ type Server struct {
 func New(opts Options) *Server {
 	most := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
 	s := &Server{opts: opts, lists: newLists(opts.Snapshot), places: connlimit.New(most, most/2), readers: newReaders(), updated: latest.NewSignal()}
-	s.turns = fairsem.New(fairsem.Options{Total: madeAtOnce, Waiting: maxReaders, Most: writeTime})
+	s.turns = fairsem.New(fairsem.Options{Total: madeAtOnce, MaxWaiters: maxReaders, MaxWait: writeTime})
 	s.closed, s.close = context.WithCancel(context.Background())
 	s.Handler = s.routes()
 	return s

@@ -20,10 +20,10 @@ func (g *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 		return func() {}, nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
-	if err := g.BodyBudget.Take(r.Context(), party, size); err != nil {
+	if err := g.BodyBudget.Acquire(r.Context(), party, size); err != nil {
 		return nil, &rejection{http.StatusServiceUnavailable, RefusedBytes, "the server is too busy to read the request body: " + err.Error()}
 	}
-	done = sync.OnceFunc(func() { g.BodyBudget.Give(party, size) })
+	done = sync.OnceFunc(func() { g.BodyBudget.Release(party, size) })
 	r.Body = admittedBody{r.Body, done}
 	return done, nil
 }

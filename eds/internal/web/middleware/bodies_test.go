@@ -46,7 +46,7 @@ func newReader() *reader {
 		time.Sleep(100 * time.Millisecond)
 		h.add(-aBody)
 	}), Options{
-		MaxBody: aBody, BodyBudget: fairsem.New(fairsem.Options{Total: room, Waiting: 1000, Most: 5 * time.Second}),
+		MaxBody: aBody, BodyBudget: fairsem.New(fairsem.Options{Total: room, MaxWaiters: 1000, MaxWait: 5 * time.Second}),
 		Refused: func(string) { h.mu.Lock(); h.refused++; h.mu.Unlock() }, Logger: slog.New(slog.DiscardHandler),
 	})
 	return h

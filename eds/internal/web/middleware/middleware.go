@@ -77,7 +77,7 @@ type Options struct {
 
 	// BodyBudget limits the total size of the request bodies that are being read. Nil means no limit. It requires
 	// MaxBody.
-	BodyBudget *fairsem.Budget
+	BodyBudget *fairsem.Semaphore
 
 	Refused func(reason string) // Refused is called for each rejected request. It may be nil.
 	Panics  panics.Catcher
@@ -90,8 +90,8 @@ type handler struct {
 	origins                *regapi.BrowserFilter
 	apiRate, discoveryRate *ratelimit.Table
 	denialLogRate          *ratelimit.Table // Limits the log lines about denied requests.
-	readSlots              *fairsem.Budget
-	responseBudget         *fairsem.Budget // Limits the memory held by large responses.
+	readSlots              *fairsem.Semaphore
+	responseBudget         *fairsem.Semaphore // Limits the memory held by large responses.
 	next                   http.Handler
 }
 
@@ -104,7 +104,7 @@ func New(next http.Handler, o Options) http.Handler {
 		Options: o, next: next, origins: regapi.NewBrowserFilter(o.Listen, o.Hosts),
 		// Allow bursts of two seconds' worth of requests.
 		apiRate: ratelimit.New(o.Rate, 2*o.Rate), discoveryRate: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
-		denialLogRate: ratelimit.New(1, denialBurst), readSlots: newReadSlots(), responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, Waiting: maxLargeResponseWaiters}),
+		denialLogRate: ratelimit.New(1, denialBurst), readSlots: newReadSlots(), responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, MaxWaiters: maxLargeResponseWaiters}),
 	}, o.Panics)
 }
 

@@ -31,8 +31,8 @@ const (
 	maxLargeResponseWaiters = 10_000    // Requests that may reserve at the same moment. None of them blocks.
 )
 
-func newReadSlots() *fairsem.Budget {
-	return fairsem.New(fairsem.Options{Total: maxConcurrentReads, Waiting: maxQueuedReads, Each: maxQueuedReads / 4, Most: readQueueTimeout})
+func newReadSlots() *fairsem.Semaphore {
+	return fairsem.New(fairsem.Options{Total: maxConcurrentReads, MaxWaiters: maxQueuedReads, MaxWaitersPerParty: maxQueuedReads / 4, MaxWait: readQueueTimeout})
 }
 
 // serveNext calls the wrapped handler, with compression and within the limits above. A read request first waits for a
@@ -44,15 +44,15 @@ func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 	}
 	party, done := fleet.PartyOf(r.RemoteAddr), func() {}
 	if kind == kindRead { // Consul's blocking queries stay open for long, so they have a separate limit.
-		if err := g.readSlots.Take(r.Context(), party, 1); err != nil {
+		if err := g.readSlots.Acquire(r.Context(), party, 1); err != nil {
 			g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests are queued: try again in a second"})
 			return
 		}
-		done = sync.OnceFunc(func() { g.readSlots.Give(party, 1) })
+		done = sync.OnceFunc(func() { g.readSlots.Release(party, 1) })
 		defer done()
 	}
 	reserve := func(n int64) (func(), error) {
-		return func() { g.responseBudget.Give(party, n) }, g.responseBudget.Take(r.Context(), party, n)
+		return func() { g.responseBudget.Release(party, n) }, g.responseBudget.Acquire(r.Context(), party, n)
 	}
 	a := &responseWriter{ResponseWriter: w, acceptsGzip: AcceptsGzip(r.Header), onSend: done, reserve: reserve}
 	g.next.ServeHTTP(a, r)
