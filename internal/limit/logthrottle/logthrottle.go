@@ -1,5 +1,5 @@
-// Package logthrottle keeps what repeats from filling the log, such as what a loop reports at each turn
-// or strangers cause: it is logged the first time, and once a minute from then on.
+// Package logthrottle stops repeated messages from flooding the log, such as errors from a retry loop or from
+// unauthenticated clients. A message is logged the first time, and then at most once a minute.
 package logthrottle
 
 import (
@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	Window = time.Minute // in which a line is logged once
-	Most   = 64          // lines in it: an error may have another text each time, and strangers cause some
+	Window = time.Minute // A line is logged at most once per Window.
+	// Limits distinct lines per Window, because an error's text can vary and remote clients can influence it.
+	Most = 64
 )
 
-// Logger returns a logger that leaves out the lines that it has logged within the last minute.
+// Logger returns a logger that suppresses lines that it has already logged within the last Window.
 func Logger(l *slog.Logger) *slog.Logger {
 	return slog.New(handler{l.Handler(), NewLines()})
 }
@@ -48,16 +49,17 @@ func (h handler) WithGroup(name string) slog.Handler {
 	return Logger(slog.New(h.Handler.WithGroup(name))).Handler()
 }
 
-// Lines remembers what was logged within the last minute. Any goroutine may call its methods.
+// Lines remembers what was logged within the last Window. It is safe for concurrent use.
 type Lines struct {
 	mu     sync.Mutex
 	logged map[string]time.Time
 }
 
-// NewLines returns Lines of which none was logged.
+// NewLines returns an empty Lines.
 func NewLines() *Lines { return &Lines{logged: make(map[string]time.Time)} }
 
-// Due reports whether a line, or one of its kind, is to be logged now, and takes it for logged then.
+// Allow reports whether line should be logged now, and if so, records it as logged. The line can be any key that
+// identifies a kind of message.
 func (l *Lines) Due(line string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
