@@ -86,7 +86,7 @@ func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines()}
 // level returns the level at which to log a line with the given key. That is want, or DEBUG if such a line was logged
 // recently.
 func (t *logThrottle) level(key string, want slog.Level) slog.Level {
-	if want > slog.LevelDebug && !t.lines.Due(key, time.Now()) {
+	if want > slog.LevelDebug && !t.lines.Allow(key, time.Now()) {
 		return slog.LevelDebug
 	}
 	return want

@@ -179,8 +179,8 @@ func TestAFloodFromManyAddressesIsBounded(t *testing.T) {
 			loud++
 		}
 	}
-	if loud != logthrottle.Most {
-		t.Errorf("%d lines were loud, want %d", loud, logthrottle.Most)
+	if loud != logthrottle.MaxLines {
+		t.Errorf("%d lines were loud, want %d", loud, logthrottle.MaxLines)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 const (
 	Window = time.Minute // A line is logged at most once per Window.
 	// Limits distinct lines per Window, because an error's text can vary and remote clients can influence it.
-	Most = 64
+	MaxLines = 64
 )
 
 // Logger returns a logger that suppresses lines that it has already logged within the last Window.
@@ -33,7 +33,7 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		line += " " + a.String()
 		return true
 	})
-	if !h.lines.Due(line, r.Time) {
+	if !h.lines.Allow(line, r.Time) {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)
@@ -60,11 +60,11 @@ func NewLines() *Lines { return &Lines{logged: make(map[string]time.Time)} }
 
 // Allow reports whether line should be logged now, and if so, records it as logged. The line can be any key that
 // identifies a kind of message.
-func (l *Lines) Due(line string, now time.Time) bool {
+func (l *Lines) Allow(line string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.logged, func(_ string, at time.Time) bool { return now.Sub(at) >= Window })
-	if _, known := l.logged[line]; known || len(l.logged) >= Most {
+	if _, known := l.logged[line]; known || len(l.logged) >= MaxLines {
 		return false
 	}
 	l.logged[line] = now

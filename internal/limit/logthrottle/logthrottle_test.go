@@ -37,11 +37,11 @@ func TestLinesOfManyKindsAreBounded(t *testing.T) {
 	lines, logged := NewLines(), 0
 	now := time.Now()
 	for i := range 10_000 {
-		if lines.Due(strconv.Itoa(i), now) {
+		if lines.Allow(strconv.Itoa(i), now) {
 			logged++
 		}
 	}
-	if logged != Most || len(lines.logged) > Most {
-		t.Errorf("%d lines were logged and %d are remembered, want %d", logged, len(lines.logged), Most)
+	if logged != MaxLines || len(lines.logged) > MaxLines {
+		t.Errorf("%d lines were logged and %d are remembered, want %d", logged, len(lines.logged), MaxLines)
 	}
 }
