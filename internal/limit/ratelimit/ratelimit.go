@@ -1,5 +1,5 @@
-// Package ratelimit limits how often something happens, by party: a token bucket for each, in
-// a table of bounded size.
+// Package ratelimit limits the rate of events per party, which is a client's address. Each party has a token bucket in
+// a table of limited size.
 package ratelimit
 
 import (
@@ -11,12 +11,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxParties bounds how many parties have a bucket of their own; further ones share one.
+// maxParties limits how many parties have their own bucket. Additional parties share one.
 const maxParties = 10_000
 
-// Table has the buckets of all parties. Any goroutine may call its methods.
+// Table contains the token buckets of all parties. It is safe for concurrent use.
 type Table struct {
-	perSecond rate.Limit // 0 or less: no limit
+	perSecond rate.Limit // Zero or less means no limit.
 	burst     int
 
 	mu     sync.Mutex
@@ -27,18 +27,18 @@ type Table struct {
 
 type bucket struct {
 	*rate.Limiter
-	refused int // since it allowed something last
+	refused int // Events denied since the last one that was allowed.
 }
 
-// New returns a Table that allows each party so much per second, and burst at a time.
-// Where perSecond is 0 or less there is no limit.
+// New returns a Table that allows each party perSecond events per second, in bursts of up to burst. There is no limit
+// if perSecond is zero or less.
 func New(perSecond, burst int) *Table {
 	t := &Table{perSecond: rate.Limit(perSecond), burst: max(burst, 0), by: make(map[netip.Addr]*bucket)}
 	t.others = t.full()
 	return t
 }
 
-// Every returns a Table that allows each party one thing in each interval.
+// Every returns a Table that allows each party one event per interval.
 func Every(interval time.Duration) *Table {
 	t := &Table{perSecond: rate.Every(interval), burst: 1, by: make(map[netip.Addr]*bucket)}
 	t.others = t.full()
@@ -47,8 +47,8 @@ func Every(interval time.Duration) *Table {
 
 func (t *Table) full() *bucket { return &bucket{Limiter: rate.NewLimiter(t.perSecond, t.burst)} }
 
-// Allow reports whether the party may do something now, and if so, how often it was refused
-// since it was allowed to last.
+// Allow reports whether the party may have an event now. If so, it also returns how many were denied since the last
+// allowed one.
 func (t *Table) Allow(party netip.Addr, now time.Time) (ok bool, refused int) {
 	if t.perSecond <= 0 {
 		return true, 0
@@ -64,15 +64,15 @@ func (t *Table) Allow(party netip.Addr, now time.Time) (ok bool, refused int) {
 	return true, refused
 }
 
-// Len is how many parties have a bucket of their own.
+// Len returns the number of parties that have their own bucket.
 func (t *Table) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.by)
 }
 
-// of returns the bucket of a party. Once there are too many, those that are as good as new
-// are removed, once a second at most: it takes a look at all of them. The caller holds mu.
+// bucketFor returns the party's bucket. If the table is full, it evicts the buckets that have completely refilled. That
+// scans the whole table, so it happens at most once a second. The caller must hold mu.
 func (t *Table) of(party netip.Addr, now time.Time) *bucket {
 	if b, ok := t.by[party]; ok {
 		return b
