@@ -34,9 +34,9 @@ func TestFullTableIsReadOnceASecond(t *testing.T) {
 		table.Allow(addr(i), now)
 	}
 	table.Allow(addr(maxParties), now)
-	table.by[addr(0)] = table.full()
+	table.buckets[addr(0)] = table.newBucket()
 	table.Allow(addr(maxParties+1), now.Add(999*time.Millisecond))
-	if _, kept := table.by[addr(0)]; !kept {
+	if _, kept := table.buckets[addr(0)]; !kept {
 		t.Error("it was read again before a second was over")
 	}
 	if table.Allow(addr(maxParties+1), now.Add(time.Second)); table.Len() != 1 {
