@@ -1,4 +1,4 @@
-// Package gctune sets when a process collects garbage, depending on its role. GOGC has priority.
+// Package gctune tunes the garbage collector for the role of the process. It does nothing if GOGC is set.
 package gctune
 
 import (
@@ -7,24 +7,22 @@ import (
 )
 
 const (
-	// server is by how many percent the heap of an EDS server may grow before garbage is
-	// collected. Go's own 100 keeps a byte free for each that is in use, and here nearly
-	// all of it is in use for long: for each client and each name that it asked for. Half
-	// of that costs a change hardly more processor time; a quarter costs it half as much
-	// again.
+	// serverGCPercent is the GOGC value of an EDS server. Go's default of 100 doubles the heap, and nearly all of a
+	// server's heap is long-lived state about clients and their subscriptions. At 50 an update costs hardly more CPU
+	// time, whereas at 25 it costs 50% more.
 	server = 50
 
-	// member is the same for a member that serves no Envoy. It uses some megabytes, most
-	// of them for types that only other commands need, and scanning these was a good part
-	// of its processor time while it joined a pool of 100. It costs up to 20 MB.
+	// memberGCPercent is the GOGC value of a member that serves no Envoy. Its heap is a few megabytes, mostly types
+	// that only other commands need, and scanning them is a large part of the CPU time needed to join a pool of 100.
+	// The higher value costs up to 20 MB.
 	member = 400
 )
 
-// CollectEarly is for the main function of an EDS server.
+// ForServer tunes the collector for an EDS server. Call it from main.
 func CollectEarly() { set(server) }
 
-// CollectLate is for the main function of any other member, but for the agent of a machine: it decodes more, and Go's own 100 saves
-// it 10 MB for hardly more processor time.
+// ForMember tunes the collector for any other member, except an agent. An agent decodes more data, and Go's default
+// saves it 10 MB at hardly any cost in CPU time.
 func CollectLate() { set(member) }
 
 func set(percent int) {

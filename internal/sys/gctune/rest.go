@@ -9,18 +9,21 @@ import (
 	"time"
 )
 
-// A large heap needs less room for garbage than server gives it: at rest half of 400 MB would last for minutes. And
-// what lives for long is strewn over all the room that there was, which cannot be given back then.
+// A large heap needs less headroom for garbage than serverGCPercent gives it. An idle server with a 400 MB heap would
+// take minutes to fill another 200 MB. Long-lived objects also fragment all the space that the heap has used, so the
+// runtime cannot return it to the OS.
 const (
-	step      = 10        // percent; there are few values, since to set one stops all goroutines
-	busy      = 20        // percent by which it may grow at least while much garbage is made, and step otherwise
-	roomBusy  = 100 << 20 // bytes by which it may grow then, roughly, where that is more
-	roomRest  = 32 << 20  // and otherwise
+	// GOGC changes in coarse steps, because setting it stops the world. This is also the minimum while idle.
+	step      = 10
+	busy      = 20        // The minimum GOGC while the process allocates heavily.
+	roomBusy  = 100 << 20 // The approximate headroom in bytes while busy, if that is more than the minimum.
+	roomRest  = 32 << 20  // The same while idle.
 	lookEvery = time.Second
-	calmLooks = 30 // in which less garbage is made than a busy heap has room for: then it is at rest
+	calmLooks = 30 // The process is idle if it allocates less than the busy headroom during this many samples.
 )
 
-// Follow comes after CollectEarly. Until stop is called it gives a large heap less room, and least while little garbage is made.
+// AdaptToHeap keeps adjusting GOGC until stop is called. A large heap gets proportionally less headroom, and the least
+// while the process is idle. Call it after ForServer.
 func Follow() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
@@ -51,21 +54,23 @@ func follow(ctx context.Context) {
 		}
 		debug.SetGCPercent(next)
 		if next < percent && r.resting {
-			debug.FreeOSMemory() // the runtime would do so after two more collections, which take minutes at rest
+			// The runtime would only do this after two more collections, which take minutes when idle.
+			debug.FreeOSMemory()
 		}
 		percent = next
 	}
 }
 
-// room is for the garbage of a heap. It grows at once, and shrinks after calmLooks.
+// headroom computes how much garbage the heap may accumulate. It grows immediately under load, and shrinks after
+// idleSamples quiet samples.
 type room struct {
 	resting bool
-	began   uint64 // bytes that were allocated before the looks
+	began   uint64 // Total bytes allocated when the current run of samples began.
 	looks   int
 }
 
-// percent returns by how much a heap may grow of which live bytes are in use. It is called each lookEvery, with all
-// bytes that were ever allocated.
+// percent returns the GOGC value for a heap with live bytes in use. It must be called every sampleInterval with the
+// cumulative number of bytes allocated.
 func (r *room) percent(live, allocated uint64) int {
 	r.looks++
 	if much := allocated-r.began > max(roomBusy, live*busy/100); much || r.looks >= calmLooks {
