@@ -53,8 +53,8 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 				return cli.PrintCheckOK(c)
 			}
 			opts.Notify = true
-			gctune.CollectEarly()
-			defer gctune.Follow()()
+			gctune.ForServer()
+			defer gctune.AdaptToHeap()()
 			defer reloadOnSIGHUP(c, &flags.logs)()
 			return explainEDSError(opterr.Rename(eds.Run(c.Context(), opts), edsFlagByOption))
 		},

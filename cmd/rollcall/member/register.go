@@ -58,7 +58,7 @@ it, because a member cannot prove that it owns another machine's address.`,
 			case duplicate:
 				e.Logger.Warn(duplicateEndpointMessage, "service", e.Service.Name, "address", address, "do", duplicateEndpointHint)
 			}
-			gctune.CollectLate()
+			gctune.ForMember()
 			e.Manager = manager.open()
 			defer e.Manager.Close()
 			return opterr.Rename(run.Register(c.Context(), e), poolFlagByOption)

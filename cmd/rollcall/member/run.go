@@ -74,7 +74,7 @@ The health check is one of:
 			opts.Stdin, opts.Stdout, opts.Stderr = os.Stdin, os.Stdout, os.Stderr
 			opts.Manager = manager.open()
 			defer opts.Manager.Close()
-			gctune.CollectLate()
+			gctune.ForMember()
 			return runProgram(c.Context(), opts)
 		},
 	}

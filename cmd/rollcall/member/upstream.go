@@ -61,7 +61,7 @@ first, so no request is lost.`,
 				free := netip.AddrPortFrom(at.Addr(), cmp.Or(port, math.MaxUint16))
 				return reportCheckResult(c, opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
 			}
-			gctune.CollectLate()
+			gctune.ForMember()
 			return opterr.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloFlagByOption)
 		},
 	}

@@ -10,22 +10,22 @@ const (
 	// serverGCPercent is the GOGC value of an EDS server. Go's default of 100 doubles the heap, and nearly all of a
 	// server's heap is long-lived state about clients and their subscriptions. At 50 an update costs hardly more CPU
 	// time, whereas at 25 it costs 50% more.
-	server = 50
+	serverGCPercent = 50
 
 	// memberGCPercent is the GOGC value of a member that serves no Envoy. Its heap is a few megabytes, mostly types
 	// that only other commands need, and scanning them is a large part of the CPU time needed to join a pool of 100.
 	// The higher value costs up to 20 MB.
-	member = 400
+	memberGCPercent = 400
 )
 
 // ForServer tunes the collector for an EDS server. Call it from main.
-func CollectEarly() { set(server) }
+func ForServer() { setGCPercent(serverGCPercent) }
 
 // ForMember tunes the collector for any other member, except an agent. An agent decodes more data, and Go's default
 // saves it 10 MB at hardly any cost in CPU time.
-func CollectLate() { set(member) }
+func ForMember() { setGCPercent(memberGCPercent) }
 
-func set(percent int) {
+func setGCPercent(percent int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(percent)
 	}

@@ -13,8 +13,8 @@ func TestGarbageCollectionFollowsTheKindOfProcessUnlessGOGCIsSet(t *testing.T) {
 		set  func()
 		want int
 	}{
-		{"200", CollectEarly, 77}, {"off", CollectEarly, 77}, {"", CollectEarly, server},
-		{"200", CollectLate, 77}, {"", CollectLate, member},
+		{"200", ForServer, 77}, {"off", ForServer, 77}, {"", ForServer, serverGCPercent},
+		{"200", ForMember, 77}, {"", ForMember, memberGCPercent},
 	} {
 		t.Setenv("GOGC", tt.gogc)
 		tt.set()

@@ -46,7 +46,7 @@ func writeFiles(dir string) error {
 
 // answer is the server to measure, with the same records.
 func answer(ctx context.Context, addr string) error {
-	gctune.CollectEarly()
+	gctune.ForServer()
 	s, err := dns.New(dns.Options{Domain: dns.DefaultDomain, Rate: 1 << 30, Refused: func(string) {}, Logger: slog.Default()})
 	if err != nil {
 		return err

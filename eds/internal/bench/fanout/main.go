@@ -32,7 +32,7 @@ func main() {
 	defer stop()
 	err := func() error {
 		if *serve != "" {
-			gctune.CollectEarly()
+			gctune.ForServer()
 			stop, err := profiled(*profile, *serve)
 			if err != nil {
 				return err

@@ -9,20 +9,20 @@ func TestLargeHeapHasLessRoomAndLeastAtRest(t *testing.T) {
 		live, eachSecond uint64
 		want             int
 	}{
-		"small, at rest": {20 * mb, 0, server}, "small and busy": {60 * mb, 500 * mb, server},
-		"large and busy": {500 * mb, 100 * mb, busy}, "very large and busy": {3001 * mb, 100 * mb, busy}, "large, at rest": {500 * mb, mb, step},
+		"small, at rest": {20 * mb, 0, serverGCPercent}, "small and busy": {60 * mb, 500 * mb, serverGCPercent},
+		"large and busy": {500 * mb, 100 * mb, minBusyPercent}, "very large and busy": {3001 * mb, 100 * mb, minBusyPercent}, "large, at rest": {500 * mb, mb, percentStep},
 	} {
-		var r room
+		var r headroom
 		allocated := uint64(5000 * mb) // while it was filled
 		got := r.percent(c.live, allocated)
-		for range 2 * calmLooks {
+		for range 2 * idleSamples {
 			allocated += c.eachSecond
 			got = r.percent(c.live, allocated)
 		}
 		if got != c.want {
 			t.Errorf("%s: it may grow by %d %%, want %d", name, got, c.want)
 		}
-		if got := r.percent(c.live, allocated+c.live+100*mb); got < busy {
+		if got := r.percent(c.live, allocated+c.live+100*mb); got < minBusyPercent {
 			t.Errorf("%s: it may grow by %d %% when there is work again", name, got)
 		}
 	}
@@ -30,9 +30,9 @@ func TestLargeHeapHasLessRoomAndLeastAtRest(t *testing.T) {
 
 // Each time that it comes to rest costs a collection.
 func TestHeapDoesNotComeToRestBetweenChangesThatFollowEachOther(t *testing.T) {
-	var r room
-	for second := range uint64(10 * calmLooks) {
-		if got := r.percent(500*mb, second/5*30*mb); got != busy {
+	var r headroom
+	for second := range uint64(10 * idleSamples) {
+		if got := r.percent(500*mb, second/5*30*mb); got != minBusyPercent {
 			t.Fatalf("after %d s it may grow by %d %%", second, got)
 		}
 	}
