@@ -1,4 +1,4 @@
-// Package localaddr tells which addresses this machine has.
+// Package localaddr determines whether an IP address belongs to this machine.
 package localaddr
 
 import (
@@ -8,13 +8,14 @@ import (
 	"syscall"
 )
 
-// Has reports whether addr is an address of this machine that is in use: the kernel then connects to it
-// from addr itself, or from another loopback address. It sends nothing. Where the kernel cannot say, it is.
+// Has reports whether addr is an active address of this machine. It connects a UDP socket, which sends nothing, and
+// checks whether the kernel chooses addr itself or a loopback address as the source. If the kernel cannot tell, Has
+// returns true.
 func Has(addr netip.Addr) bool {
 	if addr.Unmap().IsLoopback() {
 		return true
 	}
-	const discard = 9 // any port will do
+	const discard = 9 // Any port would do.
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, discard)))
 	if err != nil {
 		return !errors.Is(err, syscall.ENETUNREACH) && !errors.Is(err, syscall.EHOSTUNREACH) && !errors.Is(err, syscall.EADDRNOTAVAIL)
