@@ -1,4 +1,5 @@
-// Package openconns finds the connections to an endpoint that leaves on which requests may be in flight that no client reports.
+// Package openconns finds the open TCP connections to a draining endpoint by reading /proc. A drain uses it to wait for
+// requests in flight from clients that do not report them.
 package openconns
 
 import (
@@ -20,41 +21,43 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Every is how often a drain looks for connections at most.
+// PollInterval is the shortest time between two checks during a drain.
 const Every = 10 * time.Millisecond
 
-// Connections are those to an endpoint. Clients have removed it by then: they close a connection once its last
-// request has ended, and those that are idle at once.
+// Connections tracks the connections to an endpoint that clients have already removed. Clients close idle connections
+// immediately and the others after their last request, so an open connection indicates a request in flight.
 type Connections struct {
-	of    netip.AddrPort                                 // the endpoint
-	list  func(netip.AddrPort) ([]netip.AddrPort, error) // connections
-	from  []Clients                                      // who said so last
-	open  map[netip.AddrPort]bool                        // by the address of the client
+	of netip.AddrPort
+	// Returns the remote addresses of the endpoint's connections.
+	list  func(netip.AddrPort) ([]netip.AddrPort, error)
+	from  []Clients               // The clients passed to the last Poll.
+	open  map[netip.AddrPort]bool // The connections still open, by remote address.
 	looks int
-	again time.Time // not before this
+	again time.Time // The earliest time to read the kernel's list again.
 }
 
-// Clients are those of an EDS server that may have requests in flight.
+// Clients describes the clients of one EDS server that may have requests in flight.
 type Clients struct {
-	Server   netip.Addr     `json:"server"` // where it gossips
+	Server   netip.Addr     `json:"server"` // The EDS server's gossip address.
 	Machines fleet.Machines `json:"machines"`
 }
 
-// has reports whether a connection from an address to one of own may be of such a client. One that reaches the EDS
-// server over its loopback interface is on that server's machine, and one that reaches it from own is here.
+// mayInclude reports whether a connection from the address from to the address local may belong to one of these
+// clients. A client that reaches the EDS server over loopback runs on that server's machine. A client that reaches it
+// from local runs on this machine, and may connect over loopback.
 func (u Clients) has(from, own netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
 	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) || from.IsLoopback() && u.Machines.Has(own)
 }
 
-// New returns the connections to an endpoint of this machine.
+// New returns a tracker for an endpoint on this machine.
 func New(of netip.AddrPort) *Connections {
 	return &Connections{of: of, list: func(of netip.AddrPort) ([]netip.AddrPort, error) { return connections("self", of) }}
 }
 
-// Published returns the connections to an endpoint of this machine behind which a container is, whose first process has a number
-// here, and which serves at an address of its own. Some end at a proxy of the container engine; the kernel passes on the others,
-// and lists them in the container's network alone.
+// Published returns a tracker for a container's published port. The pid is the container's first process as seen from
+// this machine, and inner is the address on which the container listens. Some connections end at the container engine's
+// proxy. The kernel forwards the others, and lists them only in the container's network namespace.
 func Published(of netip.AddrPort, process int, inner netip.AddrPort) *Connections {
 	return &Connections{of: of, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
 		here, failed := connections("self", of)
@@ -63,7 +66,8 @@ func Published(of netip.AddrPort, process int, inner netip.AddrPort) *Connection
 	}}
 }
 
-// seenFromOutside gives connections that come from this machine its address own: a container sees that of its gateway.
+// rewriteLocalSources replaces the source address of connections from this machine with local, because a container sees
+// them as coming from its gateway.
 func seenFromOutside(list []netip.AddrPort, own netip.Addr) []netip.AddrPort {
 	all, _ := net.InterfaceAddrs()
 	here := make(map[netip.Addr]bool, len(all))
@@ -80,8 +84,9 @@ func seenFromOutside(list []netip.AddrPort, own netip.Addr) []netip.AddrPort {
 	return list
 }
 
-// Look returns from which addresses there still are some. New ones are not of clients that removed the endpoint. If
-// this machine does not know the endpoint's connections, there are none.
+// Poll returns the IP addresses from which the given clients still have connections. It ignores connections opened
+// after the first poll, because clients that have removed the endpoint open no new ones. If the kernel's list is
+// unavailable, it returns nothing.
 func (u *Connections) Look(from []Clients, now time.Time) (addrs []string) {
 	if len(from) == 0 {
 		return nil
@@ -97,7 +102,7 @@ func (u *Connections) Look(from []Clients, now time.Time) (addrs []string) {
 			}
 		}
 		u.from, u.open = from, open
-		u.looks++ // a look may take long, among 100,000 connections: so there are ever fewer
+		u.looks++ // A poll can be slow with 100,000 connections, so polls back off.
 		u.again = now.Add(time.Duration(u.looks) * time.Since(began))
 	}
 	for c := range u.open {
@@ -107,7 +112,7 @@ func (u *Connections) Look(from []Clients, now time.Time) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Waits says what a drain waits for.
+// WaitReasons describes the connections that a drain is still waiting for.
 func (u *Connections) Waits(from []Clients) []string {
 	addrs := u.Look(from, time.Now())
 	if len(addrs) == 0 {
@@ -116,20 +121,19 @@ func (u *Connections) Waits(from []Clients) []string {
 	return []string{"requests may be in flight on connections from " + strings.Join(addrs, ", ")}
 }
 
-// The states of sockets in the kernel's lists, from its net/tcp_states.h.
+// Socket states in /proc/net/tcp, from the kernel's net/tcp_states.h.
 const (
 	tcpEstablished = "01"
 	tcpListen      = "0A"
 )
 
-// connections returns the remote addresses of the connections to an endpoint that the kernel lists for a process, in whose
-// network it is.
+// listConnections returns the remote addresses of the connections to an endpoint in the network namespace of a process.
 func connections(process string, to netip.AddrPort) (list []netip.AddrPort, err error) {
 	var all []socket
 	for _, name := range []string{"tcp", "tcp6"} {
 		file := "/proc/" + process + "/net/" + name
 		f, err := os.Open(file)
-		if err != nil { // another system, or no IPv6
+		if err != nil { // The system is not Linux, or has no IPv6.
 			continue
 		}
 		some, err := socketsOf(f, to.Port())
@@ -139,7 +143,8 @@ func connections(process string, to netip.AddrPort) (list []netip.AddrPort, err 
 		}
 		all = append(all, some...)
 	}
-	// Where a program listens at the endpoint's address alone, another one may have the port at another.
+	// If the application listens only on the endpoint's address, another application may use the same port on a
+	// different address.
 	alone := slices.ContainsFunc(all, func(s socket) bool { return s.state == tcpListen && s.local == to.Addr().Unmap() })
 	for _, s := range all {
 		if s.state == tcpEstablished && (!alone || s.local == to.Addr().Unmap()) {
@@ -149,19 +154,20 @@ func connections(process string, to netip.AddrPort) (list []netip.AddrPort, err 
 	return list, nil
 }
 
-// socket is a line of the kernel's list.
+// socket is one line of /proc/net/tcp.
 type socket struct {
 	local  netip.Addr
 	remote netip.AddrPort
 	state  string
 }
 
-// socketsOf reads those of a port. A busy machine has tens of thousands of others, most of them closed.
+// socketsOf parses only the sockets with the given local port. A busy machine has tens of thousands of others, most of
+// them closed.
 func socketsOf(r io.Reader, port uint16) (list []socket, err error) {
 	suffix := fmt.Sprintf(":%04X", port)
 	named := []byte(suffix + " ")
 	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 64<<10), 64<<10) // the kernel makes as much at a time as is read
+	lines.Buffer(make([]byte, 64<<10), 64<<10) // The kernel generates as much per read as the buffer can take.
 	for lines.Scan() {
 		if !bytes.Contains(lines.Bytes(), named) {
 			continue
@@ -183,8 +189,8 @@ func socketsOf(r io.Reader, port uint16) (list []socket, err error) {
 	return list, lines.Err()
 }
 
-// kernelAddr reads an address as the kernel writes it: words of four bytes, each as a number of this
-// machine in hexadecimal, and the port.
+// parseKernelAddr parses an address from /proc/net/tcp: hexadecimal 32-bit words in native byte order, a colon, and the
+// port.
 func kernelAddr(s string) (netip.AddrPort, error) {
 	ip, port, _ := strings.Cut(s, ":")
 	words, err := hex.DecodeString(ip)
