@@ -182,10 +182,10 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 				return st.clients, errors.Join(st.unaccounted, err)
 			}
 			settled = true
-			poll.Reset(openconns.Every)
+			poll.Reset(openconns.PollInterval)
 		}
 		if len(st.waitingFor) == 0 {
-			st.waitingFor = open.Waits(r.ledger.possiblyBusyClients(members))
+			st.waitingFor = open.WaitReasons(r.ledger.possiblyBusyClients(members))
 		}
 		r.drainWaitingFor.Store(&st.waitingFor)
 		if len(st.waitingFor) == 0 {

@@ -98,7 +98,7 @@ func (c controlHandler) awaitReplacement(ctx context.Context, id string, deadlin
 	if err := c.table.refreshContainers(ctx); err != nil {
 		return err
 	}
-	ticker := time.NewTicker(openconns.Every)
+	ticker := time.NewTicker(openconns.PollInterval)
 	defer ticker.Stop()
 	for {
 		err := c.table.checkReplacementReady(id)
@@ -119,7 +119,7 @@ func (c controlHandler) streamProgress(ctx context.Context, d *containerDrain, d
 	if out.write(nil) != nil {
 		return false
 	}
-	ticker := time.NewTicker(openconns.Every)
+	ticker := time.NewTicker(openconns.PollInterval)
 	defer ticker.Stop()
 	began, reported := time.Now(), []string(nil)
 	for ctx.Err() == nil {

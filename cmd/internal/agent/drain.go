@@ -183,7 +183,7 @@ func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 		}
 		d.openConns[addr] = openconns.Published(addr, e.PID, inner)
 	}
-	return d.openConns[addr].Waits(e.status.Unsure)
+	return d.openConns[addr].WaitReasons(e.status.Unsure)
 }
 
 // undoDrainDelay is how long a drained container that keeps running stays out of service beyond its stop timeout.

@@ -22,18 +22,18 @@ import (
 )
 
 // PollInterval is the shortest time between two checks during a drain.
-const Every = 10 * time.Millisecond
+const PollInterval = 10 * time.Millisecond
 
 // Connections tracks the connections to an endpoint that clients have already removed. Clients close idle connections
 // immediately and the others after their last request, so an open connection indicates a request in flight.
 type Connections struct {
-	of netip.AddrPort
+	endpoint netip.AddrPort
 	// Returns the remote addresses of the endpoint's connections.
-	list  func(netip.AddrPort) ([]netip.AddrPort, error)
-	from  []Clients               // The clients passed to the last Poll.
-	open  map[netip.AddrPort]bool // The connections still open, by remote address.
-	looks int
-	again time.Time // The earliest time to read the kernel's list again.
+	list     func(netip.AddrPort) ([]netip.AddrPort, error)
+	clients  []Clients               // The clients passed to the last Poll.
+	open     map[netip.AddrPort]bool // The connections still open, by remote address.
+	polls    int
+	nextPoll time.Time // The earliest time to read the kernel's list again.
 }
 
 // Clients describes the clients of one EDS server that may have requests in flight.
@@ -45,30 +45,30 @@ type Clients struct {
 // mayInclude reports whether a connection from the address from to the address local may belong to one of these
 // clients. A client that reaches the EDS server over loopback runs on that server's machine. A client that reaches it
 // from local runs on this machine, and may connect over loopback.
-func (u Clients) has(from, own netip.Addr) bool {
+func (u Clients) mayInclude(from, local netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
-	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) || from.IsLoopback() && u.Machines.Has(own)
+	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) || from.IsLoopback() && u.Machines.Has(local)
 }
 
 // New returns a tracker for an endpoint on this machine.
-func New(of netip.AddrPort) *Connections {
-	return &Connections{of: of, list: func(of netip.AddrPort) ([]netip.AddrPort, error) { return connections("self", of) }}
+func New(endpoint netip.AddrPort) *Connections {
+	return &Connections{endpoint: endpoint, list: func(endpoint netip.AddrPort) ([]netip.AddrPort, error) { return listConnections("self", endpoint) }}
 }
 
 // Published returns a tracker for a container's published port. The pid is the container's first process as seen from
 // this machine, and inner is the address on which the container listens. Some connections end at the container engine's
 // proxy. The kernel forwards the others, and lists them only in the container's network namespace.
-func Published(of netip.AddrPort, process int, inner netip.AddrPort) *Connections {
-	return &Connections{of: of, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
-		here, failed := connections("self", of)
-		there, err := connections(strconv.Itoa(process), inner)
-		return append(here, seenFromOutside(there, of.Addr())...), errors.Join(failed, err)
+func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connections {
+	return &Connections{endpoint: endpoint, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
+		here, failed := listConnections("self", endpoint)
+		there, err := listConnections(strconv.Itoa(pid), inner)
+		return append(here, rewriteLocalSources(there, endpoint.Addr())...), errors.Join(failed, err)
 	}}
 }
 
 // rewriteLocalSources replaces the source address of connections from this machine with local, because a container sees
 // them as coming from its gateway.
-func seenFromOutside(list []netip.AddrPort, own netip.Addr) []netip.AddrPort {
+func rewriteLocalSources(list []netip.AddrPort, local netip.Addr) []netip.AddrPort {
 	all, _ := net.InterfaceAddrs()
 	here := make(map[netip.Addr]bool, len(all))
 	for _, a := range all {
@@ -78,7 +78,7 @@ func seenFromOutside(list []netip.AddrPort, own netip.Addr) []netip.AddrPort {
 	}
 	for i, c := range list {
 		if here[c.Addr()] {
-			list[i] = netip.AddrPortFrom(own, c.Port())
+			list[i] = netip.AddrPortFrom(local, c.Port())
 		}
 	}
 	return list
@@ -87,23 +87,23 @@ func seenFromOutside(list []netip.AddrPort, own netip.Addr) []netip.AddrPort {
 // Poll returns the IP addresses from which the given clients still have connections. It ignores connections opened
 // after the first poll, because clients that have removed the endpoint open no new ones. If the kernel's list is
 // unavailable, it returns nothing.
-func (u *Connections) Look(from []Clients, now time.Time) (addrs []string) {
+func (u *Connections) Poll(from []Clients, now time.Time) (addrs []string) {
 	if len(from) == 0 {
 		return nil
 	}
-	first := !slices.Equal(u.from, from)
-	if first || !now.Before(u.again) {
+	first := !slices.Equal(u.clients, from)
+	if first || !now.Before(u.nextPoll) {
 		began := time.Now()
-		list, _ := u.list(u.of)
+		list, _ := u.list(u.endpoint)
 		open := make(map[netip.AddrPort]bool)
 		for _, c := range list {
-			if (first || u.open[c]) && slices.ContainsFunc(from, func(f Clients) bool { return f.has(c.Addr(), u.of.Addr()) }) {
+			if (first || u.open[c]) && slices.ContainsFunc(from, func(f Clients) bool { return f.mayInclude(c.Addr(), u.endpoint.Addr()) }) {
 				open[c] = true
 			}
 		}
-		u.from, u.open = from, open
-		u.looks++ // A poll can be slow with 100,000 connections, so polls back off.
-		u.again = now.Add(time.Duration(u.looks) * time.Since(began))
+		u.clients, u.open = from, open
+		u.polls++ // A poll can be slow with 100,000 connections, so polls back off.
+		u.nextPoll = now.Add(time.Duration(u.polls) * time.Since(began))
 	}
 	for c := range u.open {
 		addrs = append(addrs, c.Addr().String())
@@ -113,8 +113,8 @@ func (u *Connections) Look(from []Clients, now time.Time) (addrs []string) {
 }
 
 // WaitReasons describes the connections that a drain is still waiting for.
-func (u *Connections) Waits(from []Clients) []string {
-	addrs := u.Look(from, time.Now())
+func (u *Connections) WaitReasons(from []Clients) []string {
+	addrs := u.Poll(from, time.Now())
 	if len(addrs) == 0 {
 		return nil
 	}
@@ -128,7 +128,7 @@ const (
 )
 
 // listConnections returns the remote addresses of the connections to an endpoint in the network namespace of a process.
-func connections(process string, to netip.AddrPort) (list []netip.AddrPort, err error) {
+func listConnections(process string, to netip.AddrPort) (list []netip.AddrPort, err error) {
 	var all []socket
 	for _, name := range []string{"tcp", "tcp6"} {
 		file := "/proc/" + process + "/net/" + name
@@ -145,9 +145,9 @@ func connections(process string, to netip.AddrPort) (list []netip.AddrPort, err 
 	}
 	// If the application listens only on the endpoint's address, another application may use the same port on a
 	// different address.
-	alone := slices.ContainsFunc(all, func(s socket) bool { return s.state == tcpListen && s.local == to.Addr().Unmap() })
+	boundToAddr := slices.ContainsFunc(all, func(s socket) bool { return s.state == tcpListen && s.local == to.Addr().Unmap() })
 	for _, s := range all {
-		if s.state == tcpEstablished && (!alone || s.local == to.Addr().Unmap()) {
+		if s.state == tcpEstablished && (!boundToAddr || s.local == to.Addr().Unmap()) {
 			list = append(list, s.remote)
 		}
 	}
@@ -176,11 +176,11 @@ func socketsOf(r io.Reader, port uint16) (list []socket, err error) {
 		if len(f) < 4 || !strings.HasSuffix(f[1], suffix) {
 			continue
 		}
-		local, err := kernelAddr(f[1])
+		local, err := parseKernelAddr(f[1])
 		if err != nil {
 			return nil, err
 		}
-		remote, err := kernelAddr(f[2])
+		remote, err := parseKernelAddr(f[2])
 		if err != nil {
 			return nil, err
 		}
@@ -191,7 +191,7 @@ func socketsOf(r io.Reader, port uint16) (list []socket, err error) {
 
 // parseKernelAddr parses an address from /proc/net/tcp: hexadecimal 32-bit words in native byte order, a colon, and the
 // port.
-func kernelAddr(s string) (netip.AddrPort, error) {
+func parseKernelAddr(s string) (netip.AddrPort, error) {
 	ip, port, _ := strings.Cut(s, ":")
 	words, err := hex.DecodeString(ip)
 	if err != nil || len(words)%4 != 0 {

@@ -35,13 +35,13 @@ func TestConnectionsToAnEndpointAreThoseThatTheKernelLists(t *testing.T) {
 		}
 		defer server.Close()
 		from := netip.MustParseAddrPort(conn.LocalAddr().String())
-		if list, err := connections("self", to); err != nil || !slices.Equal(list, []netip.AddrPort{from}) {
+		if list, err := listConnections("self", to); err != nil || !slices.Equal(list, []netip.AddrPort{from}) {
 			t.Errorf("%s has connections from %v, %v; want %v", at, list, err, from)
 		}
 		_ = conn.Close()
 		// The sleep paces a bounded poll.
 		for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
-			if list, err := connections("self", to); err == nil && len(list) == 0 {
+			if list, err := listConnections("self", to); err == nil && len(list) == 0 {
 				break
 			} else if time.Now().After(end) {
 				t.Fatalf("%s has connections from %v, %v after they were closed", at, list, err)
@@ -80,7 +80,7 @@ func TestOnlyOldConnectionsFromTheNamedMachinesAreWaitedFor(t *testing.T) {
 	is := func(want ...string) {
 		t.Helper()
 		now = now.Add(time.Minute)
-		if got := u.Look(from, now); !slices.Equal(got, want) {
+		if got := u.Poll(from, now); !slices.Equal(got, want) {
 			t.Errorf("it waits for %v, want %v", got, want)
 		}
 	}
@@ -105,7 +105,7 @@ func TestClientOfAnEDSServerIsKnownByTheAddressThatTheEndpointSees(t *testing.T)
 	} {
 		u := Clients{server, fleet.MachinesOf([]netip.Addr{c.client})}
 		for _, from := range []netip.Addr{server, here, other, loopback} {
-			if got, want := u.has(from, here), slices.Contains(c.want, from); got != want {
+			if got, want := u.mayInclude(from, here), slices.Contains(c.want, from); got != want {
 				t.Errorf("a connection from %v may be of the client at %v: %v, want %v", from, c.client, got, want)
 			}
 		}
@@ -125,11 +125,11 @@ func TestConnectionsToAPublishedPortAreThoseOfTheContainerToo(t *testing.T) {
 	defer conn.Close()
 	published, inner := netip.MustParseAddrPort("192.0.2.7:1"), netip.MustParseAddrPort(ln.Addr().String())
 	here := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{published.Addr()})}} // as others see this machine
-	if got := Published(published, os.Getpid(), inner).Look(here, time.Now()); !slices.Equal(got, []string{"192.0.2.7"}) {
+	if got := Published(published, os.Getpid(), inner).Poll(here, time.Now()); !slices.Equal(got, []string{"192.0.2.7"}) {
 		t.Errorf("there are connections from %q", got)
 	}
 	other := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{netip.MustParseAddr("192.0.2.8")})}}
-	if got := Published(published, os.Getpid(), inner).Look(other, time.Now()); len(got) > 0 {
+	if got := Published(published, os.Getpid(), inner).Poll(other, time.Now()); len(got) > 0 {
 		t.Errorf("another machine has connections from %q", got)
 	}
 }

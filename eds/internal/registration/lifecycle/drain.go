@@ -130,7 +130,7 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 		switch {
 		case len(drain.Unsure) == 0:
 		case isLocal:
-			behind = strings.Join(open.Waits(drain.Unsure), "; ")
+			behind = strings.Join(open.WaitReasons(drain.Unsure), "; ")
 		case time.Now().Before(deadline):
 			behind = "requests may be in flight: only an EDS server on the program's machine sees its connections"
 		}
