@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// retryEvery is how soon to look again when a child of our own has ended whose Wait has
-// not returned yet: the kernel may have more behind it.
+// retryInterval is how soon to check again when a child from Start has exited but its Wait has not returned yet. That
+// child can hide other exited children from waitid.
 const retryEvery = 10 * time.Millisecond
 
-// Reap waits for the orphans that become children of this process, until stop is
-// called. Without it they stay as zombies for as long as this process lives.
+// Reap collects the exit status of orphans that become children of this process, until stop is called. Otherwise they
+// would remain zombies for the life of this process.
 func Reap() (stop func()) {
 	signals, stopped := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(signals, syscall.SIGCHLD)
@@ -42,7 +42,7 @@ func Reap() (stop func()) {
 	}
 }
 
-// reapAll reports whether to look again soon.
+// reapAll reaps the orphans that have exited, and reports whether to retry soon.
 func reapAll() (again bool) {
 	for {
 		mu.Lock()
@@ -58,13 +58,12 @@ func reapAll() (again bool) {
 	}
 }
 
-// ended returns a child that has ended, and leaves its exit status where it is; 0 when
-// there is none.
+// peekExited returns the PID of an exited child without consuming its exit status, or 0 if there is none.
 func ended() (pid int) {
-	var info struct { // siginfo_t, of which unix.Siginfo does not show the part for SIGCHLD
+	var info struct { // This is siginfo_t. unix.Siginfo does not expose the SIGCHLD fields.
 		signo, errno, code int32
 		child              struct {
-			_      [0]uintptr // as the union in C is aligned
+			_      [0]uintptr // Aligns the struct like the union in C.
 			pid    int32
 			uid    uint32
 			status int32
@@ -77,7 +76,7 @@ func ended() (pid int) {
 		if err == unix.EINTR {
 			continue
 		}
-		if err != nil { // ECHILD: there are no children
+		if err != nil { // ECHILD means that there are no children.
 			return 0
 		}
 		return int(info.child.pid)

@@ -1,8 +1,8 @@
-// Package subprocess starts programs and waits for them, also as process 1 of a container,
-// whose children all orphans of the container become.
+// Package subprocess starts and waits for child processes in a way that also works as PID 1 of a container, which
+// inherits all orphans and must reap them.
 //
-// The children of a process are one set, and a wait for any of them takes its exit
-// status. So there is one register of them, as os/signal has one of handlers.
+// Waiting for any child could consume the exit status of one that other code is waiting for. So the package keeps one
+// process-wide set of the children that it started, much as os/signal keeps one set of handlers.
 package subprocess
 
 import (
@@ -11,11 +11,11 @@ import (
 )
 
 var (
-	mu  sync.Mutex           // held while a child starts, and while an orphan is reaped
-	own = make(map[int]bool) // what Start has started and Wait has not waited for yet
+	mu  sync.Mutex           // Held while a child starts and while an orphan is reaped.
+	own = make(map[int]bool) // The PIDs from Start for which Wait has not returned yet.
 )
 
-// Start starts cmd. Its exit status is for [Wait].
+// Start starts cmd, and reserves its exit status for [Wait].
 func Start(cmd *exec.Cmd) error {
 	mu.Lock()
 	defer mu.Unlock()
@@ -26,7 +26,7 @@ func Start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// Wait waits for what Start has started, and returns what cmd.Wait does.
+// Wait waits for a command started by Start, and returns the result of cmd.Wait.
 func Wait(cmd *exec.Cmd) error {
 	err := cmd.Wait()
 	mu.Lock()
@@ -35,7 +35,7 @@ func Wait(cmd *exec.Cmd) error {
 	return err
 }
 
-// Run is [Start] and [Wait].
+// Run calls [Start] and then [Wait].
 func Run(cmd *exec.Cmd) error {
 	if err := Start(cmd); err != nil {
 		return err
