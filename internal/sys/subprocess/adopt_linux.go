@@ -38,7 +38,7 @@ func Orphans() (pids []int) {
 		if len(state) < 3 || state[1] == 'Z' || !bytes.HasPrefix(state[2:], parent) {
 			continue
 		}
-		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path))); err == nil && !own[pid] {
+		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path))); err == nil && !started[pid] {
 			pids = append(pids, pid)
 		}
 	}

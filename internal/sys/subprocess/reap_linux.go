@@ -13,7 +13,7 @@ import (
 
 // retryInterval is how soon to check again when a child from Start has exited but its Wait has not returned yet. That
 // child can hide other exited children from waitid.
-const retryEvery = 10 * time.Millisecond
+const retryInterval = 10 * time.Millisecond
 
 // Reap collects the exit status of orphans that become children of this process, until stop is called. Otherwise they
 // would remain zombies for the life of this process.
@@ -25,7 +25,7 @@ func Reap() (stop func()) {
 		for {
 			var retry <-chan time.Time
 			if reapAll() {
-				retry = time.After(retryEvery)
+				retry = time.After(retryInterval)
 			}
 			select {
 			case <-signals:
@@ -46,8 +46,8 @@ func Reap() (stop func()) {
 func reapAll() (again bool) {
 	for {
 		mu.Lock()
-		pid := ended()
-		orphan := pid != 0 && !own[pid]
+		pid := peekExited()
+		orphan := pid != 0 && !started[pid]
 		if orphan {
 			_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil)
 		}
@@ -59,7 +59,7 @@ func reapAll() (again bool) {
 }
 
 // peekExited returns the PID of an exited child without consuming its exit status, or 0 if there is none.
-func ended() (pid int) {
+func peekExited() (pid int) {
 	var info struct { // This is siginfo_t. unix.Siginfo does not expose the SIGCHLD fields.
 		signo, errno, code int32
 		child              struct {

@@ -99,7 +99,7 @@ func TestAnOwnChildThatIsNotWaitedForYetHoldsUpNoOrphan(t *testing.T) {
 	if err := Run(exec.Command("/bin/sh", "-c", "(sh -c 'exit 9' &)")); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(5 * retryEvery) // The reaper must leave the child's exit status alone for five retries.
+	time.Sleep(5 * retryInterval) // The reaper must leave the child's exit status alone for five retries.
 	if err := Wait(cmd); err == nil || cmd.ProcessState.ExitCode() != 7 {
 		t.Errorf("Wait = %v, exit code %d, want 7", err, cmd.ProcessState.ExitCode())
 	}
@@ -110,7 +110,7 @@ func TestAProgramThatDoesNotStartIsNotWaitedFor(t *testing.T) {
 	if err := Run(exec.Command("/no/such/program")); err == nil {
 		t.Error("there is no error")
 	}
-	if len(own) != 0 {
-		t.Errorf("children are left in the register: %v", own)
+	if len(started) != 0 {
+		t.Errorf("children are left in the register: %v", started)
 	}
 }

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	mu  sync.Mutex           // Held while a child starts and while an orphan is reaped.
-	own = make(map[int]bool) // The PIDs from Start for which Wait has not returned yet.
+	mu      sync.Mutex           // Held while a child starts and while an orphan is reaped.
+	started = make(map[int]bool) // The PIDs from Start for which Wait has not returned yet.
 )
 
 // Start starts cmd, and reserves its exit status for [Wait].
@@ -22,7 +22,7 @@ func Start(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	own[cmd.Process.Pid] = true
+	started[cmd.Process.Pid] = true
 	return nil
 }
 
@@ -31,7 +31,7 @@ func Wait(cmd *exec.Cmd) error {
 	err := cmd.Wait()
 	mu.Lock()
 	defer mu.Unlock()
-	delete(own, cmd.Process.Pid)
+	delete(started, cmd.Process.Pid)
 	return err
 }
 
