@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// Level is what a line of that level begins with in the journal, as sd-daemon(3) defines it. Without it
-// journalctl -p takes each line for INFO.
+// LevelPrefix returns the prefix that sets a line's priority in the journal, as defined in sd-daemon(3). Without it,
+// journalctl -p treats every line as INFO.
 func Level(level slog.Level) string {
 	switch {
 	case level >= slog.LevelError:
@@ -25,8 +25,8 @@ func Level(level slog.Level) string {
 	}
 }
 
-// IsJournal reports whether f leads to the journal. systemd says so in a variable, which a process whose
-// output was redirected has, too: systemd.exec(5).
+// IsJournal reports whether f is connected to the journal. The presence of JOURNAL_STREAM is not enough, because a
+// process with redirected output inherits it too. See systemd.exec(5).
 func IsJournal(f *os.File) bool {
 	info, err := f.Stat()
 	if err != nil {
@@ -36,8 +36,7 @@ func IsJournal(f *os.File) bool {
 	return ok && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
 }
 
-// NewHandler returns the handler that write makes for a writer, whose lines go to w with their level
-// at the beginning.
+// NewHandler wraps the handler created by newHandler, so that each line goes to w with its priority prefix.
 func NewHandler(w io.Writer, write func(io.Writer) slog.Handler) slog.Handler {
 	l := &leveled{to: w}
 	return handler{write(l), l}
@@ -62,10 +61,10 @@ func (h handler) WithGroup(name string) slog.Handler {
 	return handler{h.Handler.WithGroup(name), h.out}
 }
 
-// leveled receives a whole line with each Write, as slog's handlers send it.
+// prefixWriter adds the priority prefix to each Write. It relies on slog's handlers writing one whole line at a time.
 type leveled struct {
 	to    io.Writer
-	mu    sync.Mutex // held while a record is written
+	mu    sync.Mutex // Held while a record is written.
 	level string
 }
 

@@ -1,5 +1,5 @@
-// Package systemd tells the service manager that started this process how far it is, as
-// sd_notify(3) defines it, and restarts services.
+// Package systemd reports this process's status to the service manager using the sd_notify(3) protocol. It also formats
+// logs for the journal, and controls units through systemctl.
 package systemd
 
 import (
@@ -10,31 +10,31 @@ import (
 	"time"
 )
 
-// sendTimeout bounds a message: a manager that reads none must not stop anything.
+// sendTimeout limits each send, so that a manager that stops reading cannot block this process.
 const sendTimeout = time.Second
 
-// Manager is the service manager. The nil Manager is none.
+// Manager is a connection to the service manager. The methods of a nil Manager do nothing.
 type Manager struct {
 	conn *net.UnixConn
 
-	// Watchdog is within which time the manager wants to hear that this process works; 0: it
-	// does not ask.
+	// Watchdog is the longest time that the manager allows between Alive messages. It is zero if the watchdog is
+	// disabled.
 	Watchdog time.Duration
 }
 
-// Open returns the manager of this process, nil if it has none. It takes the manager's variables
-// out of the environment, so that programs that this process starts do not speak for it.
+// Open connects to this process's service manager, or returns nil if there is none. It removes the manager's variables
+// from the environment, so that child processes do not send notifications on its behalf.
 func Open() *Manager {
 	path, watchdog, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
 	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"} {
-		_ = os.Unsetenv(name) // fails for an empty name alone
+		_ = os.Unsetenv(name) // This only fails for an empty name.
 	}
 	if path == "" {
 		return nil
 	}
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
-		return nil // no manager listens, and so none waits
+		return nil // No manager is listening, so none is waiting for notifications.
 	}
 	m := &Manager{conn: conn}
 	if usec, err := strconv.ParseInt(watchdog, 10, 64); err == nil && (pid == "" || pid == strconv.Itoa(os.Getpid())) {
@@ -43,44 +43,45 @@ func Open() *Manager {
 	return m
 }
 
-// Tell sends lines such as READY=1. Any goroutine may call it.
+// Notify sends lines such as READY=1. It is safe for concurrent use.
 func (m *Manager) Tell(lines ...string) {
 	if m == nil {
 		return
 	}
 	_ = m.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
-	_, _ = m.conn.Write([]byte(strings.Join(lines, "\n"))) // no one else could be notified
+	_, _ = m.conn.Write([]byte(strings.Join(lines, "\n"))) // There is nowhere to report a failure.
 }
 
-// Close ends the connection to the manager.
+// Close closes the connection to the manager.
 func (m *Manager) Close() {
 	if m != nil {
-		_ = m.conn.Close() // nothing is buffered
+		_ = m.conn.Close() // Nothing is buffered.
 	}
 }
 
-// Status is the line that systemctl status shows, without the line breaks that would end it.
+// Status returns the notification that sets the text shown by systemctl status. It removes line breaks, which would
+// truncate the text.
 func Status(text string) string { return "STATUS=" + strings.Join(strings.Fields(text), " ") }
 
-// Extend is the line that asks for as much more time to start or to stop.
+// ExtendTimeout returns the notification that asks for d more time to start or stop.
 func Extend(d time.Duration) string {
 	return "EXTEND_TIMEOUT_USEC=" + strconv.FormatInt(d.Microseconds(), 10)
 }
 
-// The other lines.
+// Notifications without parameters.
 const (
 	Ready    = "READY=1"
 	Stopping = "STOPPING=1"
 	Alive    = "WATCHDOG=1"
 
-	// Late is said with Ready by what counts as started, but does not serve yet. The error is that
-	// of a timeout, and systemctl status shows it until OnTime.
+	// NotServing is sent with Ready by a process that has started but does not receive traffic yet. The error number is
+	// ETIMEDOUT, and systemctl status shows it until Serving is sent.
 	Late   = "ERRNO=110"
 	OnTime = "ERRNO=0"
 )
 
-// Beat returns a channel that receives as often as the manager wants to hear Alive, and what ends
-// it. The channel is nil if it does not ask.
+// WatchdogTicker returns a channel that ticks whenever Alive should be sent, and a function that stops it. The channel
+// is nil if the watchdog is disabled.
 func (m *Manager) Beat() (beat <-chan time.Time, stop func()) {
 	if m == nil || m.Watchdog <= 0 {
 		return nil, func() {}

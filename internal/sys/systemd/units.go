@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Services returns the services that match one of the patterns, by name: globs as systemctl takes
-// them, which match what runs or has failed.
+// Services returns the sorted names of the running or failed services that match any of the patterns, which are
+// systemctl globs.
 func Services(ctx context.Context, patterns ...string) ([]string, error) {
 	args := []string{"list-units", "--type=service", "--full", "--plain", "--no-legend", "--"}
 	for _, p := range patterns {
 		if !strings.ContainsAny(p, "*?[") && !strings.HasSuffix(p, ".service") {
-			p += ".service" // as other commands of systemctl do
+			p += ".service" // Other systemctl commands add this suffix too.
 		}
 		args = append(args, p)
 	}
@@ -29,7 +29,7 @@ func Services(ctx context.Context, patterns ...string) ([]string, error) {
 	return names, err
 }
 
-// Restart returns once a unit has started again. A unit that says [Late] has not.
+// Restart restarts a unit and waits until it has started. It returns an error if the unit reports [NotServing].
 func Restart(ctx context.Context, unit string) error {
 	if _, err := systemctl(ctx, "restart", "--", unit); err != nil {
 		return err
@@ -42,8 +42,8 @@ func Restart(ctx context.Context, unit string) error {
 	return errors.Join(err, fmt.Errorf("it runs, but does not serve yet: %s", status))
 }
 
-// systemctl is the program and not its D-Bus interface, so that all that people have set up for it
-// counts, and messages are those that they know.
+// systemctl runs the command instead of using D-Bus, so that the operator's setup for it applies and the error messages
+// are familiar.
 func systemctl(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", args...).Output() // #nosec G204 -- the units are an operator's
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
@@ -52,13 +52,13 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// Enable starts a unit, at each boot too.
+// Enable starts a unit now and at every boot.
 func Enable(ctx context.Context, unit string) error {
 	_, err := systemctl(ctx, "enable", "--quiet", "--now", "--", unit)
 	return err
 }
 
-// Disable stops a unit, which no longer starts at boot.
+// Disable stops a unit and no longer starts it at boot.
 func Disable(ctx context.Context, unit string) error {
 	_, err := systemctl(ctx, "disable", "--quiet", "--now", "--", unit)
 	return err
