@@ -24,14 +24,14 @@ func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledge
 		return
 	}
 	defer m.Close()
-	m.Tell(systemd.Ready) // The ports are open. Clients are answered once gossip has settled.
-	watchdog, stop := m.Beat()
+	m.Notify(systemd.Ready) // The ports are open. Clients are answered once gossip has settled.
+	watchdog, stop := m.WatchdogTicker()
 	defer stop()
 	tick := time.NewTicker(systemdStatusInterval)
 	defer tick.Stop()
 	for reported := ""; ; {
 		if status := statusLine(loop.Snapshot(), clients.Count()); status != reported {
-			m.Tell(systemd.Status(status))
+			m.Notify(systemd.Status(status))
 			reported = status
 		}
 		select {
@@ -39,11 +39,11 @@ func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledge
 		case <-watchdog:
 			pingCtx, cancel := context.WithTimeout(ctx, loopPingTimeout)
 			if loop.Ping(pingCtx) == nil {
-				m.Tell(systemd.Alive)
+				m.Notify(systemd.Alive)
 			}
 			cancel()
 		case <-ctx.Done():
-			m.Tell(systemd.Stopping)
+			m.Notify(systemd.Stopping)
 			return
 		}
 	}

@@ -84,7 +84,7 @@ func (l *attempt) run(ctx context.Context) exitStatus {
 		case err := <-l.failed():
 			l.fail(err)
 		case <-l.watchdog:
-			l.opts.Manager.Tell(systemd.Alive)
+			l.opts.Manager.Notify(systemd.Alive)
 		case <-l.drained:
 			l.drained = nil
 			l.advance(phaseTerminating)
@@ -104,7 +104,7 @@ func (l *attempt) advance(to shutdownPhase) {
 	// A hung program is only being restarted. If systemd were told that the service is stopping, it would soon kill
 	// this process too.
 	if !l.startHung {
-		l.opts.Manager.Tell(systemd.Stopping, systemd.Extend(l.opts.StopTimeout+timeoutExtension))
+		l.opts.Manager.Notify(systemd.Stopping, systemd.ExtendTimeout(l.opts.StopTimeout+timeoutExtension))
 	}
 	switch {
 	case to == phaseDraining:

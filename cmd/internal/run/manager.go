@@ -31,7 +31,7 @@ const (
 // extendStartTimeout asks systemd for all the time that a start may take, because the unit's timeout may be shorter. It
 // is only called once, so that a program that keeps crashing before it is healthy eventually fails the unit.
 func (m Manager) extendStartTimeout(startTimeout time.Duration) {
-	m.Tell(systemd.Extend(startTimeout + m.Timeout + timeoutExtension))
+	m.Notify(systemd.ExtendTimeout(startTimeout + m.Timeout + timeoutExtension))
 }
 
 // reportStatus reports the registration's readiness and status until ctx is done. A slow Envoy must never get a healthy
@@ -50,19 +50,19 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	for lastStatus := ""; ; {
 		s := member.Status()
 		if now := statusLine(s); now != lastStatus {
-			m.Tell(systemd.Status(now))
+			m.Notify(systemd.Status(now))
 			lastStatus = now
 		}
 		if len(s.Draining) > 0 {
-			m.Tell(systemd.Extend(timeoutExtension))
+			m.Notify(systemd.ExtendTimeout(timeoutExtension))
 		}
 		select {
 		case <-started:
-			m.Tell(systemd.Ready, systemd.OnTime)
+			m.Notify(systemd.Ready, systemd.Serving)
 			started = nil
 		case <-timeout.C:
 			if started != nil {
-				m.Tell(systemd.Ready, systemd.Late)
+				m.Notify(systemd.Ready, systemd.NotServing)
 			}
 		case <-tick.C:
 		case <-ctx.Done():

@@ -98,7 +98,7 @@ func TestTheServiceManagerHearsOfAStopOfThisProcessAlone(t *testing.T) {
 func TestTheServiceManagerIsAskedForTheTimeThatAStartMayTake(t *testing.T) {
 	heard := listen(t)
 	logs := logsOf(t, programBehavior{})
-	asks := systemd.Extend(DefaultStartTimeout + DefaultReadyTimeout + timeoutExtension)
+	asks := systemd.ExtendTimeout(DefaultStartTimeout + DefaultReadyTimeout + timeoutExtension)
 	if got := strings.Count(heard(), asks); got != len(logs) {
 		t.Errorf("%d of %d commands ask for it", got, len(logs))
 	}

@@ -42,7 +42,7 @@ func (e *Endpoint) monitor(ctx context.Context, p *membership, parent *parentRun
 	}()
 	starting := time.NewTimer(e.StartTimeout)
 	defer starting.Stop()
-	watchdog, stopWatchdog := e.Manager.Beat()
+	watchdog, stopWatchdog := e.Manager.WatchdogTicker()
 	defer stopWatchdog()
 	var health healthTracker
 	last := errors.New("no health check has finished yet")
@@ -62,9 +62,9 @@ func (e *Endpoint) monitor(ctx context.Context, p *membership, parent *parentRun
 		case err := <-p.failed():
 			return err
 		case <-watchdog:
-			e.Manager.Tell(systemd.Alive)
+			e.Manager.Notify(systemd.Alive)
 		case <-ctx.Done():
-			e.Manager.Tell(systemd.Stopping)
+			e.Manager.Notify(systemd.Stopping)
 			p.drain(context.WithoutCancel(ctx))
 			return nil
 		case <-parent.drainRequested:

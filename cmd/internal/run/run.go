@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) (exitCode int, err error) {
 	if err := o.prepare(); err != nil {
 		return exitFailed, err
 	}
-	watchdog, stopWatchdog := o.Manager.Beat()
+	watchdog, stopWatchdog := o.Manager.WatchdogTicker()
 	defer stopWatchdog()
 	nested := listenNested(o.Logger)
 	defer nested.close()

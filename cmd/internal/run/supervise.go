@@ -143,7 +143,7 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 		case err := <-s.failed():
 			return err
 		case <-s.watchdog:
-			s.opts.Manager.Tell(systemd.Alive)
+			s.opts.Manager.Notify(systemd.Alive)
 		case sig := <-s.opts.Signals:
 			s.countStop(sig)
 		}

@@ -45,7 +45,7 @@ func withJournalLevel(level slog.Level, text string) string {
 	if !systemd.IsJournal(os.Stderr) {
 		return text
 	}
-	prefix := systemd.Level(level)
+	prefix := systemd.LevelPrefix(level)
 	return prefix + strings.ReplaceAll(text, "\n", "\n"+prefix)
 }
 

@@ -12,7 +12,7 @@ import (
 
 // LevelPrefix returns the prefix that sets a line's priority in the journal, as defined in sd-daemon(3). Without it,
 // journalctl -p treats every line as INFO.
-func Level(level slog.Level) string {
+func LevelPrefix(level slog.Level) string {
 	switch {
 	case level >= slog.LevelError:
 		return "<3>"
@@ -37,20 +37,20 @@ func IsJournal(f *os.File) bool {
 }
 
 // NewHandler wraps the handler created by newHandler, so that each line goes to w with its priority prefix.
-func NewHandler(w io.Writer, write func(io.Writer) slog.Handler) slog.Handler {
-	l := &leveled{to: w}
-	return handler{write(l), l}
+func NewHandler(w io.Writer, newHandler func(io.Writer) slog.Handler) slog.Handler {
+	l := &prefixWriter{to: w}
+	return handler{newHandler(l), l}
 }
 
 type handler struct {
 	slog.Handler
-	out *leveled
+	out *prefixWriter
 }
 
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	h.out.mu.Lock()
 	defer h.out.mu.Unlock()
-	h.out.level = Level(r.Level)
+	h.out.level = LevelPrefix(r.Level)
 	return h.Handler.Handle(ctx, r)
 }
 
@@ -62,13 +62,13 @@ func (h handler) WithGroup(name string) slog.Handler {
 }
 
 // prefixWriter adds the priority prefix to each Write. It relies on slog's handlers writing one whole line at a time.
-type leveled struct {
+type prefixWriter struct {
 	to    io.Writer
 	mu    sync.Mutex // Held while a record is written.
 	level string
 }
 
-func (l *leveled) Write(line []byte) (int, error) {
+func (l *prefixWriter) Write(line []byte) (int, error) {
 	if _, err := l.to.Write(append([]byte(l.level), line...)); err != nil {
 		return 0, err
 	}

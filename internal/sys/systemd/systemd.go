@@ -44,7 +44,7 @@ func Open() *Manager {
 }
 
 // Notify sends lines such as READY=1. It is safe for concurrent use.
-func (m *Manager) Tell(lines ...string) {
+func (m *Manager) Notify(lines ...string) {
 	if m == nil {
 		return
 	}
@@ -64,7 +64,7 @@ func (m *Manager) Close() {
 func Status(text string) string { return "STATUS=" + strings.Join(strings.Fields(text), " ") }
 
 // ExtendTimeout returns the notification that asks for d more time to start or stop.
-func Extend(d time.Duration) string {
+func ExtendTimeout(d time.Duration) string {
 	return "EXTEND_TIMEOUT_USEC=" + strconv.FormatInt(d.Microseconds(), 10)
 }
 
@@ -76,13 +76,13 @@ const (
 
 	// NotServing is sent with Ready by a process that has started but does not receive traffic yet. The error number is
 	// ETIMEDOUT, and systemctl status shows it until Serving is sent.
-	Late   = "ERRNO=110"
-	OnTime = "ERRNO=0"
+	NotServing = "ERRNO=110"
+	Serving    = "ERRNO=0"
 )
 
 // WatchdogTicker returns a channel that ticks whenever Alive should be sent, and a function that stops it. The channel
 // is nil if the watchdog is disabled.
-func (m *Manager) Beat() (beat <-chan time.Time, stop func()) {
+func (m *Manager) WatchdogTicker() (ticks <-chan time.Time, stop func()) {
 	if m == nil || m.Watchdog <= 0 {
 		return nil, func() {}
 	}

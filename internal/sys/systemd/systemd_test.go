@@ -36,7 +36,7 @@ func TestTheManagerIsToldAndItsVariablesAreGone(t *testing.T) {
 			t.Errorf("%s is still set", name)
 		}
 	}
-	m.Tell(systemd.Ready, systemd.Status("serves\nREADY=0"), systemd.Extend(2*time.Second))
+	m.Notify(systemd.Ready, systemd.Status("serves\nREADY=0"), systemd.ExtendTimeout(2*time.Second))
 	b := make([]byte, 1000)
 	n, err := conn.Read(b)
 	if want := "READY=1\nSTATUS=serves READY=0\nEXTEND_TIMEOUT_USEC=2000000"; err != nil || string(b[:n]) != want {
@@ -47,8 +47,8 @@ func TestTheManagerIsToldAndItsVariablesAreGone(t *testing.T) {
 func TestAProcessWithoutManagerTellsNobody(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "")
 	m := systemd.Open()
-	m.Tell(systemd.Ready)
-	if beat, stop := m.Beat(); m != nil || beat != nil {
+	m.Notify(systemd.Ready)
+	if beat, stop := m.WatchdogTicker(); m != nil || beat != nil {
 		t.Errorf("%+v, %v", m, beat)
 	} else {
 		stop()

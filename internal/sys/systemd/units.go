@@ -19,9 +19,9 @@ func Services(ctx context.Context, patterns ...string) ([]string, error) {
 		}
 		args = append(args, p)
 	}
-	said, err := systemctl(ctx, args...)
+	output, err := systemctl(ctx, args...)
 	var names []string
-	for line := range strings.Lines(said) {
+	for line := range strings.Lines(output) {
 		name, _, _ := strings.Cut(line, " ")
 		names = append(names, name)
 	}
