@@ -1,5 +1,4 @@
-// Package golden compares what tests make with files. Run a test with -update to write
-// the files instead.
+// Package golden compares test output with golden files. Run a test with -update to write the files instead.
 package golden
 
 import (
@@ -14,8 +13,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files instead of comparing with them")
 
-// Holds fails t, with the lines that differ, unless got equals the content of the file. A relative
-// path starts at the folder of the package under test.
+// Check fails t and shows the differing lines unless got equals the content of the file. A relative path starts at the
+// directory of the package under test.
 func Holds(t testing.TB, path, got string) {
 	t.Helper()
 	if *update {
@@ -32,7 +31,7 @@ func Holds(t testing.TB, path, got string) {
 	}
 }
 
-// diff returns the lines that are in only one of both.
+// diff returns the lines that appear in only one of the two texts.
 func diff(want, got string) string {
 	var b strings.Builder
 	wanted, have := strings.Split(want, "\n"), strings.Split(got, "\n")
