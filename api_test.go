@@ -20,7 +20,7 @@ var public = []string{"client", "eds", "eds/edstest", "envoy", "fleet", "gossip"
 // A new export is a choice: it is in the golden file of its package, or the test fails.
 func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
 	for _, folder := range public {
-		golden.Holds(t, "testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
+		golden.Check(t, "testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
 	}
 }
 

@@ -22,7 +22,7 @@ func TestNamesThatOthersDependOnStayAsTheyAre(t *testing.T) {
 		"headers.golden":   regexp.MustCompile(`"(X-Rollcall-[A-Za-z-]+)"`),
 		"variables.golden": regexp.MustCompile(`"(ROLLCALL_[A-Z_]+)`),
 	} {
-		golden.Holds(t, "testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
+		golden.Check(t, "testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
 	}
 }
 

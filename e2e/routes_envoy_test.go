@@ -50,7 +50,7 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 			}
 		}
 	}
-	golden.Holds(t, "testdata/operators.json", string(mustFunc(json.MarshalIndent(set, "", "  "))(t))+"\n")
+	golden.Check(t, "testdata/operators.json", string(mustFunc(json.MarshalIndent(set, "", "  "))(t))+"\n")
 }
 
 // A service that breaks off each request has received a POST once, and a GET several times.

@@ -24,7 +24,7 @@ func TestSamplesAreWhatBootstrapWrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		golden.Holds(t, sampleFile(api), fmt.Sprintf("# Written by: rollcall envoy bootstrap --api %s\n%s", api, out))
+		golden.Check(t, sampleFile(api), fmt.Sprintf("# Written by: rollcall envoy bootstrap --api %s\n%s", api, out))
 	}
 }
 

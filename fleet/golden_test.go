@@ -51,5 +51,5 @@ func TestMetadataAndReceiptsKeepTheirFormOnTheWire(t *testing.T) {
 		}
 		fmt.Fprintf(&lines, "%x\n", b)
 	}
-	golden.Holds(t, "testdata/format.golden", lines.String())
+	golden.Check(t, "testdata/format.golden", lines.String())
 }

@@ -16,7 +16,7 @@ func TestKeyMessagesKeepTheirFormOnTheWire(t *testing.T) {
 	nonce := uuid.UUID{1, 15: 2}
 	query := KeyQuery{Op: UseKey, Fingerprint: Fingerprint{3, 4}, nonce: nonce}
 	answer := KeyAnswer{Keys: []Fingerprint{{5, 6}, {7, 8}}, Saved: SavedToFile, Problem: "disk"}
-	golden.Holds(t, "testdata/keys.golden", fmt.Sprintf("%x\n%x\n%x\n", KeyQuery{Op: ListKeys, nonce: nonce}.encode(), query.encode(), answer.encode(nonce)))
+	golden.Check(t, "testdata/keys.golden", fmt.Sprintf("%x\n%x\n%x\n", KeyQuery{Op: ListKeys, nonce: nonce}.encode(), query.encode(), answer.encode(nonce)))
 }
 
 // EDS servers read the reports of members of other versions.
@@ -25,5 +25,5 @@ func TestReportsKeepTheirFormOnTheWire(t *testing.T) {
 	for _, h := range []fleet.Health{fleet.Healthy, fleet.Unhealthy, fleet.Draining} {
 		fmt.Fprintf(&lines, "%x\n", Report{Revision: 1 << 40, Health: h}.encode())
 	}
-	golden.Holds(t, "testdata/reports.golden", lines.String())
+	golden.Check(t, "testdata/reports.golden", lines.String())
 }

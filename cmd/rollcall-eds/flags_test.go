@@ -21,7 +21,7 @@ func TestCommandsAndFlagsStayAsTheyAre(t *testing.T) {
 	var b strings.Builder
 	describeFlags(&b, newRoot())
 	fmt.Fprintf(&b, "exit codes: failed %d, usage %d, not found %d, conflict %d, problem %d\n", cli.ExitFailed, cli.ExitUsage, cli.ExitNotFound, cli.ExitConflict, cli.ExitProblem)
-	golden.Holds(t, "testdata/flags.golden", b.String())
+	golden.Check(t, "testdata/flags.golden", b.String())
 }
 
 // describeFlags writes c, and all commands below it, with their flags.

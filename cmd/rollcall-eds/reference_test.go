@@ -39,7 +39,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), c.Short)
 		fmt.Fprintf(&sections, "\n%s %s\n\n```text\n%s\n```\n", level, path, helpText(t, c))
 	}
-	golden.Holds(t, referencePage, referenceIntro+index.String()+sections.String())
+	golden.Check(t, referencePage, referenceIntro+index.String()+sections.String())
 }
 
 // documentedCommands returns the commands below parent that are not hidden, each followed by its subcommands.

@@ -38,7 +38,7 @@ func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden.Holds(t, "testdata/format.golden", string(sent)+"\n"+string(kept)+"\n"+string(entry)+"\n")
+	golden.Check(t, "testdata/format.golden", string(sent)+"\n"+string(kept)+"\n"+string(entry)+"\n")
 }
 
 // A later version may send an override that this one does not know, beside those that it does.

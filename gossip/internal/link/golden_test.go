@@ -57,5 +57,5 @@ func TestStreamsKeepTheirFormOnTheWire(t *testing.T) {
 	if err := <-accepted; err != nil {
 		t.Fatal(err)
 	}
-	golden.Holds(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n", server.sent.Bytes(), member.sent.Bytes()))
+	golden.Check(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n", server.sent.Bytes(), member.sent.Bytes()))
 }

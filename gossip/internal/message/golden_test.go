@@ -23,5 +23,5 @@ func TestMessagesKeepTheirFormOnTheWire(t *testing.T) {
 			fmt.Fprintf(&lines, "%x\n%x\n", plain.Seal(receiver, m), signing.Seal(receiver, m))
 		}
 	}
-	golden.Holds(t, "testdata/format.golden", lines.String())
+	golden.Check(t, "testdata/format.golden", lines.String())
 }

@@ -42,7 +42,7 @@ func Formats(t testing.TB, path string, codec Codec, samples ...any) {
 		}
 		blocks = append(blocks, encoded+"\n"+encode(t, codec, reflect.New(typ))+"\n")
 	}
-	Holds(t, path, strings.Join(blocks, "\n"))
+	Check(t, path, strings.Join(blocks, "\n"))
 }
 
 func checkRoundTrip(t testing.TB, codec Codec, typ reflect.Type, encoded string) {

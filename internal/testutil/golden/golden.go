@@ -15,7 +15,7 @@ var update = flag.Bool("update", false, "write the golden files instead of compa
 
 // Check fails t and shows the differing lines unless got equals the content of the file. A relative path starts at the
 // directory of the package under test.
-func Holds(t testing.TB, path, got string) {
+func Check(t testing.TB, path, got string) {
 	t.Helper()
 	if *update {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, []byte(got), 0o600)); err != nil {

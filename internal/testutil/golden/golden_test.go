@@ -29,7 +29,7 @@ func TestWhatDiffersFromTheFileIsShown(t *testing.T) {
 		"b\na\n": path + " differs: if that is intended, run go test with -update in this folder\n",
 	} {
 		r := &recorder{TB: t}
-		if Holds(r, path, got); r.said != want {
+		if Check(r, path, got); r.said != want {
 			t.Errorf("%q: it says %q, want %q", got, r.said, want)
 		}
 	}

@@ -60,5 +60,5 @@ func TestWhatIsKeptKeepsItsFormOnDisk(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	golden.Holds(t, "testdata/format.golden", lines.String())
+	golden.Check(t, "testdata/format.golden", lines.String())
 }

@@ -50,7 +50,7 @@ func TestAnswersAreWrittenAsConsulDoes(t *testing.T) {
 			got.WriteString(path + "\n" + indented.String() + "\n")
 		}
 	})
-	golden.Holds(t, "testdata/answers.golden", got.String())
+	golden.Check(t, "testdata/answers.golden", got.String())
 }
 
 func TestErrorsAreTextThatReadersKnow(t *testing.T) {

@@ -377,5 +377,5 @@ func TestEntriesKeepTheirFormOnDisk(t *testing.T) {
 	for seq := range r.last {
 		fmt.Fprintf(&b, "%s\n", r.unsaved.entries[seq+1])
 	}
-	golden.Holds(t, "testdata/format.golden", b.String())
+	golden.Check(t, "testdata/format.golden", b.String())
 }

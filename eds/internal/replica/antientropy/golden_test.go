@@ -18,7 +18,7 @@ func TestComparisonsKeepTheirFormOnTheWire(t *testing.T) {
 	one := stampList{byID: map[string]replica.Stamp{replica.FormatID(7): {Wall: 1 << 40, Count: 2, Server: uuid.UUID{3, 15: 4}}}}
 	one.buckets.add(0)
 	one.buckets.add(replica.Buckets - 1)
-	golden.Holds(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n%x\n%x\n",
+	golden.Check(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n%x\n%x\n",
 		encodeDigest(kindDigest, digest), encodeDigest(kindDigestRequest, digest), one.encode(kindStamps), one.encode(kindStampsReply)))
 }
 
