@@ -1,4 +1,4 @@
-// Package leakcheck has the tests of a package fail if they leave a goroutine.
+// Package leakcheck fails a package's tests if they leak a goroutine.
 package leakcheck
 
 import (
@@ -7,7 +7,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Main runs the tests of m, and exits. The runtime's own clean-ups come when they like.
+// Main runs the tests, checks for leaks and exits. It ignores the runtime's cleanup goroutine, which can run at any
+// time.
 func Main(m *testing.M, options ...goleak.Option) {
 	goleak.VerifyTestMain(m, append(options, goleak.IgnoreAnyFunction("runtime.runCleanups"))...)
 }
