@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// queue is the number of packets that a member can leave unread before more are lost.
+// packetQueueSize is the number of packets that a member can leave unread before more are lost.
 const queue = 4096
 
 // Network connects transports. All methods may be called from any goroutine.
@@ -26,7 +26,7 @@ type Network struct {
 	mu     sync.Mutex
 	rand   *rand.Rand
 	hosts  map[netip.AddrPort]*transport
-	island map[netip.AddrPort]int // the partition that an address is in; absent: the main one
+	island map[netip.AddrPort]int // The partition of each address. Addresses in the main partition are absent.
 	loss   map[netip.AddrPort]float64
 	lag    map[netip.AddrPort]time.Duration
 	cuts   int
@@ -70,23 +70,21 @@ func (n *Network) Heal(addrs ...netip.AddrPort) {
 	}
 }
 
-// Loss sets the share, 0 to 1, of the packets to addr that are lost. Streams lose
-// nothing, as TCP's do not.
+// Loss sets the fraction, from 0 to 1, of packets to addr that are lost. Streams are reliable, like TCP.
 func (n *Network) Loss(addr netip.AddrPort, share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss[addr] = share
 }
 
-// Lag delays each packet and each dial to addr at random by up to most, as if its machine
-// were overloaded.
+// Lag delays each packet and each dial to addr by a random time up to maxDelay, as if its machine were overloaded.
 func (n *Network) Lag(addr netip.AddrPort, most time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lag[addr] = most
 }
 
-// late returns the delay of the next packet or dial to addr.
+// nextDelay returns the delay of the next packet or dial to addr.
 func (n *Network) late(addr netip.AddrPort) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,7 +23,7 @@ type Tape struct {
 
 type sent struct {
 	to string
-	b  []byte // guarded by the tape's mutex
+	b  []byte // Guarded by Tape.mu.
 }
 
 // NewTape starts to record what is sent through t.
@@ -84,7 +84,7 @@ func (t *Tape) Replay(from memberlist.Transport) (packets, streams int) {
 	for _, s := range t.streams {
 		conn, err := from.DialTimeout(s.to, time.Second)
 		if err != nil {
-			continue // its receiver has left
+			continue // The receiver has left.
 		}
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		_, _ = conn.Write(s.b)
