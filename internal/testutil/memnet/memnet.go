@@ -19,31 +19,31 @@ import (
 )
 
 // packetQueueSize is the number of packets that a member can leave unread before more are lost.
-const queue = 4096
+const packetQueueSize = 4096
 
 // Network connects transports. All methods may be called from any goroutine.
 type Network struct {
-	mu     sync.Mutex
-	rand   *rand.Rand
-	hosts  map[netip.AddrPort]*transport
-	island map[netip.AddrPort]int // The partition of each address. Addresses in the main partition are absent.
-	loss   map[netip.AddrPort]float64
-	lag    map[netip.AddrPort]time.Duration
-	cuts   int
+	mu        sync.Mutex
+	rand      *rand.Rand
+	hosts     map[netip.AddrPort]*transport
+	partition map[netip.AddrPort]int // The partition of each address. Addresses in the main partition are absent.
+	loss      map[netip.AddrPort]float64
+	lag       map[netip.AddrPort]time.Duration
+	cuts      int
 }
 
 // New returns a network whose losses and delays are determined by seed.
 func New(seed uint64) *Network {
 	return &Network{
 		rand: rand.New(rand.NewPCG(seed, seed)), hosts: make(map[netip.AddrPort]*transport),
-		island: make(map[netip.AddrPort]int), loss: make(map[netip.AddrPort]float64),
+		partition: make(map[netip.AddrPort]int), loss: make(map[netip.AddrPort]float64),
 		lag: make(map[netip.AddrPort]time.Duration),
 	}
 }
 
 // Transport attaches a member at addr, and replaces any other one there. Shutdown detaches it.
 func (n *Network) Transport(addr netip.AddrPort) memberlist.Transport {
-	t := &transport{net: n, addr: addr, packets: make(chan *memberlist.Packet, queue), streams: make(chan net.Conn), closed: make(chan struct{})}
+	t := &transport{net: n, addr: addr, packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn), closed: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hosts[addr] = t
@@ -57,7 +57,7 @@ func (n *Network) Cut(addrs ...netip.AddrPort) {
 	defer n.mu.Unlock()
 	n.cuts++
 	for _, a := range addrs {
-		n.island[a] = n.cuts
+		n.partition[a] = n.cuts
 	}
 }
 
@@ -66,26 +66,26 @@ func (n *Network) Heal(addrs ...netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, a := range addrs {
-		delete(n.island, a)
+		delete(n.partition, a)
 	}
 }
 
 // Loss sets the fraction, from 0 to 1, of packets to addr that are lost. Streams are reliable, like TCP.
-func (n *Network) Loss(addr netip.AddrPort, share float64) {
+func (n *Network) Loss(addr netip.AddrPort, fraction float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.loss[addr] = share
+	n.loss[addr] = fraction
 }
 
 // Lag delays each packet and each dial to addr by a random time up to maxDelay, as if its machine were overloaded.
-func (n *Network) Lag(addr netip.AddrPort, most time.Duration) {
+func (n *Network) Lag(addr netip.AddrPort, maxDelay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lag[addr] = most
+	n.lag[addr] = maxDelay
 }
 
 // nextDelay returns the delay of the next packet or dial to addr.
-func (n *Network) late(addr netip.AddrPort) time.Duration {
+func (n *Network) nextDelay(addr netip.AddrPort) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.lag[addr] == 0 {
@@ -103,7 +103,7 @@ func (n *Network) route(from netip.AddrPort, to string) (dest *transport, cut, l
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.hosts[addr], n.island[from] != n.island[addr], n.rand.Float64() < n.loss[addr]
+	return n.hosts[addr], n.partition[from] != n.partition[addr], n.rand.Float64() < n.loss[addr]
 }
 
 type transport struct {
@@ -128,8 +128,8 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 		return now, nil
 	}
 	p := &memberlist.Packet{Buf: bytes.Clone(b), From: net.UDPAddrFromAddrPort(t.addr), Timestamp: now}
-	if late := t.net.late(dest.addr); late > 0 {
-		time.AfterFunc(late, func() { dest.deliver(p) })
+	if delay := t.net.nextDelay(dest.addr); delay > 0 {
+		time.AfterFunc(delay, func() { dest.deliver(p) })
 	} else {
 		dest.deliver(p)
 	}
@@ -165,13 +165,13 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	case dest == nil:
 		return nil, fmt.Errorf("dial %s: %w", addr, syscall.ECONNREFUSED)
 	}
-	late := t.net.late(dest.addr)
-	if late >= timeout {
+	delay := t.net.nextDelay(dest.addr)
+	if delay >= timeout {
 		time.Sleep(timeout)
 		return nil, fmt.Errorf("dial %s: %w", addr, os.ErrDeadlineExceeded)
 	}
-	time.Sleep(late)
-	timeout -= late
+	time.Sleep(delay)
+	timeout -= delay
 	here, there := net.Pipe()
 	select {
 	case dest.streams <- there:

@@ -17,11 +17,11 @@ type Tape struct {
 
 	mu      sync.Mutex
 	stopped bool
-	packets []*sent
-	streams []*sent
+	packets []*recording
+	streams []*recording
 }
 
-type sent struct {
+type recording struct {
 	to string
 	b  []byte // Guarded by Tape.mu.
 }
@@ -40,7 +40,7 @@ func (t *Tape) Stop() {
 func (t *Tape) WriteTo(b []byte, addr string) (time.Time, error) {
 	t.mu.Lock()
 	if !t.stopped {
-		t.packets = append(t.packets, &sent{addr, bytes.Clone(b)})
+		t.packets = append(t.packets, &recording{addr, bytes.Clone(b)})
 	}
 	t.mu.Unlock()
 	return t.Transport.WriteTo(b, addr)
@@ -54,19 +54,19 @@ func (t *Tape) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	if err != nil || t.stopped {
 		return conn, err
 	}
-	s := &sent{to: addr}
+	s := &recording{to: addr}
 	t.streams = append(t.streams, s)
-	return &taped{Conn: conn, tape: t, sent: s}, nil
+	return &recordingConn{Conn: conn, tape: t, sent: s}, nil
 }
 
-type taped struct {
+type recordingConn struct {
 	net.Conn
 	tape *Tape
-	sent *sent
+	sent *recording
 }
 
 // Write implements net.Conn.
-func (c *taped) Write(b []byte) (int, error) {
+func (c *recordingConn) Write(b []byte) (int, error) {
 	c.tape.mu.Lock()
 	c.sent.b = append(c.sent.b, b...)
 	c.tape.mu.Unlock()
