@@ -1,9 +1,9 @@
-// Package cmpx says which of two values comes first.
+// Package cmpx provides comparison helpers that the standard cmp package lacks.
 package cmpx
 
 import "time"
 
-// First orders true before false.
+// TrueFirst is a comparison function that sorts true before false.
 func First(a, b bool) int {
 	switch {
 	case a == b:
