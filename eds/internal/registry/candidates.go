@@ -313,17 +313,17 @@ func compareCandidates(a, b *candidate) int {
 		return cmp.Or(b.base.Started.Compare(a.base.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
 	}
 	class := cmp.Or(
-		cmpx.First(a.base.Source == Manual, b.base.Source == Manual),
-		cmpx.First(!a.isHiddenButMayReturn(), !b.isHiddenButMayReturn()),
-		cmpx.First(!a.isFinished(), !b.isFinished()),
+		cmpx.TrueFirst(a.base.Source == Manual, b.base.Source == Manual),
+		cmpx.TrueFirst(!a.isHiddenButMayReturn(), !b.isHiddenButMayReturn()),
+		cmpx.TrueFirst(!a.isFinished(), !b.isFinished()),
 	)
 	if class != 0 || a.isFinished() {
 		return cmp.Or(class, later())
 	}
 	return cmp.Or(
-		cmpx.First(a.alive, b.alive),
-		cmpx.First(!a.onBehalf, !b.onBehalf),
-		cmpx.First(!a.isDecliningRegistrar(), !b.isDecliningRegistrar()),
+		cmpx.TrueFirst(a.alive, b.alive),
+		cmpx.TrueFirst(!a.onBehalf, !b.onBehalf),
+		cmpx.TrueFirst(!a.isDecliningRegistrar(), !b.isDecliningRegistrar()),
 		later(),
 	)
 }

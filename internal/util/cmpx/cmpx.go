@@ -4,7 +4,7 @@ package cmpx
 import "time"
 
 // TrueFirst is a comparison function that sorts true before false.
-func First(a, b bool) int {
+func TrueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

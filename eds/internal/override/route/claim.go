@@ -30,12 +30,12 @@ type claim struct {
 // incumbents one of which has a part of the other's route, that one was first, since it would not have
 // it otherwise. The rest of the order only matters where no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
-	incumbents := cmpx.First(c.incumbent(), o.incumbent())
+	incumbents := cmpx.TrueFirst(c.incumbent(), o.incumbent())
 	if incumbents == 0 && c.incumbent() {
-		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.First(c.held, o.held))
+		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.TrueFirst(c.held, o.held))
 	}
 	return cmp.Or(
-		cmpx.First(c.signed, o.signed), cmpx.First(c.Alive, o.Alive), incumbents,
+		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents,
 		-cmp.Compare(c.named, o.named), strings.Compare(c.Name, o.Name), strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
 }

@@ -71,7 +71,7 @@ func (p problemList[T]) sortByCause() []T {
 		if first != second {
 			return cmp.Or(rank(first)-rank(second), first-second)
 		}
-		return cmp.Or(cmpx.First(a == first, b == first), rank(a)-rank(b))
+		return cmp.Or(cmpx.TrueFirst(a == first, b == first), rank(a)-rank(b))
 	})
 	arranged := make([]T, len(p.list))
 	for i, index := range order {
