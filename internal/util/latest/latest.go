@@ -1,15 +1,14 @@
-// Package latest hands values from one goroutine to another that wants only the
-// newest: what was not taken yet is replaced, and neither waits for the other.
+// Package latest passes values to a goroutine that only needs the most recent one. A new value replaces one that has
+// not been received yet, so the sender never blocks.
 package latest
 
-// Value holds the newest value that was not taken. It is a channel to receive from;
-// values go in by Put alone.
+// Value is a channel that holds the most recent unreceived value. Receive from it directly, but send only with Put.
 type Value[T any] chan T
 
-// New returns a Value that holds nothing.
+// New returns an empty Value.
 func New[T any]() Value[T] { return make(Value[T], 1) }
 
-// Put makes t the newest value. It never blocks; it has one caller at a time.
+// Put replaces any pending value with t. It never blocks. It must not be called concurrently.
 func (v Value[T]) Put(t T) {
 	select {
 	case <-v:

@@ -2,7 +2,7 @@ package latest
 
 import "context"
 
-// Spread sets each of to after from was received, until ctx ends.
+// FanOut sets every signal in to after each receive on from, until ctx is done.
 func Spread(ctx context.Context, from <-chan struct{}, to ...Signal) {
 	for {
 		select {
