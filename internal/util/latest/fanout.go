@@ -3,7 +3,7 @@ package latest
 import "context"
 
 // FanOut sets every signal in to after each receive on from, until ctx is done.
-func Spread(ctx context.Context, from <-chan struct{}, to ...Signal) {
+func FanOut(ctx context.Context, from <-chan struct{}, to ...Signal) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -11,7 +11,7 @@ func TestSpreadSetsAllSignals(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		from, a, b := NewSignal(), NewSignal(), NewSignal()
 		done := make(chan struct{})
-		go func() { defer close(done); Spread(ctx, from, a, b) }()
+		go func() { defer close(done); FanOut(ctx, from, a, b) }()
 		for range 2 {
 			from.Set()
 			<-a
