@@ -1,4 +1,4 @@
-// Package metric makes metrics of Prometheus that are computed when they are scraped.
+// Package metric provides helpers for Prometheus metrics, mainly those that are computed at scrape time.
 package metric
 
 import (
@@ -7,12 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Gauge is a number that goes up and down.
+// Gauge returns a gauge that calls read at each scrape.
 func Gauge(name, help string, read func() int) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
 }
 
-// Counter is a number that only grows.
+// Counter returns a counter that calls read at each scrape.
 func Counter(name, help string, read func() int) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
 }
@@ -26,12 +26,12 @@ type Set struct {
 // Writer writes the metrics of a Set.
 type Writer chan<- prometheus.Metric
 
-// Gauge writes a number that goes up and down.
+// Gauge writes one gauge sample.
 func (w Writer) Gauge(d *prometheus.Desc, v float64, labels ...string) {
 	w.write(d, prometheus.GaugeValue, v, labels)
 }
 
-// Counter writes a number that only grows.
+// Counter writes one counter sample.
 func (w Writer) Counter(d *prometheus.Desc, v float64, labels ...string) {
 	w.write(d, prometheus.CounterValue, v, labels)
 }
@@ -54,10 +54,11 @@ func (s Set) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (s Set) Collect(ch chan<- prometheus.Metric) { s.Read(ch) }
 
-// Counts are counters, one for each value of a label.
+// Counts is a counter with one label.
 type Counts struct{ *prometheus.CounterVec }
 
-// NewCounts returns Counts that have all values from the start, so that a rule for an alert sees the first one.
+// NewCounts returns a Counts with a series for each of the label's values. They start at zero, so that an alert rule
+// sees the first increment.
 func NewCounts(name, help, label string, values ...string) Counts {
 	c := Counts{prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})}
 	for _, v := range values {
@@ -66,13 +67,14 @@ func NewCounts(name, help, label string, values ...string) Counts {
 	return c
 }
 
-// Add counts one more with a value.
+// Add increments the counter for a label value.
 func (c Counts) Add(value string) { c.WithLabelValues(value).Inc() }
 
-// Durations are histograms, one for each value of a label.
+// Durations is a histogram of durations with one label.
 type Durations struct{ *prometheus.HistogramVec }
 
-// NewDurations returns Durations with these upper bounds, in seconds, that have all values from the start.
+// NewDurations returns a Durations with an empty series for each of the label's values. The buckets are upper bounds in
+// seconds.
 func NewDurations(name, help string, buckets []float64, label string, values ...string) Durations {
 	d := Durations{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{label})}
 	for _, v := range values {
@@ -81,7 +83,7 @@ func NewDurations(name, help string, buckets []float64, label string, values ...
 	return d
 }
 
-// Add counts a duration with a value.
+// Add records a duration for a label value.
 func (d Durations) Add(value string, took time.Duration) {
 	d.WithLabelValues(value).Observe(took.Seconds())
 }
