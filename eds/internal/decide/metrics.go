@@ -22,8 +22,8 @@ var (
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.
 func (f *Feed) Metrics() prometheus.Collector {
 	return metric.Set{
-		Of:   []*prometheus.Desc{descSettled, descMembers, descQuarantined, descEndpoints, descHeld, descContradicted, descIsolated, descOverrides, descConflicts},
-		Read: func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
+		Descs: []*prometheus.Desc{descSettled, descMembers, descQuarantined, descEndpoints, descHeld, descContradicted, descIsolated, descOverrides, descConflicts},
+		Read:  func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
 	}
 }
 

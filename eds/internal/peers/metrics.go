@@ -15,7 +15,7 @@ var (
 
 // Metrics returns a collector for the state and the clock offset of the other servers.
 func (p *Peers) Metrics() prometheus.Collector {
-	return metric.Set{Of: []*prometheus.Desc{descServers, descClock}, Read: func(w metric.Writer) {
+	return metric.Set{Descs: []*prometheus.Desc{descServers, descClock}, Read: func(w metric.Writer) {
 		states, offset := map[string]int{"agrees": 0, "disagrees": 0, "silent": 0}, time.Duration(0)
 		for _, s := range p.Servers() {
 			switch {

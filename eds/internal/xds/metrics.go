@@ -26,7 +26,7 @@ var (
 // Snapshot.
 func (s *Server) Metrics(snapshot func() *registry.Snapshot) prometheus.Collector {
 	return metric.Set{
-		Of: []*prometheus.Desc{
+		Descs: []*prometheus.Desc{
 			descClients, descExpired, descNACKs, descPushes, descPushBytes, descBehind, descAsking, descAskedOnly,
 			descRequests, descFailed, descInFlight, descReporters,
 		},

@@ -19,8 +19,8 @@ func Counter(name, help string, read func() int) prometheus.Collector {
 
 // Set is a Collector whose metrics are computed together.
 type Set struct {
-	Of   []*prometheus.Desc
-	Read func(Writer)
+	Descs []*prometheus.Desc
+	Read  func(Writer)
 }
 
 // Writer writes the metrics of a Set.
@@ -46,7 +46,7 @@ func (w Writer) write(d *prometheus.Desc, kind prometheus.ValueType, v float64, 
 
 // Describe implements prometheus.Collector.
 func (s Set) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range s.Of {
+	for _, d := range s.Descs {
 		ch <- d
 	}
 }

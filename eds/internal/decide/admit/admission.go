@@ -153,7 +153,7 @@ func (a *Admission) Refused() map[Cause]int { return *a.refused.Load() }
 
 // Metrics returns collectors for the total and the current number of rejected members.
 func (a *Admission) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{a.total, metric.Set{Of: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
+	return []prometheus.Collector{a.total, metric.Set{Descs: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
 		now := a.Refused()
 		for _, c := range Causes {
 			w.Gauge(descRefused, float64(now[c]), string(c))

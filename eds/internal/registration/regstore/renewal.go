@@ -37,7 +37,7 @@ var (
 // Metrics returns collectors that count the registrations. Only overdue registrations by applications get their own
 // series, because agents may have ten times as many.
 func (s *Store) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{metric.Set{Of: []*prometheus.Desc{descRegistrations, descLate}, Read: func(w metric.Writer) {
+	return []prometheus.Collector{metric.Set{Descs: []*prometheus.Desc{descRegistrations, descLate}, Read: func(w metric.Writer) {
 		renewed, late, longest := s.countOverdue(time.Now())
 		w.Gauge(descRegistrations, float64(renewed), "renewed")
 		w.Gauge(descRegistrations, float64(late), "late")
