@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Values returns the samples of a metric of c, by the value of its last label.
+// Values returns the samples of the named metric in c, keyed by the value of their last label.
 func Values(t testing.TB, c prometheus.Collector, name string) map[string]float64 {
 	t.Helper()
 	metrics := prometheus.NewRegistry()
