@@ -1,5 +1,5 @@
-// Package panics keeps a panic in the handling of one request, stream or message
-// from ending the process: it becomes an ERROR line with the stack, and a count.
+// Package panics stops a panic in one request, stream or message from crashing the process. The panic is counted, and
+// logged as an error with its stack.
 package panics
 
 import (
@@ -7,23 +7,22 @@ import (
 	"runtime/debug"
 )
 
-// Where a panic was caught: label values of a metric.
+// The places where panics are caught, used as metric label values.
 const (
-	HTTP     = "http"     // a request at the HTTP port
-	XDS      = "xds"      // a stream or call at the gRPC port
-	Gossip   = "gossip"   // a message or an update of a member
-	Database = "database" // a transaction
-	DNS      = "dns"      // a query
+	HTTP     = "http"     // A request on the HTTP port.
+	XDS      = "xds"      // A stream or call on the gRPC port.
+	Gossip   = "gossip"   // A gossip message or member update.
+	Database = "database" // A database transaction.
+	DNS      = "dns"      // A DNS query.
 )
 
 // Catcher reports panics. The zero value recovers without a report.
 type Catcher struct {
-	Logger *slog.Logger       // nil: none
-	Count  func(where string) // called for each panic; may be nil
+	Logger *slog.Logger       // May be nil.
+	Count  func(where string) // Called for each panic. May be nil.
 }
 
-// Catch recovers from a panic, reports it, and calls then, unless that is nil. It
-// must be deferred itself.
+// Catch recovers from a panic, reports it, and calls onPanic if that is not nil. It must be deferred directly.
 func (c Catcher) Catch(where string, then func(panicked any)) {
 	v := recover()
 	if v == nil {
@@ -35,8 +34,8 @@ func (c Catcher) Catch(where string, then func(panicked any)) {
 	}
 }
 
-// Report logs and counts a panic that was recovered from. The stack is that of the
-// caller, which must still be unwinding.
+// Report logs and counts a recovered panic. Call it from the deferred function, so that the logged stack includes the
+// panic's origin.
 func (c Catcher) Report(where string, panicked any) {
 	if c.Count != nil {
 		c.Count(where)
