@@ -23,14 +23,14 @@ type Catcher struct {
 }
 
 // Catch recovers from a panic, reports it, and calls onPanic if that is not nil. It must be deferred directly.
-func (c Catcher) Catch(where string, then func(panicked any)) {
+func (c Catcher) Catch(where string, onPanic func(panicked any)) {
 	v := recover()
 	if v == nil {
 		return
 	}
 	c.Report(where, v)
-	if then != nil {
-		then(v)
+	if onPanic != nil {
+		onPanic(v)
 	}
 }
 
