@@ -1,6 +1,5 @@
-// Package sanitize makes what others wrote fit to be shown: control characters end a line or
-// move a terminal's cursor, and some of Unicode's turn the writing direction, or show
-// nothing, so that one name passes for another.
+// Package sanitize makes untrusted text safe to display. Control characters can end a line or move a terminal's cursor.
+// Some Unicode characters reverse the writing direction or are invisible, which lets one name impersonate another.
 package sanitize
 
 import (
@@ -10,30 +9,30 @@ import (
 	"unicode/utf8"
 )
 
-// Shown reports whether r shows something, or joins letters to words and emoji to one: Persian, Hindi and many emoji
-// have such joiners.
+// IsDisplayable reports whether r is printable or is a joiner, which Persian, Hindi and many emoji need.
 func Shown(r rune) bool {
 	const zeroWidthNonJoiner, zeroWidthJoiner = '\u200c', '\u200d'
-	return unicode.IsPrint(r) || r == zeroWidthNonJoiner || r == zeroWidthJoiner || r >= 0xe0020 && r <= 0xe007f // flags of regions
+	// The last range is the tag characters in regional flags.
+	return unicode.IsPrint(r) || r == zeroWidthNonJoiner || r == zeroWidthJoiner || r >= 0xe0020 && r <= 0xe007f
 }
 
-// Line makes one line of what a person wrote: all white space between words becomes one space, and characters are left
-// out that show nothing and do nothing, which pasted text often has. What is not UTF-8 stays as it is.
+// Line turns free text into a single line. It collapses white space, and removes invisible characters that pasted text
+// often contains. Invalid UTF-8 is returned unchanged.
 func Line(s string) string {
 	if !utf8.ValidString(s) {
 		return s
 	}
 	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
 		switch r {
-		case '\u00ad', '\u200b', '\u2060', '\ufeff': // soft hyphen, zero width space, word joiner, byte order mark
+		case '\u00ad', '\u200b', '\u2060', '\ufeff': // Soft hyphen, zero-width space, word joiner, byte order mark.
 			return -1
 		}
 		return r
 	}, s)), " ")
 }
 
-// Clean is for text that is shown and means nothing to this program: what cannot be shown
-// becomes U+FFFD, white space becomes a space.
+// Clean sanitizes text that is only displayed and never interpreted. White space becomes a space, and other characters
+// that cannot be displayed become U+FFFD.
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -47,8 +46,8 @@ func Clean(s string) string {
 	}, s)
 }
 
-// Name is for names that must stay distinguishable: no two of them look alike. A character
-// that cannot be shown becomes \u{} with its number, and a backslash two of them.
+// Name escapes a name so that different names stay distinguishable. An unprintable character becomes \u{hex}, and a
+// backslash is doubled.
 func Name(s string) string {
 	if !strings.ContainsFunc(s, escaped) && utf8.ValidString(s) {
 		return s
@@ -71,12 +70,12 @@ func Name(s string) string {
 
 func escaped(r rune) bool { return r == '\\' || !unicode.IsPrint(r) }
 
-// HasControls reports whether s has control characters, or is not UTF-8.
+// HasControls reports whether s contains control characters or invalid UTF-8.
 func HasControls(s string) bool {
 	return !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// Shorten cuts s to at most n bytes of valid UTF-8.
+// Shorten truncates s to at most n bytes, without splitting a UTF-8 character.
 func Shorten(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -87,7 +86,7 @@ func Shorten(s string, n int) string {
 	return s[:n]
 }
 
-// Clip is Shorten for what is kept: the rest of s does not stay in memory.
+// Clip is like Shorten, but copies the result so that storing it does not keep all of s in memory.
 func Clip(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -95,13 +94,13 @@ func Clip(s string, n int) string {
 	return strings.Clone(Shorten(s, n))
 }
 
-// The bounds of what Few shows.
+// The limits that ShortList applies.
 const (
 	fewNames = 10
-	nameSize = 256 // bytes
+	nameSize = 256 // In bytes.
 )
 
-// Few returns the first ten of names, each shortened, and how many more there are.
+// ShortList returns the first ten names, each truncated, followed by "and N more" if there are others.
 func Few(names []string) []string {
 	few := make([]string, 0, min(len(names), fewNames+1))
 	for _, name := range names[:min(len(names), fewNames)] {
