@@ -40,7 +40,7 @@ func (u *certCoverage) report(ctx context.Context, admin string, certificates []
 		return u.reported
 	}
 	if u.reported = hosts; len(hosts) > 0 {
-		u.logger.Warn("hosts have a route but no certificate; browsers will reject them", "hosts", sanitize.Few(hosts))
+		u.logger.Warn("hosts have a route but no certificate; browsers will reject them", "hosts", sanitize.ShortList(hosts))
 	}
 	return hosts
 }

@@ -18,7 +18,7 @@ func checkReason(reason string) error {
 		return errors.New("reason is not UTF-8")
 	}
 	for _, r := range reason {
-		if !sanitize.Shown(r) {
+		if !sanitize.IsDisplayable(r) {
 			return fmt.Errorf("reason has the unprintable character %U: leave it out", r)
 		}
 	}

@@ -119,5 +119,5 @@ func (s *Server) reportDenied(id string, services []string, why string) {
 		reason = refusedPolicy
 	}
 	s.opts.Refused(reason)
-	s.logRefusal("client was denied the endpoints of services that it requested", "id", sanitize.Shorten(id, ledger.MaxNode), "services", sanitize.Few(services), "reason", why)
+	s.logRefusal("client was denied the endpoints of services that it requested", "id", sanitize.Shorten(id, ledger.MaxNode), "services", sanitize.ShortList(services), "reason", why)
 }

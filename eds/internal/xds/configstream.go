@@ -126,7 +126,7 @@ func (s *stream) warnUnknownRoutes(names []string) {
 	if len(unknown) > 0 {
 		s.server.logRefusal("client requested an unknown route configuration and receives no routes; "+
 			"set route_config_name in its listener to the name that exists",
-			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes", sanitize.Few(unknown), "exists", routing.RoutesName)
+			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes", sanitize.ShortList(unknown), "exists", routing.RoutesName)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // IsDisplayable reports whether r is printable or is a joiner, which Persian, Hindi and many emoji need.
-func Shown(r rune) bool {
+func IsDisplayable(r rune) bool {
 	const zeroWidthNonJoiner, zeroWidthJoiner = '\u200c', '\u200d'
 	// The last range is the tag characters in regional flags.
 	return unicode.IsPrint(r) || r == zeroWidthNonJoiner || r == zeroWidthJoiner || r >= 0xe0020 && r <= 0xe007f
@@ -36,7 +36,7 @@ func Line(s string) string {
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
-		case Shown(r):
+		case IsDisplayable(r):
 			return r
 		case unicode.IsSpace(r):
 			return ' '
@@ -49,7 +49,7 @@ func Clean(s string) string {
 // Name escapes a name so that different names stay distinguishable. An unprintable character becomes \u{hex}, and a
 // backslash is doubled.
 func Name(s string) string {
-	if !strings.ContainsFunc(s, escaped) && utf8.ValidString(s) {
+	if !strings.ContainsFunc(s, needsEscape) && utf8.ValidString(s) {
 		return s
 	}
 	var b strings.Builder
@@ -59,7 +59,7 @@ func Name(s string) string {
 			fmt.Fprintf(&b, `\x{%x}`, s[i])
 		case r == '\\':
 			b.WriteString(`\\`)
-		case escaped(r):
+		case needsEscape(r):
 			fmt.Fprintf(&b, `\u{%x}`, r)
 		default:
 			b.WriteRune(r)
@@ -68,7 +68,7 @@ func Name(s string) string {
 	return b.String()
 }
 
-func escaped(r rune) bool { return r == '\\' || !unicode.IsPrint(r) }
+func needsEscape(r rune) bool { return r == '\\' || !unicode.IsPrint(r) }
 
 // HasControls reports whether s contains control characters or invalid UTF-8.
 func HasControls(s string) bool {
@@ -96,18 +96,18 @@ func Clip(s string, n int) string {
 
 // The limits that ShortList applies.
 const (
-	fewNames = 10
-	nameSize = 256 // In bytes.
+	maxListedNames = 10
+	maxNameLen     = 256 // In bytes.
 )
 
 // ShortList returns the first ten names, each truncated, followed by "and N more" if there are others.
-func Few(names []string) []string {
-	few := make([]string, 0, min(len(names), fewNames+1))
-	for _, name := range names[:min(len(names), fewNames)] {
-		few = append(few, Shorten(name, nameSize))
+func ShortList(names []string) []string {
+	listed := make([]string, 0, min(len(names), maxListedNames+1))
+	for _, name := range names[:min(len(names), maxListedNames)] {
+		listed = append(listed, Shorten(name, maxNameLen))
 	}
-	if more := len(names) - fewNames; more > 0 {
-		few = append(few, fmt.Sprintf("and %d more", more))
+	if more := len(names) - maxListedNames; more > 0 {
+		listed = append(listed, fmt.Sprintf("and %d more", more))
 	}
-	return few
+	return listed
 }

@@ -23,12 +23,12 @@ func TestWhatPeopleWriteBecomesOneLine(t *testing.T) {
 		"disque plein\u00a0: voir le ticket": "disque plein : voir le ticket", "1\u202f000": "1 000", "\ufeffsoft\u00adware\u200b": "software",
 		"می\u200cخواهم": "می\u200cخواهم", "क्\u200dष": "क्\u200dष", "👩\u200d👧 👍🏽 ❤\ufe0f": "👩\u200d👧 👍🏽 ❤\ufe0f", "🏴\U000e0067\U000e007f": "🏴\U000e0067\U000e007f",
 	} {
-		if got := Line(s); got != want || strings.ContainsFunc(got, func(r rune) bool { return !Shown(r) }) || Clean(got) != got {
+		if got := Line(s); got != want || strings.ContainsFunc(got, func(r rune) bool { return !IsDisplayable(r) }) || Clean(got) != got {
 			t.Errorf("%q becomes %q, want %q", s, got, want)
 		}
 	}
 	for _, s := range []string{"\x1b[2J", "a\u202eb", "a\u2066b", "bell\a", "\xff"} {
-		if got := Line(s); got != s || utf8.ValidString(s) && !strings.ContainsFunc(got, func(r rune) bool { return !Shown(r) }) {
+		if got := Line(s); got != s || utf8.ValidString(s) && !strings.ContainsFunc(got, func(r rune) bool { return !IsDisplayable(r) }) {
 			t.Errorf("%q becomes %q: what can deceive is not for Line to hide", s, got)
 		}
 	}
@@ -51,7 +51,7 @@ func FuzzText(f *testing.F) {
 	f.Add("a", "b\u202e")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		for _, s := range []string{Clean(a), Name(a), Clean(Line(a))} {
-			if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !Shown(r) && r != utf8.RuneError }) {
+			if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !IsDisplayable(r) && r != utf8.RuneError }) {
 				t.Errorf("%q becomes %q", a, s)
 			}
 		}
@@ -70,10 +70,10 @@ func TestLongTextIsCutBetweenCharacters(t *testing.T) {
 }
 
 func TestFewNamesAreShown(t *testing.T) {
-	if got := Few([]string{"a", strings.Repeat("b", 300)}); len(got) != 2 || len(got[1]) != nameSize {
+	if got := ShortList([]string{"a", strings.Repeat("b", 300)}); len(got) != 2 || len(got[1]) != maxNameLen {
 		t.Errorf("two names are shown as %q", got)
 	}
-	if got := Few(make([]string, fewNames+5)); len(got) != fewNames+1 || got[fewNames] != "and 5 more" {
+	if got := ShortList(make([]string, maxListedNames+5)); len(got) != maxListedNames+1 || got[maxListedNames] != "and 5 more" {
 		t.Errorf("many names are shown as %q", got)
 	}
 }

@@ -213,7 +213,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		}
 		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s", where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
-			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.Few(c.services), ", "))
+			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		if causesProblem[c.key()] || in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing) {

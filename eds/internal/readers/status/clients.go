@@ -74,7 +74,7 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 		}
 		var parts []string
 		for _, why := range slices.Sorted(maps.Keys(names)) {
-			parts = append(parts, fmt.Sprintf("no endpoints of %s: %s", sanitize.Clean(strings.Join(sanitize.Few(names[why]), ", ")), why))
+			parts = append(parts, fmt.Sprintf("no endpoints of %s: %s", sanitize.Clean(strings.Join(sanitize.ShortList(names[why]), ", ")), why))
 		}
 		if len(parts) > 0 {
 			s.addProblem(KindClientDenied, client.Finding{

@@ -95,7 +95,7 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			Then:    "rollcall undo " + o.Key.ID(),
 		}
 		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
-			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]), roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.Few(emptied[o]), ", "))
+			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]), roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))
 		s.addProblem(KindDrained, f)
 		for i := range s.Problems {
 			if p := &s.Problems[i]; p.Kind == string(KindEmpty) {

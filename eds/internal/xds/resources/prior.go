@@ -249,7 +249,7 @@ func (c *Cache) reviewWatcher(w *Watcher, shortfalls map[prior]shortfall) {
 
 func priorOf(names []string, version string) prior {
 	endpoints, _, _ := assignment.ParseVersion(version)
-	return prior{strings.Join(sanitize.Few(names), ", "), endpoints}
+	return prior{strings.Join(sanitize.ShortList(names), ", "), endpoints}
 }
 
 // maxLoggedPriors is the maximum number of priors that are logged at a time.
