@@ -1,23 +1,24 @@
-// Package slicediff compares two lists, what was and what is: whether they are the same one, and each
-// element with its counterpart in the other list.
+// Package slicediff compares an old and a new version of a sorted slice, by pairing each element with its counterpart
+// as in a merge join.
 package slicediff
 
 import "slices"
 
-// Same reports whether both are one slice. Where nobody writes to lists that were handed over, nothing has changed then.
+// Same reports whether both slices have the same length and backing array. For immutable slices, that means that
+// nothing has changed.
 func Same[T any](was, now []T) bool {
 	return len(was) == len(now) && (len(was) == 0 || &was[0] == &now[0])
 }
 
-// Sorted calls pair with the elements of both lists that compare as equal, and with each
-// other one and nil. Both lists are sorted by compare.
+// Sorted walks two slices that are sorted by compare. It calls pair for each two elements that compare equal, and with
+// nil on one side for an element that has no counterpart.
 func Sorted[T any](was, now []T, compare func(a, b *T) int, pair func(a, b *T)) {
 	for len(was) > 0 || len(now) > 0 {
 		pair(next(&was, &now, compare))
 	}
 }
 
-// next takes the first element, or the first of each list if these are equal.
+// popPair removes and returns the smaller of the two first elements, or both if they are equal.
 func next[T any](was, now *[]T, compare func(a, b *T) int) (a, b *T) {
 	var c int
 	switch {
@@ -37,9 +38,8 @@ func next[T any](was, now *[]T, compare func(a, b *T) int) (a, b *T) {
 	return a, b
 }
 
-// Shared is Sorted for lists that share the elements that stayed as they were. It skips
-// those without a look at what they point to: to fetch thousands from memory is what takes
-// long.
+// Shared is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
+// without dereferencing them, because cache misses dominate the cost for thousands of elements.
 func Shared[T any](was, now []*T, compare func(a, b *T) int, pair func(a, b *T)) {
 	pointed := func(a, b **T) int { return compare(*a, *b) }
 	for {
@@ -61,7 +61,8 @@ func Shared[T any](was, now []*T, compare func(a, b *T) int, pair func(a, b *T))
 	}
 }
 
-// Merge returns a new list of both, which are sorted by compare. It looks at few elements of long.
+// Merge merges two slices that are sorted by compare into a new one. It uses binary search, so it compares only a few
+// elements of long.
 func Merge[T any](long, short []T, compare func(a, b T) int) []T {
 	both := make([]T, 0, len(long)+len(short))
 	for _, v := range short {
