@@ -6,51 +6,51 @@ import "slices"
 
 // Same reports whether both slices have the same length and backing array. For immutable slices, that means that
 // nothing has changed.
-func Same[T any](was, now []T) bool {
-	return len(was) == len(now) && (len(was) == 0 || &was[0] == &now[0])
+func Same[T any](before, after []T) bool {
+	return len(before) == len(after) && (len(before) == 0 || &before[0] == &after[0])
 }
 
 // Sorted walks two slices that are sorted by compare. It calls pair for each two elements that compare equal, and with
 // nil on one side for an element that has no counterpart.
-func Sorted[T any](was, now []T, compare func(a, b *T) int, pair func(a, b *T)) {
-	for len(was) > 0 || len(now) > 0 {
-		pair(next(&was, &now, compare))
+func Sorted[T any](before, after []T, compare func(a, b *T) int, pair func(a, b *T)) {
+	for len(before) > 0 || len(after) > 0 {
+		pair(popPair(&before, &after, compare))
 	}
 }
 
 // popPair removes and returns the smaller of the two first elements, or both if they are equal.
-func next[T any](was, now *[]T, compare func(a, b *T) int) (a, b *T) {
+func popPair[T any](before, after *[]T, compare func(a, b *T) int) (a, b *T) {
 	var c int
 	switch {
-	case len(*was) == 0:
+	case len(*before) == 0:
 		c = 1
-	case len(*now) == 0:
+	case len(*after) == 0:
 		c = -1
 	default:
-		c = compare(&(*was)[0], &(*now)[0])
+		c = compare(&(*before)[0], &(*after)[0])
 	}
 	if c <= 0 {
-		a, *was = &(*was)[0], (*was)[1:]
+		a, *before = &(*before)[0], (*before)[1:]
 	}
 	if c >= 0 {
-		b, *now = &(*now)[0], (*now)[1:]
+		b, *after = &(*after)[0], (*after)[1:]
 	}
 	return a, b
 }
 
 // Shared is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
 // without dereferencing them, because cache misses dominate the cost for thousands of elements.
-func Shared[T any](was, now []*T, compare func(a, b *T) int, pair func(a, b *T)) {
-	pointed := func(a, b **T) int { return compare(*a, *b) }
+func Shared[T any](before, after []*T, compare func(a, b *T) int, pair func(a, b *T)) {
+	comparePointers := func(a, b **T) int { return compare(*a, *b) }
 	for {
-		n, most := 0, min(len(was), len(now))
-		for n < most && was[n] == now[n] {
+		n, limit := 0, min(len(before), len(after))
+		for n < limit && before[n] == after[n] {
 			n++
 		}
-		if was, now = was[n:], now[n:]; len(was)+len(now) == 0 {
+		if before, after = before[n:], after[n:]; len(before)+len(after) == 0 {
 			return
 		}
-		switch a, b := next(&was, &now, pointed); {
+		switch a, b := popPair(&before, &after, comparePointers); {
 		case a == nil:
 			pair(nil, *b)
 		case b == nil:
