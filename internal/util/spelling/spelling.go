@@ -1,4 +1,4 @@
-// Package spelling finds the name that was meant by a misspelt one.
+// Package spelling suggests corrections for misspelled names, using Levenshtein distance.
 package spelling
 
 import (
@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Nearest returns the name in names that is the most similar to name; "" where more than half of it
-// differs, since any two names would otherwise be similar.
+// Nearest returns the element of names that is most similar to name. It returns "" if more than half of the name
+// differs, because the suggestion would be unrelated.
 func Nearest(name string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -21,7 +21,7 @@ func Nearest(name string, names []string) string {
 
 // Distance is the Levenshtein distance of a and b, in bytes.
 func Distance(a, b string) int {
-	row := make([]int, len(b)+1) // of the part of a so far to each beginning of b
+	row := make([]int, len(b)+1) // The distance from the current prefix of a to each prefix of b.
 	for j := range row {
 		row[j] = j
 	}
