@@ -1,4 +1,4 @@
-// Package swimwire writes messages of memberlist's protocol that memberlist itself has no call for.
+// Package swimwire encodes messages of memberlist's SWIM protocol that memberlist has no API for sending.
 package swimwire
 
 import (
@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// The bytes with which memberlist 0.7.0 begins a packet or a stream.
+// The message type bytes that start a packet or stream in memberlist 0.7.0.
 const (
 	hasLabel  = 244
 	alive     = 4
@@ -18,12 +18,12 @@ const (
 	pushPull  = 6
 	encrypted = 10
 
-	fields = 0x80 // begins a msgpack map; the low bits are the number of fields
+	fields = 0x80 // Starts a msgpack map. The low bits are the number of fields.
 )
 
-// Death returns an unencrypted packet in which the member named from reports to the pool with
-// this label that node is dead in an incarnation. A node that reports itself has left. A machine
-// that is no member can send it.
+// Death returns an unencrypted packet, for the gossip pool with the given label, in which the member from declares that
+// an incarnation of node is dead. If from equals node, the node has left gracefully. The sender does not have to be a
+// member.
 func Death(label, node, from string, incarnation uint32) []byte {
 	b := append(labelled(label), dead, fields|3)
 	b = binary.BigEndian.AppendUint32(append(text(b, "Incarnation"), 0xce), incarnation)
@@ -42,47 +42,47 @@ func Sealed(label string, key, packet []byte) ([]byte, error) {
 	return seal(head, key, packet[len(head):], []byte(label))
 }
 
-// PushPull returns the stream by which a holder of the pool's key joins it and reports the
-// members in listed, each made by Listed.
+// PushPull returns the encrypted push/pull stream that joins a gossip pool and announces the members in listed, each
+// encoded by Listed.
 func PushPull(label string, key []byte, listed ...[]byte) ([]byte, error) {
 	b := []byte{pushPull, fields | 3}
 	b = binary.BigEndian.AppendUint32(append(text(b, "Nodes"), 0xce), uint32(len(listed)))
 	b = append(text(b, "UserStateLen"), 0)
-	b = append(text(b, "Join"), 0xc3) // true
+	b = append(text(b, "Join"), 0xc3) // The msgpack encoding of true.
 	b = append(b, slices.Concat(listed...)...)
-	const overhead = 1 + 12 + 16 // of seal
+	const overhead = 1 + 12 + 16 // The version byte, nonce and tag that seal adds.
 	head := binary.BigEndian.AppendUint32([]byte{encrypted}, uint32(len(b)+overhead))
 	return seal(append(labelled(label), head...), key, b, append(head, label...))
 }
 
-// Listed returns a live member, for PushPull.
+// Listed encodes a live member for PushPull.
 func Listed(node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
 	return state("Name", node, at, incarnation, meta)
 }
 
-// state encodes a member as a map. name is the key of its name, which differs between
-// messages.
+// encodeMember encodes a member as a msgpack map. The key of the member's name differs between message types, so it is
+// passed as nameKey.
 func state(name, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
 	b := binary.BigEndian.AppendUint32(append(text([]byte{fields | 6}, "Incarnation"), 0xce), incarnation)
 	b = text(text(b, name), node)
 	b = text(text(b, "Addr"), string(at.Addr().AsSlice()))
 	b = binary.BigEndian.AppendUint16(append(text(b, "Port"), 0xcd), at.Port())
 	b = text(text(b, "Meta"), string(meta))
-	return text(text(b, "Vsn"), "\x01\x05\x02\x00\x00\x00") // protocol 1 to 5, 2 spoken
+	return text(text(b, "Vsn"), "\x01\x05\x02\x00\x00\x00") // Supports protocol versions 1 to 5, and uses 2.
 }
 
-// labelled returns the label header, which begins a packet or a stream.
+// labelHeader returns the label header that starts a packet or stream.
 func labelled(label string) []byte {
 	return append([]byte{hasLabel, byte(len(label))}, label...)
 }
 
-// text appends a msgpack string.
+// appendString appends a msgpack string.
 func text(b []byte, s string) []byte {
 	b = binary.BigEndian.AppendUint16(append(b, 0xda), uint16(len(s)))
 	return append(b, s...)
 }
 
-// seal appends plain to head, encrypted with key; known is the associated data.
+// seal encrypts plain with AES-GCM and appends it to head.
 func seal(head, key, plain, known []byte) ([]byte, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
@@ -92,6 +92,6 @@ func seal(head, key, plain, known []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal a packet: %w", err)
 	}
-	// Version 1: no padding.
+	// Encryption version 1 has no padding.
 	return gcm.Seal(append(head, 1), nil, plain, known), nil // #nosec G407 -- NewGCMWithRandomNonce makes the nonce, and takes none
 }
