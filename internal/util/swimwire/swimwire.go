@@ -12,78 +12,78 @@ import (
 
 // The message type bytes that start a packet or stream in memberlist 0.7.0.
 const (
-	hasLabel  = 244
-	alive     = 4
-	dead      = 5
-	pushPull  = 6
-	encrypted = 10
+	hasLabelMsg = 244
+	aliveMsg    = 4
+	deadMsg     = 5
+	pushPullMsg = 6
+	encryptMsg  = 10
 
-	fields = 0x80 // Starts a msgpack map. The low bits are the number of fields.
+	fixMap = 0x80 // Starts a msgpack map. The low bits are the number of fields.
 )
 
 // Death returns an unencrypted packet, for the gossip pool with the given label, in which the member from declares that
 // an incarnation of node is dead. If from equals node, the node has left gracefully. The sender does not have to be a
 // member.
 func Death(label, node, from string, incarnation uint32) []byte {
-	b := append(labelled(label), dead, fields|3)
-	b = binary.BigEndian.AppendUint32(append(text(b, "Incarnation"), 0xce), incarnation)
-	b = text(text(b, "Node"), node)
-	return text(text(b, "From"), from)
+	b := append(labelHeader(label), deadMsg, fixMap|3)
+	b = binary.BigEndian.AppendUint32(append(appendString(b, "Incarnation"), 0xce), incarnation)
+	b = appendString(appendString(b, "Node"), node)
+	return appendString(appendString(b, "From"), from)
 }
 
 // Alive returns an unencrypted packet that announces a member.
 func Alive(label, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
-	return slices.Concat(labelled(label), []byte{alive}, state("Node", node, at, incarnation, meta))
+	return slices.Concat(labelHeader(label), []byte{aliveMsg}, encodeMember("Node", node, at, incarnation, meta))
 }
 
 // Sealed encrypts a packet with the pool's key.
 func Sealed(label string, key, packet []byte) ([]byte, error) {
-	head := labelled(label)
+	head := labelHeader(label)
 	return seal(head, key, packet[len(head):], []byte(label))
 }
 
 // PushPull returns the encrypted push/pull stream that joins a gossip pool and announces the members in listed, each
 // encoded by Listed.
 func PushPull(label string, key []byte, listed ...[]byte) ([]byte, error) {
-	b := []byte{pushPull, fields | 3}
-	b = binary.BigEndian.AppendUint32(append(text(b, "Nodes"), 0xce), uint32(len(listed)))
-	b = append(text(b, "UserStateLen"), 0)
-	b = append(text(b, "Join"), 0xc3) // The msgpack encoding of true.
+	b := []byte{pushPullMsg, fixMap | 3}
+	b = binary.BigEndian.AppendUint32(append(appendString(b, "Nodes"), 0xce), uint32(len(listed)))
+	b = append(appendString(b, "UserStateLen"), 0)
+	b = append(appendString(b, "Join"), 0xc3) // The msgpack encoding of true.
 	b = append(b, slices.Concat(listed...)...)
 	const overhead = 1 + 12 + 16 // The version byte, nonce and tag that seal adds.
-	head := binary.BigEndian.AppendUint32([]byte{encrypted}, uint32(len(b)+overhead))
-	return seal(append(labelled(label), head...), key, b, append(head, label...))
+	head := binary.BigEndian.AppendUint32([]byte{encryptMsg}, uint32(len(b)+overhead))
+	return seal(append(labelHeader(label), head...), key, b, append(head, label...))
 }
 
 // Listed encodes a live member for PushPull.
 func Listed(node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
-	return state("Name", node, at, incarnation, meta)
+	return encodeMember("Name", node, at, incarnation, meta)
 }
 
 // encodeMember encodes a member as a msgpack map. The key of the member's name differs between message types, so it is
 // passed as nameKey.
-func state(name, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
-	b := binary.BigEndian.AppendUint32(append(text([]byte{fields | 6}, "Incarnation"), 0xce), incarnation)
-	b = text(text(b, name), node)
-	b = text(text(b, "Addr"), string(at.Addr().AsSlice()))
-	b = binary.BigEndian.AppendUint16(append(text(b, "Port"), 0xcd), at.Port())
-	b = text(text(b, "Meta"), string(meta))
-	return text(text(b, "Vsn"), "\x01\x05\x02\x00\x00\x00") // Supports protocol versions 1 to 5, and uses 2.
+func encodeMember(nameKey, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
+	b := binary.BigEndian.AppendUint32(append(appendString([]byte{fixMap | 6}, "Incarnation"), 0xce), incarnation)
+	b = appendString(appendString(b, nameKey), node)
+	b = appendString(appendString(b, "Addr"), string(at.Addr().AsSlice()))
+	b = binary.BigEndian.AppendUint16(append(appendString(b, "Port"), 0xcd), at.Port())
+	b = appendString(appendString(b, "Meta"), string(meta))
+	return appendString(appendString(b, "Vsn"), "\x01\x05\x02\x00\x00\x00") // Supports protocol versions 1 to 5, and uses 2.
 }
 
 // labelHeader returns the label header that starts a packet or stream.
-func labelled(label string) []byte {
-	return append([]byte{hasLabel, byte(len(label))}, label...)
+func labelHeader(label string) []byte {
+	return append([]byte{hasLabelMsg, byte(len(label))}, label...)
 }
 
 // appendString appends a msgpack string.
-func text(b []byte, s string) []byte {
+func appendString(b []byte, s string) []byte {
 	b = binary.BigEndian.AppendUint16(append(b, 0xda), uint16(len(s)))
 	return append(b, s...)
 }
 
 // seal encrypts plain with AES-GCM and appends it to head.
-func seal(head, key, plain, known []byte) ([]byte, error) {
+func seal(head, key, plain, associatedData []byte) ([]byte, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, fmt.Errorf("seal a packet: %w", err)
@@ -93,5 +93,5 @@ func seal(head, key, plain, known []byte) ([]byte, error) {
 		return nil, fmt.Errorf("seal a packet: %w", err)
 	}
 	// Encryption version 1 has no padding.
-	return gcm.Seal(append(head, 1), nil, plain, known), nil // #nosec G407 -- NewGCMWithRandomNonce makes the nonce, and takes none
+	return gcm.Seal(append(head, 1), nil, plain, associatedData), nil // #nosec G407 -- NewGCMWithRandomNonce makes the nonce, and takes none
 }
