@@ -172,7 +172,7 @@ func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err err
 		}
 		return cli.PrintCheckOK(c)
 	}
-	// cli.Stderr never blocks. A blocked log would stall Envoy's main thread.
+	// cli.Stderr never blocks for long. A blocked log would stall Envoy's main thread.
 	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr
 	if opts.BootstrapFile == "" {
 		return runGeneratedBootstrap(c.Context(), opts, r.flags.opts, watcher, c.ErrOrStderr())
