@@ -221,7 +221,7 @@ func (p Probe) validate() error {
 		return err
 	}
 	if p.Port != 0 {
-		return errors.New("the port of the health check is another than the endpoint's, which cannot be announced")
+		return errors.New("the health check uses a different port than the endpoint, which cannot be announced")
 	}
 	switch p.Kind {
 	case ProbeTCP, ProbeNone:

@@ -39,7 +39,7 @@ func CheckService(name string) error {
 	case name == "*":
 		return errors.New(`service name "*" is xDS's wildcard`)
 	case name == XDSCluster:
-		return fmt.Errorf("service name %q is that of the cluster of EDS servers in each Envoy", name)
+		return fmt.Errorf("service name %q is reserved for the cluster of EDS servers in each Envoy", name)
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, isUnprintable):
 		return fmt.Errorf("service name %q has unprintable characters", name)
 	}
@@ -100,7 +100,7 @@ func CheckTags(tags map[string]string) error {
 			return errors.New("a tag has an empty name")
 		}
 		if slices.Contains(reservedTags, k) {
-			return fmt.Errorf("tag %q is reserved: set it by its own option", k)
+			return fmt.Errorf("tag %q is reserved: set it with its own option", k)
 		}
 		if err := errors.Join(CheckText("tag name", k), CheckText("tag "+k, v)); err != nil {
 			return err

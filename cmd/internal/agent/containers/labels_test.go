@@ -77,7 +77,7 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.service=shop rollcall.protocol=spdy", `shop refused: label rollcall.protocol: protocol "spdy": want h2, or none for HTTP/1.1`},
 		{"rollcall.service=shop rollcall.route=shop.example.org:80", `shop refused: label rollcall.route: route "shop.example.org:80": "shop.example.org:80" is not a host name: want letters, digits, '-', '_' and single dots, and no port`},
 		{"rollcall.service=a/b", `a/b refused: service name "a/b" contains a slash`},
-		{"rollcall.service=shop rollcall.tag.az=b", `shop refused: tag "az" is reserved: set it by its own option`},
+		{"rollcall.service=shop rollcall.tag.az=b", `shop refused: tag "az" is reserved: set it with its own option`},
 
 		{"rollcall.sevice=shop", " refused: label rollcall.sevice is unknown: did you mean rollcall.service?"},
 		{"rollcall.service=shop rollcall.prot=8080 rollcall.weight=0", "shop refused: label rollcall.prot is unknown: did you mean rollcall.port?; label rollcall.weight: weight is 0: want 1 to 65535"},
