@@ -227,7 +227,7 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	}
 	server := mustFunc(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(server.Kill)
-	awaitLog(t, server, "speaks HTTP/2 alone")
+	awaitLog(t, server, "speaks only HTTP/2")
 	time.Sleep(3 * time.Second) // The server must log no warning during several health checks.
 	isAnswered(h, built, callers.Go)
 	if err := server.Stop(testContext(t, waitTimeout)); err != nil || strings.Contains(server.Log(), "WARN") {

@@ -84,7 +84,7 @@ func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {
 	doctor := func(service, fleet string) (int, string) {
 		return rollcall(t, "doctor", "--service", service, "--address", "127.0.0.1:"+strconv.Itoa(u.Port), "--join", h.Addresses.Gossip, "--fleet", fleet, "--health-timeout", "10s")
 	}
-	if code, out := doctor(h.Service, "another"); code != 5 || !strings.Contains(out, "another gossip key or fleet name") {
+	if code, out := doctor(h.Service, "another"); code != 5 || !strings.Contains(out, "a different gossip key or fleet name") {
 		t.Errorf("code %d: %s", code, out)
 	}
 	if code, out := doctor(h.Service, h.Pool); code != 0 || !strings.Contains(out, "accept the endpoint") {

@@ -183,7 +183,7 @@ func TestRegisteredIsLoggedOnceSomebodyWasMet(t *testing.T) {
 	if err := reg.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if log := alone.String(); strings.Contains(log, "msg=registered") || !strings.Contains(log, "no seed to join through") {
+	if log := alone.String(); strings.Contains(log, "msg=registered") || !strings.Contains(log, "no seeds are configured") {
 		t.Errorf("alone it logs:\n%s", log)
 	}
 	o := observe(t, gossip.Options{})

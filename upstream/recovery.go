@@ -95,7 +95,8 @@ func (r *Registration) applyRecovery(pool *gossip.Pool, action recoveryAction) {
 	case actionRejoin:
 		// This takes as long as a ping. Without working UDP, EDS servers could not verify a new ID.
 		if !pool.Heard(context.Background()) {
-			r.opts.log.Warn("another member still considers this one dead, and UDP packets between them are lost: keeping the id; let them pass between the gossip ports",
+			r.opts.log.Warn("another member still considers this one dead, and UDP packets are being lost: "+
+				"keeping the id; allow UDP between the gossip ports",
 				"id", r.ID(), "gossip", r.Member().Gossip)
 			return
 		}

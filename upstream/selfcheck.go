@@ -51,7 +51,8 @@ func (r *Registration) selfCheckLoop() {
 			r.announceHTTP2()
 			return
 		case time.Since(r.registeredAt) >= selfCheckWarnAfter:
-			r.opts.log.Warn("this endpoint fails the health check of EDS servers, and gets no requests: let Registration.Handler answer it, or set WithHealthPath or WithProbe",
+			r.opts.log.Warn("this endpoint fails the health check of EDS servers, and gets no requests: "+
+				"serve the check with Registration.Handler, or set WithHealthPath or WithProbe",
 				"service", m.Service, "address", m.Endpoint.Addr, "err", err)
 		}
 	}
@@ -63,13 +64,14 @@ func (r *Registration) announceHTTP2() {
 		m.Probe.Kind, m.Probe.Path, m.Protocol = fleet.ProbeNone, "", fleet.ProtocolH2
 	})
 	if err != nil {
-		r.opts.log.Warn("could not announce that this endpoint speaks HTTP/2 alone, so it gets no requests: set WithProbe(fleet.ProbeNone) and WithProtocol(fleet.ProtocolH2)", "err", err)
+		r.opts.log.Warn("could not announce that this endpoint speaks only HTTP/2, so it gets no requests: "+
+			"set WithProbe(fleet.ProbeNone) and WithProtocol(fleet.ProtocolH2)", "err", err)
 		return
 	}
-	r.opts.log.Info("the listener speaks HTTP/2 alone, as gRPC does: EDS servers ask this process for its health", "service", r.Member().Service)
+	r.opts.log.Info("the listener speaks only HTTP/2, as gRPC does: EDS servers will use its announced health", "service", r.Member().Service)
 }
 
-var errHTTP2Only = errors.New("it speaks HTTP/2 alone")
+var errHTTP2Only = errors.New("the server speaks only HTTP/2")
 
 // checkOwnHealth sends one health check to the listener. It returns nil for a 2xx response, or for any response from
 // this registration's own handler.

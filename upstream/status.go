@@ -65,7 +65,7 @@ func (s Status) Problem() string {
 	case !s.Joined && len(s.Seeds) == 0:
 		return "it has no seed, so it is alone until another member joins it"
 	case !s.Joined:
-		return "no seed has answered: its address is wrong, TCP or UDP to it is blocked, or it has another gossip key or fleet name"
+		return "no seed has answered: its address is wrong, TCP or UDP to it is blocked, or it has a different gossip key or fleet name"
 	case s.EDSServers == 0:
 		return "the pool has no EDS server"
 	case s.Health != fleet.Healthy:
