@@ -26,7 +26,8 @@ func (p *Pool) watchAddress() {
 		}
 		switch has := localaddr.Has(addr); {
 		case had && !has:
-			p.log.Warn("this machine no longer has the gossip address, so that no member reaches it: start this process again with the present one", "gossip", addr)
+			p.log.Warn("this machine no longer has the gossip address, so other members cannot reach it: "+
+				"restart this process with the current address", "gossip", addr)
 			had = false
 		case has && !had:
 			p.log.Info("this machine has the gossip address again", "gossip", addr)

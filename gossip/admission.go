@@ -47,15 +47,15 @@ func (b Bounds) WithDefaults() Bounds {
 
 func (b *Bounds) prepare() error {
 	if b.MaxMembers < 0 || b.MaxMembersPerAddr < 0 || b.MaxConnections < 0 {
-		return errors.New("a bound of members or of their connections is negative")
+		return errors.New("a limit on members or connections is negative")
 	}
 	*b = b.WithDefaults()
 	if b.MaxBytes < maxStreamSize {
-		return fmt.Errorf("%d bytes of gossip may be read at once, give %d or more: one message may have as many", b.MaxBytes, maxStreamSize)
+		return fmt.Errorf("the limit on gossip being read at once is %d bytes: set it to at least %d, the size of the largest message", b.MaxBytes, maxStreamSize)
 	}
 	for _, p := range b.AllowCIDRs {
 		if !p.IsValid() {
-			return errors.New("a network that members may gossip from is not valid")
+			return errors.New("one of the allowed gossip networks is invalid")
 		}
 	}
 	return nil
@@ -117,7 +117,7 @@ func (o *Options) admission(c *rejectionCounters) admission {
 func (a *admission) verifyRole(m fleet.Member) error {
 	if m.Role == fleet.RoleEDS && len(a.edsKeys) > 0 && !fleet.Verify(a.fleet, m, a.edsKeys) {
 		a.rejections.forged.Add(1)
-		return errors.New("it says that it is an EDS server and has no signature by their key: see --eds-key and --eds-pub")
+		return errors.New("it claims to be an EDS server but is not signed with the EDS servers' key: see --eds-key and --eds-pub")
 	}
 	return nil
 }
@@ -130,10 +130,10 @@ func (b *Bounds) allowsAddr(addr netip.Addr) bool {
 var (
 	_ memberlist.AliveDelegate = (*memberTable)(nil)
 
-	errAddrNotAllowed       = errors.New("its address is in none of the networks of --allow-cidr")
-	errTooManyMembers       = errors.New("there are as many members as --max-members allows")
-	errTooManyMembersAtAddr = errors.New("as many members as --max-members-per-address allows gossip at its address")
-	errJoinRateExceeded     = errors.New("more members came within a minute than --max-members allows")
+	errAddrNotAllowed       = errors.New("its address is outside the networks in --allow-cidr")
+	errTooManyMembers       = errors.New("the pool has reached --max-members")
+	errTooManyMembersAtAddr = errors.New("its address has reached --max-members-per-address")
+	errJoinRateExceeded     = errors.New("more members joined within a minute than --max-members allows")
 )
 
 // NotifyAlive implements memberlist.AliveDelegate. memberlist calls it, under its write lock, before it accepts that a

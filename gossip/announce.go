@@ -92,7 +92,7 @@ func (p *Pool) announceLoop() {
 			return
 		case err := <-sent:
 			if err != nil {
-				p.log.Debug("announcement is still on its way", "reason", err)
+				p.log.Debug("announcement is still being gossiped", "reason", err)
 			}
 		}
 	}

@@ -77,9 +77,9 @@ func decodeFinalMeta(from *fleet.Member, meta []byte) (last fleet.Member, err er
 	case err != nil:
 		return last, err
 	case last.Role != fleet.RoleUpstream || from.Role != last.Role:
-		return last, errors.New("it is no upstream")
+		return last, errors.New("the member is not an upstream")
 	case last.Endpoint.Health != fleet.Draining:
-		return last, errors.New("it does not drain")
+		return last, errors.New("the member is not draining")
 	}
 	return last, nil
 }
@@ -87,7 +87,7 @@ func decodeFinalMeta(from *fleet.Member, meta []byte) (last fleet.Member, err er
 func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 	p.inBackground(func() {
 		if err := p.send(to, message.Message{Kind: message.LeaveAnswer, Member: to.ID, Sender: p.id, Body: body}); err != nil && p.ctx.Err() == nil {
-			p.log.Debug("could not answer a member that leaves", "id", to.ID, "err", err)
+			p.log.Debug("could not answer a leaving member", "id", to.ID, "err", err)
 		}
 	})
 }

@@ -94,7 +94,7 @@ func decodeKeyQuery(b []byte) (KeyQuery, error) {
 		// The key in the message is deliberately not read.
 	case UseKey, RemoveKey:
 		if len(rest) != len(q.Fingerprint) {
-			return q, errors.New("key query names no key")
+			return q, errors.New("key query has no valid fingerprint")
 		}
 		q.Fingerprint = Fingerprint(rest)
 	default:

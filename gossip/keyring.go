@@ -74,7 +74,7 @@ func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyr
 		Paths: []string{file}, Read: func() ([][]byte, error) { return ReadKeyFile(file) }, Entries: keysAsStrings,
 	})
 	if err != nil {
-		logger.Warn("gossip key file cannot be read; keeping the present keys", "err", err)
+		logger.Warn("gossip key file cannot be read; keeping the current keys", "err", err)
 	}
 	return k
 }
@@ -89,7 +89,7 @@ func keysAsStrings(keys [][]byte) (all []string) {
 // keyReloadInterval is how often the key file is checked for changes.
 const keyReloadInterval = time.Second
 
-var errAddKeyUnsupported = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it follows")
+var errAddKeyUnsupported = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it reloads")
 
 var errNotEncrypted = errors.New("its gossip is not encrypted: start it with --gossip-key-file")
 
@@ -112,7 +112,7 @@ func (k *keyring) apply(q KeyQuery) (Saved, error) {
 		if q.Op == UseKey {
 			err = k.ring.UseKey(key)
 		} else if err = k.ring.RemoveKey(key); err != nil {
-			err = errors.New("it encrypts with this key, let it use another one first")
+			err = errors.New("it encrypts with this key: switch to another key first")
 		}
 	default:
 		err = fmt.Errorf("query of unknown kind %d", q.Op)
@@ -121,7 +121,7 @@ func (k *keyring) apply(q KeyQuery) (Saved, error) {
 		return NoFile, err
 	}
 	if err := k.save(); err != nil {
-		return NotSaved, fmt.Errorf("it is done and will be undone by a restart, since the key file cannot be written: %w", err)
+		return NotSaved, fmt.Errorf("the change is applied but a restart will undo it, because the key file cannot be written: %w", err)
 	}
 	return SavedToFile, nil
 }
@@ -265,7 +265,7 @@ func (p *Pool) reloadKeys() {
 func (p *Pool) answerKeyQuery(m message.Message) {
 	asker, ok := p.members.find(m.Sender)
 	if !ok || asker.Role != fleet.RoleEDS || asker.Liveness != fleet.Alive {
-		p.log.Log(noContext, p.throttle.level("keys", slog.LevelWarn), "ignored a query for keys of who is no EDS server of the pool", "member", m.Sender)
+		p.log.Log(noContext, p.throttle.level("keys", slog.LevelWarn), "ignored a key query from a member that is not a live EDS server", "member", m.Sender)
 		return
 	}
 	q, err := decodeKeyQuery(m.Body)

@@ -55,7 +55,7 @@ func parseKeys(file []byte) ([][]byte, error) {
 		return nil
 	})
 	if err == nil && len(keys) == 0 {
-		err = errors.New("it holds no key: `rollcall keygen gossip` makes one")
+		err = errors.New("it contains no key: create one with `rollcall keygen gossip`")
 	}
 	return keys, err
 }

@@ -218,7 +218,7 @@ func (p *Pool) sendLeave(ctx, stay context.Context) error {
 		select {
 		case err := <-sent:
 			if err != nil {
-				p.log.Warn("could not confirm that another member knows of this one's leaving", "reason", err)
+				p.log.Warn("could not confirm that any member received the leave message", "reason", err)
 			}
 			return nil
 		case <-p.wedged:

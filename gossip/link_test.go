@@ -81,7 +81,7 @@ func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
 }
 
 // linkEnded is what a member logs when it tells an EDS server that it is alive.
-const linkEnded = "the link of an EDS server has ended"
+const linkEnded = "link from an EDS server closed"
 
 func TestBothEndsNoticeThatALinkEnds(t *testing.T) {
 	t.Run("server", func(t *testing.T) {

@@ -176,7 +176,7 @@ func (p *Pool) acceptLink(conn net.Conn) {
 	defer func() {
 		if p.links.remove(c) && p.ctx.Err() == nil {
 			lost := lostServer{id: c.Peer, gossip: server.Gossip}
-			p.log.Debug("the link of an EDS server has ended", "server", lost.id, "gossip", lost.gossip)
+			p.log.Debug("link from an EDS server closed", "server", lost.id, "gossip", lost.gossip)
 			p.members.markServerLost(lost)
 		}
 	}()

@@ -131,7 +131,7 @@ func (p *Pool) receive(b []byte) {
 	switch {
 	case err == nil, errors.Is(err, message.ErrUnknownKind):
 	case errors.Is(err, errUnknownSender):
-		p.log.Debug("ignored a message of a member that is still unknown", "reason", err)
+		p.log.Debug("ignored a message from an unknown member", "reason", err)
 	default:
 		p.log.Log(noContext, p.throttle.level("message", slog.LevelWarn), "ignored a message that cannot be read", "reason", err)
 	}
@@ -202,7 +202,7 @@ func (p *Pool) onDirectUpdate(m message.Message) error {
 // decodeDirectUpdate decodes the metadata in a DirectUpdate message. A member may only update itself.
 func decodeDirectUpdate(m message.Message) (fleet.Member, error) {
 	if m.Member != m.Sender {
-		return fleet.Member{}, fmt.Errorf("%s speaks for %s", m.Sender, m.Member)
+		return fleet.Member{}, fmt.Errorf("%s sent an update for another member, %s", m.Sender, m.Member)
 	}
 	update, err := fleet.Decode(m.Body)
 	update.ID = m.Member
@@ -223,7 +223,7 @@ func (p *Pool) onMissing(m message.Message) {
 	if from, ok := p.members.find(m.Sender); ok {
 		p.missingReporter.Store(from)
 	}
-	p.log.Log(noContext, p.throttle.level("missing", slog.LevelInfo), "another member takes this one for dead", "member", m.Sender)
+	p.log.Log(noContext, p.throttle.level("missing", slog.LevelInfo), "another member considers this one dead", "member", m.Sender)
 	p.missing.Set()
 }
 

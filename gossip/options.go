@@ -143,11 +143,11 @@ func (o *Options) prepare() ([]byte, error) {
 // checkAddresses rejects addresses at which other members could not reach this process.
 func (o *Options) checkAddresses() error {
 	if !o.Bind.IsValid() {
-		return opterr.Errorf("no address to listen at: set %s to an IP:PORT", opterr.Name("Bind"))
+		return opterr.Errorf("no address to listen on: set %s to an IP:PORT", opterr.Name("Bind"))
 	}
 	name, addr := o.publicAddr()
 	if addr.Addr().IsUnspecified() {
-		return opterr.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen at that one only", name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
+		return opterr.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen only on that address", name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
 	}
 	port := addr.Port()
 	if port == 0 {

@@ -69,8 +69,8 @@ func TestKeyFilesAreRead(t *testing.T) {
 		t.Errorf("read %q", keys)
 	}
 	for text, want := range map[string]string{
-		"":                                    "holds no key",
-		"# nothing\n":                         "holds no key",
+		"":                                    "contains no key",
+		"# nothing\n":                         "contains no key",
 		key(32, 'a') + "\nsecret!secret!\n":   "line 2: want a key in base64",
 		"\n" + key(20, 'a') + "\n":            "line 2: the key is 20 bytes long: want 16, 24 or 32",
 		strings.Repeat("#", maxKeyFileSize+1): "longer than",
@@ -188,7 +188,7 @@ func TestReasonsAreTheSameForTheSameCause(t *testing.T) {
 	for text, want := range map[string]string{
 		"1 error occurred:\n\t* failed to join 127.0.0.1:1: dial tcp 127.0.0.1:1: connect: connection refused\n\n":                        "connection refused: no member runs there; start it, or check the address",
 		"1 error occurred:\n\t* failed to join 127.0.0.1:1: read tcp 127.0.0.1:41234->127.0.0.1:1: i/o timeout\n\n":                       "i/o timeout",
-		"1 error occurred:\n\t* failed to join 127.0.0.1:1: received invalid msgType (72), expected pushPullMsg (6) from=127.0.0.1:1\n\n": "what listens there does not speak gossip: check the address",
+		"1 error occurred:\n\t* failed to join 127.0.0.1:1: received invalid msgType (72), expected pushPullMsg (6) from=127.0.0.1:1\n\n": "the process listening there does not speak gossip: check the address",
 	} {
 		if got, _ := explainJoinError(errors.New(text), "blue"); got != want {
 			t.Errorf("%q becomes %q, want %q", text, got, want)

@@ -15,7 +15,7 @@ import (
 const MaxShare = message.MaxShareSize - message.HeadSize
 
 var (
-	errNotServer     = errors.New("only eds servers share what operators decide")
+	errNotServer     = errors.New("only EDS servers may share state")
 	errUnknownSender = fmt.Errorf("%w, and this sender is not known yet", errNotServer)
 )
 

@@ -55,7 +55,7 @@ func TestWhatNoEDSServerSentIsNotTaken(t *testing.T) {
 	sees(t, p, q.id, is(fleet.Alive))
 	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
 		err := p.dispatch(message.Message{Kind: message.Share, Member: p.id, Sender: sender, Body: []byte("x")})
-		if err == nil || !strings.Contains(err.Error(), "only eds servers") {
+		if err == nil || !strings.Contains(err.Error(), "only EDS servers") {
 			t.Errorf("%s: %v", who, err)
 		}
 	}
@@ -70,7 +70,7 @@ func TestShareOfAnUnknownMemberIsNoWarning(t *testing.T) {
 	log := newBook(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger(), Shared: func(*fleet.Member, []byte) { t.Error("it was taken") }})
 	p.receive(message.Message{Kind: message.Share, Member: p.id, Sender: uuid.New(), Body: []byte("x")}.Encode())
-	log.wait(t, "level=DEBUG", "ignored a message of a member that is still unknown")
+	log.wait(t, "level=DEBUG", "ignored a message from an unknown member")
 }
 
 func TestOnlyWhatIsSharedMayBeLong(t *testing.T) {

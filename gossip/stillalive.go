@@ -153,7 +153,7 @@ func (ms *memberTable) isServerReplaced(s lostServer) bool {
 func (p *Pool) onStillAlive(m message.Message) error {
 	var addr netip.AddrPort
 	if err := addr.UnmarshalBinary(m.Body); err != nil {
-		return fmt.Errorf("read where a member gossips: %w", err)
+		return fmt.Errorf("decode a member's gossip address: %w", err)
 	}
 	if err := fleet.CheckAddr(addr); err != nil {
 		return fmt.Errorf("a member cannot gossip at %s: %w", addr, err)
@@ -190,10 +190,10 @@ func (p *Pool) joinWorker() {
 				continue
 			}
 			if err := p.join(addr); err != nil && !errors.Is(err, context.Canceled) {
-				p.log.Debug("could not join a member that said it is alive", "gossip", addr, "reason", err)
+				p.log.Debug("could not join a member that reported being alive", "gossip", addr, "reason", err)
 				break
 			}
-			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo), "a member said that it is alive and was joined", "gossip", addr, "others", p.members.countOthers())
+			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo), "joined a member that reported being alive", "gossip", addr, "others", p.members.countOthers())
 		}
 		select {
 		case <-p.ctx.Done():

@@ -54,7 +54,7 @@ const (
 
 // errNoData means that a connection closed without sending its header. Either the peer was stopped right after it
 // connected, or it was only checking whether the port is open.
-var errNoData = errors.New("closed before anything was said")
+var errNoData = errors.New("connection closed before any data was sent")
 
 // streamMux wraps a transport and routes each incoming TCP connection, by its first bytes, to memberlist or to the
 // handler for links or tunnels.
@@ -241,7 +241,7 @@ func (a *admittedConn) readHeader() (size int64, err error) {
 		case string(rest) == link.TunnelPreamble[1:]:
 			return tunnelStream, nil
 		default:
-			return 0, errors.New("it is neither a stream of gossip nor a link of this version")
+			return 0, errors.New("it is neither a gossip stream nor a supported version of a link")
 		}
 	}
 	if kind[0] == streamLabeled {
@@ -264,7 +264,7 @@ func (a *admittedConn) readHeader() (size int64, err error) {
 		return 0, err
 	}
 	if size = int64(binary.BigEndian.Uint32(length)); size > maxStreamSize {
-		return 0, fmt.Errorf("it says that %d bytes follow, at most %d are read", size, maxStreamSize)
+		return 0, fmt.Errorf("it declares a message of %d bytes, at most %d are allowed", size, maxStreamSize)
 	}
 	return max(size, 1), nil
 }

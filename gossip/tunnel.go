@@ -52,7 +52,7 @@ func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID) (net.Conn, error
 	preamble := make([]byte, len(link.TunnelPreamble))
 	switch _, err := io.ReadFull(conn, preamble); {
 	case err != nil:
-		return nil, fmt.Errorf("it takes none, as one of an earlier version: %w", err)
+		return nil, fmt.Errorf("it does not accept tunnels, and may be running an older version: %w", err)
 	case string(preamble) != link.TunnelPreamble:
 		return nil, errors.New("it speaks another version of the protocol")
 	}
@@ -122,7 +122,7 @@ func (p *Pool) authenticateAgent(conn net.Conn) (*link.Tunnel, error) {
 	}
 	m, known := p.members.find(id)
 	if !known || m.Role != fleet.RoleAgent || m.Liveness == fleet.Left || p.Self().Role != fleet.RoleEDS {
-		return nil, errors.New("the other end is no agent of the pool, or this one no EDS server")
+		return nil, errors.New("the peer is not an agent in the pool, or this member is not an EDS server")
 	}
 	return p.links.DialTunnel(conn, id)
 }
