@@ -105,7 +105,7 @@ func (c *Conn) Read() ([]byte, error) {
 	}
 	body, err := c.in.aead.Open(b[:0], c.in.nextNonce(), b, length[:])
 	if err != nil {
-		return nil, errors.New("frame is not of this stream")
+		return nil, errors.New("frame failed authentication")
 	}
 	return body, nil
 }

@@ -38,11 +38,11 @@ const (
 
 // Errors for a rejected handshake.
 var (
-	ErrKey           = errors.New("the other end has no key of this pool")
-	ErrFleet         = errors.New("the other end is of another fleet")
+	ErrKey           = errors.New("the peer has none of this pool's keys")
+	ErrFleet         = errors.New("the peer belongs to another fleet")
 	ErrID            = errors.New("the stream is for another member")
-	ErrUnknownServer = errors.New("the other end is no EDS server of the pool")
-	ErrSignature     = errors.New("the other end has no signature by the EDS servers' key")
+	ErrUnknownServer = errors.New("the peer is not an EDS server in the pool")
+	ErrSignature     = errors.New("the peer did not sign with the EDS servers' key")
 )
 
 // Identity holds the credentials of the local end of a link or tunnel.
