@@ -101,7 +101,7 @@ func Decode(b []byte) (Message, error) {
 	case len(b) == 0:
 		return Message{}, errors.New("message is empty")
 	case len(b) > MaxSize && (!Kind(b[0]).isBulk() || len(b) > MaxShareSize):
-		return Message{}, fmt.Errorf("message of kind %d is %d bytes long, which is too much", b[0], len(b))
+		return Message{}, fmt.Errorf("message of kind %d is %d bytes long, which exceeds the limit", b[0], len(b))
 	}
 	m := Message{Kind: Kind(b[0])}
 	if !m.Kind.Known() {
