@@ -31,7 +31,7 @@ func main() {
 	profiles := flag.String("profiles", "lan,wan,fast", "profiles, separated by commas")
 	b := bench{out: os.Stdout}
 	flag.IntVar(&b.meta, "meta", 120, "bytes of metadata of a member, at most 512")
-	flag.Float64Var(&b.churn, "churn", 10, "members that are replaced in a second, for the last columns")
+	flag.Float64Var(&b.churn, "churn", 10, "members replaced per second, for the last columns")
 	flag.Parse()
 	if err := b.run(*sizes, *profiles); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -43,7 +43,7 @@ func (b bench) run(sizes, profiles string) error {
 	for s := range strings.SplitSeq(sizes, ",") {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 3 {
-			return fmt.Errorf("-members: %q is no number from 3", s)
+			return fmt.Errorf("-members: %q is not a number of at least 3", s)
 		}
 		b.sizes = append(b.sizes, n)
 	}
@@ -66,7 +66,7 @@ func (b bench) options(profile gossip.Profile, n int) model.Options {
 }
 
 func (b bench) print(profile gossip.Profile) {
-	fmt.Fprintf(b.out, "\nProfile `%s`, seconds until so many know (medians):\n\n", profile)
+	fmt.Fprintf(b.out, "\nProfile `%s`, median seconds until this share of members knows:\n\n", profile)
 	fmt.Fprintf(b.out, "| members | a change: 50 %% | 99 %% | all | a join: 99 %% | all | a crash: one EDS server | all | a change while %g members/s are replaced: 99 %% | all |\n|%s\n",
 		b.churn, strings.Repeat("---|", 10))
 	for _, n := range b.sizes {
