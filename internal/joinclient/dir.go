@@ -108,7 +108,7 @@ func (f Dir) readOptional(name string) ([]byte, error) {
 // create creates the directory if it does not exist. The OS packages create it at installation.
 func (f Dir) create() error {
 	if f == "" {
-		return errors.New("no folder is given for what the machine gets: leave out --joined " + None)
+		return errors.New("there is no directory for this machine's credentials: remove --joined " + None)
 	}
 	if info, err := os.Stat(string(f)); err == nil && info.IsDir() {
 		return nil
@@ -235,7 +235,7 @@ func (f Dir) lock() (unlock func(), err error) {
 		}
 		_ = file.Close()
 		if time.Now().After(until) {
-			return nil, fmt.Errorf("another process writes to %s", f)
+			return nil, fmt.Errorf("another process is writing to %s", f)
 		}
 	}
 }

@@ -40,14 +40,14 @@ func readResponse(server string, resp *http.Response) (a Response, err error) {
 		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
 	case resp.StatusCode == http.StatusOK:
 		if err := json.Unmarshal(b, &a); err != nil {
-			return a, fmt.Errorf("the answer of the EDS server at %s cannot be read: %w", server, err)
+			return a, fmt.Errorf("cannot parse the response from the EDS server at %s: %w", server, err)
 		}
 		a.Servers = slices.DeleteFunc(a.Servers, func(s Server) bool { return !s.isValid() })
 		return a, a.validate()
 	}
 	p := &client.Problem{}
 	if json.Unmarshal(b, p) != nil || p.Detail == "" {
-		p.Detail = fmt.Sprintf("the EDS server at %s answers %s, and does not say why: it may be of an earlier version", server, resp.Status)
+		p.Detail = fmt.Sprintf("the EDS server at %s responded with %s and no details: it may be running an older version", server, resp.Status)
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, client.Printable(p.Detail)
 	return a, p

@@ -63,7 +63,8 @@ const maxClockSkew = time.Minute
 func (r Report) HasClockSkew() bool { return r.ClockSkew.Abs() > maxClockSkew }
 
 // ErrJoined means that the machine has already joined a fleet.
-var ErrJoined = errors.New("this machine has joined a fleet already: `rollcall leave` takes that away, and `rollcall join` alone renews what it has")
+var ErrJoined = errors.New("this machine has joined a fleet already: run `rollcall leave` to leave it, " +
+	"or `rollcall join` without arguments to renew its credentials")
 
 // Join redeems an invitation and stores the resulting credentials in the directory. It saves the machine's key before
 // it sends the request, so that it can retry if the response is lost: the server accepts a used invitation again for
@@ -75,13 +76,13 @@ func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 	}
 	host, port, err := userinput.HostPort(o.Server, defaultPort)
 	if err != nil {
-		return Report{}, fmt.Errorf("the EDS server is %q: %w", o.Server, err)
+		return Report{}, fmt.Errorf("invalid EDS server address %q: %w", o.Server, err)
 	}
 	if f.Joined() {
 		return Report{}, ErrJoined
 	}
 	if err := f.create(); err != nil {
-		return Report{}, fmt.Errorf("make the folder for what this machine gets: %w", err)
+		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
 	}
 	key, text, err := f.loadOrCreateKey()
 	if err != nil {
@@ -121,7 +122,7 @@ func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 		}
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("keep the machine's key: %w", err)
+		return nil, nil, fmt.Errorf("load or create the machine's key: %w", err)
 	}
 	if block, _ := pem.Decode(certs.NormalizePEM(text)); block != nil {
 		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
@@ -130,7 +131,7 @@ func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 			}
 		}
 	}
-	return nil, nil, fmt.Errorf("%s is no key of a machine: `rollcall leave` removes it", f.path(keyFile))
+	return nil, nil, fmt.Errorf("%s is not a valid machine key: run `rollcall leave` to remove it", f.path(keyFile))
 }
 
 func newKey() ([]byte, error) {
@@ -172,7 +173,7 @@ func (j joiner) send(ctx context.Context, r Request) (a Response, from netip.Add
 	from = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(from, 0).String())
 	if err != nil {
-		return a, from, fmt.Errorf("listen at %s for a moment, so that the server can try to reach it: %w", from, err)
+		return a, from, fmt.Errorf("listen on %s for the server's reachability test: %w", from, err)
 	}
 	defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
 	r.Port = listener.Addr().(*net.TCPAddr).AddrPort().Port()
@@ -207,7 +208,7 @@ func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 	}
 	conn, err := d.DialContext(ctx, "tcp", j.server)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
-		err = errors.New("it speaks no TLS there: start it with --ip, and give the port of its --http, 8080 by default")
+		err = errors.New("that port does not use TLS: start the server with --ip, and use its --http port, 8080 by default")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join at the EDS server %s: %w", j.server, err)
@@ -230,16 +231,17 @@ func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now tim
 		}
 	}
 	if !known {
-		return errors.New("it is not the server that has made the invitation, whose CA the token names: nothing was sent to it")
+		return errors.New("it is not the server that created the invitation, because its CA does not match the token: " +
+			"nothing was sent to it")
 	}
 	_, err := chain[0].Verify(o)
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		from, until := invalid.Cert.NotBefore, invalid.Cert.NotAfter
-		return fmt.Errorf("its certificate counts from %s to %s, and the clock of this machine says %s: set the clock",
+		return fmt.Errorf("its certificate is valid from %s to %s, but this machine's clock says %s: set the clock",
 			from.UTC().Format(time.RFC3339), until.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	if err != nil {
-		return fmt.Errorf("its certificate does not count there, and nothing was sent: %w", err)
+		return fmt.Errorf("its certificate is not valid for that address, so nothing was sent: %w", err)
 	}
 	return nil
 }

@@ -120,10 +120,10 @@ func TestOnlyTheServerOfTheInvitationGetsTheSecret(t *testing.T) {
 		token string
 		want  string
 	}{
-		"a token of another fleet":           {fleet, jointest.Loopback, other.Token(), "not the server that has made the invitation"},
-		"a machine of the fleet":             {fleet, certs.Leaf{Name: "web"}, fleet.Token(), "does not count there"},
-		"another server of a company's CA":   {fleet, certs.Leaf{Name: "wiki", Hosts: []string{"wiki.test"}}, fleet.Token(), "does not count there"},
-		"a server whose certificate is over": {fleet, certs.Leaf{Name: "eds", Hosts: []string{"127.0.0.1"}, Validity: -time.Hour}, fleet.Token(), "the clock of this machine says"},
+		"a token of another fleet":           {fleet, jointest.Loopback, other.Token(), "not the server that created the invitation"},
+		"a machine of the fleet":             {fleet, certs.Leaf{Name: "web"}, fleet.Token(), "is not valid for that address"},
+		"another server of a company's CA":   {fleet, certs.Leaf{Name: "wiki", Hosts: []string{"wiki.test"}}, fleet.Token(), "is not valid for that address"},
+		"a server whose certificate is over": {fleet, certs.Leaf{Name: "eds", Hosts: []string{"127.0.0.1"}, Validity: -time.Hour}, fleet.Token(), "this machine's clock says"},
 		"a token that was cut off":           {fleet, jointest.Loopback, fleet.Token()[:50], "copy the whole line"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 const staleAfter = 24 * time.Hour
 
 // ErrNotJoined means that the machine has not joined a fleet, so there is nothing to renew.
-var ErrNotJoined = errors.New("this machine has not joined a fleet: `rollcall invite` on an EDS server prints the line for it")
+var ErrNotJoined = errors.New("this machine has not joined a fleet: run `rollcall invite` on an EDS server to get the join command")
 
 // Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
 func (f Dir) Renew(ctx context.Context) (Report, error) {
@@ -87,7 +87,7 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	}
 	var errs []error
 	if len(settings.APIs()) == 0 {
-		errs = append(errs, fmt.Errorf("%s names no EDS server: `rollcall leave`, and join again", r.dir.path(settingsFile)))
+		errs = append(errs, fmt.Errorf("%s lists no EDS server: run `rollcall leave`, and join again", r.dir.path(settingsFile)))
 	}
 	for _, server := range settings.APIs() {
 		response, err := r.send(ctx, server, request)
@@ -115,7 +115,8 @@ func (r *renewer) send(ctx context.Context, server string, request Request) (a R
 	req.Header["Idempotency-Key"] = []string{}
 	resp, err := r.transport.RoundTrip(req)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
-		return a, fmt.Errorf("the EDS server at %s refuses the certificate of this machine (%w): it was thrown out of the fleet, or has ended: `rollcall leave`, and join again", server, err)
+		return a, fmt.Errorf("the EDS server at %s rejected this machine's certificate (%w): "+
+			"it was revoked or has expired: run `rollcall leave`, and join again", server, err)
 	}
 	if err != nil {
 		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
@@ -211,7 +212,7 @@ func joinLines(texts []string) []byte {
 
 func (f Dir) saveCertificate(chain string, key []byte) error {
 	if _, err := tls.X509KeyPair([]byte(chain), certs.NormalizePEM(key)); err != nil {
-		return fmt.Errorf("the certificate that the EDS server has made cannot be used: %w", err)
+		return fmt.Errorf("the EDS server issued an unusable certificate: %w", err)
 	}
 	return f.write(certFile, []byte(chain))
 }

@@ -243,7 +243,7 @@ func TestKeeperSaysOnceThatNothingIsRenewed(t *testing.T) {
 			}
 			return nil
 		})
-		if warned, again := strings.Count(said.String(), "WARN"), strings.Count(said.String(), "renewed again"); warned != 1 || again != 1 {
+		if warned, again := strings.Count(said.String(), "WARN"), strings.Count(said.String(), "has recovered"); warned != 1 || again != 1 {
 			t.Errorf("it logs\n%s", &said)
 		}
 	})

@@ -64,11 +64,11 @@ func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 			return
 		case err != nil:
 			if failed++; failed == warnAfterFailures {
-				logger.Warn("the keys and certificates of this machine are not renewed", "err", err)
+				logger.Warn("cannot renew this machine's keys and certificates", "err", err)
 			}
 			continue
 		case failed >= warnAfterFailures:
-			logger.Info("the keys and certificates of this machine are renewed again")
+			logger.Info("renewal of this machine's keys and certificates has recovered")
 		}
 		failed = 0
 	}

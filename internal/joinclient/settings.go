@@ -75,7 +75,7 @@ func parseSettings(text []byte) (Settings, error) {
 	s := make(Settings)
 	for name, value := range yamlfile.Fields(root) {
 		if !slices.Contains(allowedSettings, name.Value) {
-			return nil, yamlfile.ErrorAt(name, "%q is no setting of a machine that has joined: put it into a file of --config", name.Value)
+			return nil, yamlfile.ErrorAt(name, "%q is not allowed in this file: put it in a --config file", name.Value)
 		}
 		texts, list := yamlfile.Scalars(value)
 		if !list {
@@ -83,16 +83,16 @@ func parseSettings(text []byte) (Settings, error) {
 		}
 		for _, t := range texts {
 			if t.Value == "" {
-				return nil, yamlfile.ErrorAt(t, "%s has no text", name.Value)
+				return nil, yamlfile.ErrorAt(t, "%s is empty", name.Value)
 			}
 			if file := fileSettings[name.Value]; file != "" && t.Value != file {
-				return nil, yamlfile.ErrorAt(t, "%s is %q: want %s, which is in this folder", name.Value, t.Value, file)
+				return nil, yamlfile.ErrorAt(t, "%s is %q: want %s, which is in this directory", name.Value, t.Value, file)
 			}
 			s[name.Value] = append(s[name.Value], t.Value)
 		}
 	}
 	if s.Get(roleSetting) == "" {
-		return nil, errors.New("it has no role: `rollcall leave`, and join again")
+		return nil, errors.New("it has no role: run `rollcall leave`, and join again")
 	}
 	return s, nil
 }
@@ -190,10 +190,10 @@ func (s Server) isValid() bool {
 // validate returns an error if the response lacks a field that the machine needs.
 func (a Response) validate() error {
 	if a.Name == "" || a.Fleet == "" || !slices.Contains(Roles, a.Role) || len(a.Servers) == 0 || a.CA == "" {
-		return errors.New("the EDS server's answer lacks something: it may be of another version")
+		return errors.New("the EDS server's response is incomplete: it may be running a different version")
 	}
 	if a.Role.HasGossipKeys() && (a.Keys == nil || len(a.Keys.Keys) == 0) {
-		return errors.New("the EDS server gives no gossip key: start it with --ip, or with --gossip-key-file")
+		return errors.New("the EDS server sent no gossip key: start it with --ip, or with --gossip-key-file")
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func ParseInvitation(token string) (i Invitation, err error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(token), tokenPrefix)
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if !ok || err != nil || len(b) != len(i.CA)+len(i.Secret) {
-		return i, errors.New("it is no token of an invitation: copy the whole line that `rollcall invite` has printed")
+		return i, errors.New("invalid invitation token: copy the whole line that `rollcall invite` printed")
 	}
 	copy(i.Secret[:], b[copy(i.CA[:], b):])
 	return i, nil
