@@ -315,7 +315,7 @@ func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 			t.Errorf("%s can be read", what)
 		}
 	}
-	if !bytes.Contains(seen.text, []byte("a machine joins")) || !bytes.Contains(seen.text, []byte{22, 3, 1}) { // a handshake of TLS
+	if !bytes.Contains(seen.text, []byte("join request accepted")) || !bytes.Contains(seen.text, []byte{22, 3, 1}) { // a handshake of TLS
 		t.Error("the test has not seen the log, or what was sent")
 	}
 }

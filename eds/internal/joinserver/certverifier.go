@@ -120,7 +120,7 @@ func (a *connRegistry) closeRevoked(isRevoked func(key string) bool) {
 	}
 }
 
-var errRevoked = errors.New("this machine was revoked: `rollcall leave` removes what it has of it")
+var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to remove its credentials")
 
 // TLS returns the TLS configuration for a port. It presents this server's certificate from the fleet's CA, and accepts
 // the certificates of machines that are not revoked.

@@ -73,7 +73,8 @@ const (
 // Invite creates an invitation that is valid for ttl, and returns its token.
 func (d *Handler) Invite(i Invitation, ttl time.Duration) (token string, created Invitation, err error) {
 	if here := d.Servers()[0]; here.HTTP == "" || here.XDS == "" {
-		return "", created, problem.Errorf(http.StatusConflict, "no other machine reaches this server: start it with --http and --xds at the address of --ip, or without them")
+		return "", created, problem.Errorf(http.StatusConflict, "other machines cannot reach this server: "+
+			"set --http and --xds to the --ip address, or omit them")
 	}
 	secret, created, err := d.Store.Invite(i, ttl)
 	if err != nil {
@@ -99,7 +100,7 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	}
 	secret, err := base64.RawURLEncoding.DecodeString(request.Secret)
 	if err != nil {
-		return problem.Errorf(http.StatusBadRequest, "secret is not in base64: copy the whole line that `rollcall invite` has printed")
+		return problem.Errorf(http.StatusBadRequest, "secret is not in base64: copy the whole line that `rollcall invite` printed")
 	}
 	if public == nil {
 		return problem.Errorf(http.StatusBadRequest, "csr is missing")
@@ -112,7 +113,7 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	invitation, name, err := d.Store.Redeem(secret, Use{Key: key, Name: m.Name, Address: from, At: m.JoinedAt})
 	if refused, ok := errors.AsType[RejectedError](err); ok {
 		if ok, leftOut := d.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
-			d.Logger.Warn("a machine was not let in", "name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
+			d.Logger.Warn("join request rejected", "name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
 		}
 		return problem.Errorf(http.StatusForbidden, "%s", refused)
 	}
@@ -120,7 +121,7 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		return withStatusIfFull(err)
 	}
 	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
-	d.Logger.Info("a machine joins", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
+	d.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
 	return d.respond(w, r, requester{Machine: m, public: public, port: request.Port})
 }
 
@@ -132,15 +133,16 @@ func (d *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-		return problem.Errorf(http.StatusUnauthorized, "a machine renews by the certificate that it has: if that has ended, `rollcall leave` there, and %s", inviteAgainHint)
+		return problem.Errorf(http.StatusUnauthorized, "renewal requires the machine's certificate: "+
+			"if it has expired, run `rollcall leave` on the machine, and %s", inviteAgainHint)
 	}
 	cert := r.TLS.PeerCertificates[0]
 	if public != nil && !public.Equal(cert.PublicKey) {
-		return problem.Errorf(http.StatusForbidden, "csr is for another key than that of the machine's certificate")
+		return problem.Errorf(http.StatusForbidden, "csr is for a different key than the machine's certificate")
 	}
 	m, server, ok := machineFromCert(cert)
 	if !ok {
-		return problem.Errorf(http.StatusForbidden, "the certificate is none of a machine that has joined")
+		return problem.Errorf(http.StatusForbidden, "the certificate does not belong to a joined machine")
 	}
 	m.Address = from
 	if known := d.Store.machine(m.Key); known.Key != "" {
@@ -161,7 +163,7 @@ func parseRequest(r *http.Request) (request joinclient.Request, public *ecdsa.Pu
 		return request, nil, from, err
 	}
 	if r.TLS == nil {
-		return request, nil, from, problem.Errorf(http.StatusForbidden, "a machine joins over TLS")
+		return request, nil, from, problem.Errorf(http.StatusForbidden, "joining requires TLS")
 	}
 	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodySize))
 	if err == nil {
@@ -185,7 +187,7 @@ func parseRequest(r *http.Request) (request joinclient.Request, public *ecdsa.Pu
 func publicKeyFromCSR(csr string) (*ecdsa.PublicKey, error) {
 	block, _ := pem.Decode([]byte(csr))
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
-		return nil, errors.New("it is no certificate request in PEM")
+		return nil, errors.New("not a PEM certificate request")
 	}
 	request, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
@@ -193,7 +195,7 @@ func publicKeyFromCSR(csr string) (*ecdsa.PublicKey, error) {
 	}
 	public, ok := request.PublicKey.(*ecdsa.PublicKey)
 	if !ok { // Check the type first, because verifying a huge RSA key's signature is slow.
-		return nil, errors.New("the key is none of ECDSA")
+		return nil, errors.New("the key is not an ECDSA key")
 	}
 	return public, request.CheckSignature()
 }

@@ -308,7 +308,7 @@ func TestTokenIsRefusedWithTheReason(t *testing.T) {
 		name, secret, want string
 	}{
 		{"late", late, "403"},
-		{"of another server", other.invite(Invitation{Role: joinclient.Envoy}), "has not made the invitation"},
+		{"of another server", other.invite(Invitation{Role: joinclient.Envoy}), "did not create the invitation"},
 		{"for another machine", s.invite(Invitation{Role: joinclient.Envoy, From: netip.MustParseAddr("10.0.0.9")}), "is for the machine at 10.0.0.9"},
 		{"no base64", "%%", "400"},
 		{"none", "", "403"},

@@ -50,11 +50,11 @@ func (d *Handler) Run(ctx context.Context) {
 // maintain renews the CA, purges expired machines and syncs with every other EDS server.
 func (d *Handler) maintain(ctx context.Context) {
 	if err := errors.Join(d.Authority.Renew(time.Now()), d.Store.PurgeExpired(time.Now())); err != nil {
-		d.Logger.Error("the fleet's CA and its machines cannot be looked after: look at the disk of --data-dir", "err", err)
+		d.Logger.Error("cannot renew the fleet's CA or purge expired machines: check the disk of --data-dir", "err", err)
 	}
 	for _, s := range d.Servers()[1:] {
 		if err := d.syncFrom(ctx, s.HTTP); err != nil && ctx.Err() == nil {
-			d.Logger.Warn("another EDS server does not give its keys", "server", s.HTTP, "err", err)
+			d.Logger.Warn("cannot fetch keys from another EDS server", "server", s.HTTP, "err", err)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 	api := f.known[lost]
 	f.lostPeerQueriedAt, f.known = now, append(slices.Delete(f.known, lost, lost+1), api)
 	if err := f.syncFrom(ctx, api); err != nil {
-		f.Logger.Debug("an EDS server that gossip does not show does not answer", "server", api, "err", err)
+		f.Logger.Debug("cannot reach an EDS server that is missing from gossip", "server", api, "err", err)
 	}
 }
 
@@ -112,7 +112,7 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 		}
 	}
 	if f.backoff = min(max(2*f.backoff, keySyncInterval), maxFetchBackoff); f.backoff == maxFetchBackoff && ctx.Err() == nil {
-		f.Logger.Warn("a machine was revoked, and no EDS server gives the key that replaces those it has", "key", r.Fingerprint, "err", errors.Join(errs...),
+		f.Logger.Warn("a machine was revoked, but the replacement gossip key cannot be fetched from any EDS server", "key", r.Fingerprint, "err", errors.Join(errs...),
 			"do", "revoke it again: rollcall machines revoke")
 	}
 	f.retryAt = now.Add(f.backoff)
@@ -170,7 +170,7 @@ func (d *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Respo
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponseSize))
 	if resp.StatusCode != http.StatusOK {
-		return a, errors.Join(fmt.Errorf("it answers %s: %.200s", resp.Status, b), err)
+		return a, errors.Join(fmt.Errorf("it responded with %s: %.200s", resp.Status, b), err)
 	}
 	if err == nil {
 		err = json.Unmarshal(b, &a)

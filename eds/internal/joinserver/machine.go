@@ -45,7 +45,7 @@ type Rotation struct {
 func keyID(public any) (string, error) {
 	ec, ok := public.(*ecdsa.PublicKey)
 	if !ok {
-		return "", errors.New("the key is none of ECDSA")
+		return "", errors.New("the key is not an ECDSA key")
 	}
 	der, err := x509.MarshalPKIXPublicKey(ec)
 	if err != nil {

@@ -263,7 +263,7 @@ func (s *Store) SetKeysVersion(version int64) error {
 		return keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil)
 	})
 	if err != nil {
-		return fmt.Errorf("write which keys this server has: %w", err)
+		return fmt.Errorf("write the gossip key version: %w", err)
 	}
 	return nil
 }
