@@ -12,66 +12,66 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Action is what happened to an override.
+// Action is the kind of an audit log entry.
 type Action string
 
-// The actions in the audit.
+// The actions that appear in the audit log.
 const (
 	Created   Action = "created"
 	Changed   Action = "changed"
 	Revoked   Action = "revoked"
 	Expired   Action = "expired"
-	Overtaken Action = "overtaken" // received from another server when a later override existed already
+	Overtaken Action = "overtaken" // The override arrived from another server after a later one for the same key.
 
 	RampPaused    Action = "ramp paused"
 	RampContinued Action = "ramp continued"
 	RampBack      Action = "ramp taken back"
 
-	// The actions that Note records; they are not overrides.
-	Confirmed Action = "confirmed" // the silent endpoints of a service are dead
+	// Actions that are recorded with RecordEvent and do not involve an override.
+	Confirmed Action = "confirmed" // An operator confirmed that a service's unreachable endpoints are dead.
 
-	Deregistered Action = "registration ended" // of an endpoint that another one has registered by a request
-	KeyAdded     Action = "key added"          // added to the pool
+	Deregistered Action = "registration ended" // Somebody other than its registrar deregistered an endpoint.
+	KeyAdded     Action = "key added"          // A gossip key was added to the pool.
 	KeyUsed      Action = "key used"
 	KeyRemoved   Action = "key removed"
 
-	MachineInvited Action = "machine invited" // or another one that shows the token
-	MachineRevoked Action = "machine revoked" // one that had joined
+	MachineInvited Action = "machine invited" // An invitation was created. Any machine with its token can join.
+	MachineRevoked Action = "machine revoked" // A machine that had joined was revoked.
 )
 
-// Itself is the actor of what EDS servers do by themselves.
+// SystemActor is the actor of changes that EDS servers make automatically.
 const Itself = "rollcall"
 
-// The limits of the audit.
+// The limits of the audit log.
 const (
 	keepAudit  = 90 * 24 * time.Hour
-	maxAudit   = 100_000   // entries
-	auditBytes = 256 << 20 // lists can be long
-	pruneMost  = 256       // entries deleted in one transaction
+	maxAudit   = 100_000
+	auditBytes = 256 << 20 // Entries with manual lists can be large.
+	pruneMost  = 256       // Entries deleted in one transaction, beyond the number added.
 
-	// auditSkew is how far back the clock may have been set between two entries. Entries are in
-	// the order in which they were written, with the time of the clock at that moment.
+	// maxAuditSkew is how far the clock may have been set back between two entries. Entries are stored in the order in
+	// which they were written, so their times are not necessarily sorted.
 	auditSkew = 24 * time.Hour
 )
 
 var (
-	auditBucket  = []byte("audit")        // by sequence number
-	stampsBucket = []byte("audit-stamps") // those of the entries
+	auditBucket  = []byte("audit")        // Entries, keyed by sequence number.
+	stampsBucket = []byte("audit-stamps") // The set of stamps that appear in the entries.
 	auditKey     = []byte("audit-bytes")
 )
 
-// Entry is one line of the audit.
+// AuditEntry is one entry of the audit log.
 type Entry struct {
-	ID       string    `json:"-"` // sorts by age; Audit continues from it
+	ID       string    `json:"-"` // Sorts by age. Audit accepts it as a cursor.
 	At       time.Time `json:"At"`
 	Action   Action    `json:"Action"`
-	Override Override  `json:"Override"`         // the new override
-	Before   *Override `json:"Before,omitempty"` // the override that it replaced; for Overtaken the later one
-	Key      string    `json:"Key,omitempty"`    // see Done
+	Override Override  `json:"Override"`         // The new override.
+	Before   *Override `json:"Before,omitempty"` // The override that was replaced. For Overtaken, the one that won.
+	Key      string    `json:"Key,omitempty"`    // See AuditEvent.Key.
 }
 
-// Audit returns the entries since a time, newest first, at most limit. With before, the ID of an
-// entry, it continues after that entry. Entries that cannot be read are skipped and counted.
+// Audit returns up to limit entries that were made at or after since, newest first. If before is the ID of an entry,
+// only older entries are returned. Unreadable entries are skipped and reported.
 func (s *Store) Audit(since time.Time, limit int, before string) ([]Entry, error) {
 	var entries []Entry
 	err := s.db.View(func(tx *bbolt.Tx) error {
@@ -102,7 +102,7 @@ func (s *Store) Audit(since time.Time, limit int, before string) ([]Entry, error
 	return entries, nil
 }
 
-// newest moves to the last entry, or to the last one before the given ID.
+// seekNewest moves c to the last entry, or to the last one before the given ID.
 func newest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
 	if before != "" {
 		n, err := replica.ParseID(before)
@@ -136,8 +136,7 @@ func readEntry(k, v []byte) (Entry, error) {
 
 func sequence(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// actionOf returns the action that leads from one record to the next; "" when nothing was or
-// is in force.
+// actionOf returns the action that turns prev into next, or "" if neither is active.
 func actionOf(was, now record) Action {
 	switch {
 	case now.inForce && was.inForce:
@@ -153,17 +152,17 @@ func actionOf(was, now record) Action {
 	}
 }
 
-// Done is an action of an operator that is not an override.
+// AuditEvent is an operator's action that is not an override.
 type Done struct {
 	Action  Action
-	Service string // for Confirmed and Deregistered
-	Host    string // for Deregistered, an ip:port
-	Key     string // fingerprint, for actions on keys; the invitation's id, or the machine's name
+	Service string // Set for Confirmed and Deregistered.
+	Host    string // The endpoint's ip:port, for Deregistered.
+	Key     string // A key's fingerprint, an invitation's ID or a machine's name, depending on Action.
 	Actor   string
 	Reason  string
 }
 
-// Note adds an action to the audit. It is not sent to other EDS servers.
+// RecordEvent adds an event to this server's audit log. It is not replicated.
 func (s *Store) Note(d Done) error {
 	_, err := s.write(func(b *batch) error {
 		at := Moment(b.now)
@@ -175,7 +174,7 @@ func (s *Store) Note(d Done) error {
 	return err
 }
 
-// note adds an entry of an override.
+// addAudit adds an audit entry for a change from before to r.
 func (b *batch) note(action Action, r, before record) {
 	e := Entry{At: Moment(b.now), Action: action, Override: r.Override}
 	if before.inForce || action == Overtaken {
@@ -184,13 +183,13 @@ func (b *batch) note(action Action, r, before record) {
 	b.audit = append(b.audit, e)
 }
 
-// auditSize is the size of the audit.
+// auditLog tracks the extent of the audit log on disk.
 type auditSize struct {
-	first, next uint64 // sequence numbers
+	first, next uint64 // Sequence numbers of the oldest entry and of the next one.
 	bytes       int64
 }
 
-// read opens the audit.
+// read creates the audit log's buckets if necessary, and loads its extent.
 func (a *auditSize) read(tx *bbolt.Tx) error {
 	b, err := tx.CreateBucketIfNotExists(auditBucket)
 	if err != nil {
@@ -216,10 +215,10 @@ func (a *auditSize) read(tx *bbolt.Tx) error {
 	return nil
 }
 
-// append writes entries, and deletes some if there are too many or they are too old.
+// append writes entries, and prunes old ones if the log exceeds its limits.
 func (a *auditSize) append(tx *bbolt.Tx, entries []Entry, now time.Time) error {
 	b, stamps := tx.Bucket(auditBucket), tx.Bucket(stampsBucket)
-	b.FillPercent = 0.9 // it only grows at the end
+	b.FillPercent = 0.9 // Pages can be fuller, because keys are only appended.
 	for _, e := range entries {
 		v, err := json.Marshal(e)
 		if err != nil {
@@ -239,7 +238,7 @@ func (a *auditSize) append(tx *bbolt.Tx, entries []Entry, now time.Time) error {
 	return tx.Bucket(metaBucket).Put(auditKey, binary.BigEndian.AppendUint64(nil, uint64(a.bytes)))
 }
 
-// prune deletes at most most entries.
+// prune deletes up to limit of the oldest entries, until the log is within its limits.
 func (a *auditSize) prune(b, stamps *bbolt.Bucket, now time.Time, most int) error {
 	for range most {
 		k := sequence(a.first)
@@ -263,16 +262,16 @@ func (a *auditSize) prune(b, stamps *bbolt.Bucket, now time.Time, most int) erro
 	return nil
 }
 
-// skipped has the keys of entries that cannot be read.
+// skippedKeys remembers which unreadable audit entries have been reported.
 type skipped struct {
 	mu   sync.Mutex
 	keys map[string]struct{}
 }
 
-// maxSkipped limits how many are remembered; further ones are skipped without a log line.
+// maxSkipped limits skippedKeys. Further unreadable entries are skipped without being logged.
 const maxSkipped = 1000
 
-// add reports whether k is new.
+// add remembers k, and reports whether it is new.
 func (s *skipped) add(k []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,7 +285,7 @@ func (s *skipped) add(k []byte) bool {
 	return true
 }
 
-// skip reports an entry that cannot be read, once.
+// reportUnreadableEntry logs and counts an unreadable audit entry the first time that it is seen.
 func (s *Store) skip(k []byte, err error) {
 	if s.skipped.add(k) {
 		s.logger.Warn("ignoring an audit entry that cannot be read", "id", fmt.Sprintf("%x", k), "err", err)
@@ -294,9 +293,9 @@ func (s *Store) skip(k []byte, err error) {
 	}
 }
 
-// knows reports whether the audit has an entry of the override with this stamp.
+// isAudited reports whether the audit log has an entry for the override with this stamp.
 func (s *Store) knows(stamp replica.Stamp) (known bool) {
-	_ = s.db.View(func(tx *bbolt.Tx) error { // at worst the audit has a duplicate entry
+	_ = s.db.View(func(tx *bbolt.Tx) error { // An error causes at worst a duplicate entry.
 		k, _ := tx.Bucket(stampsBucket).Cursor().Seek([]byte(stamp.String()))
 		known = string(k) == stamp.String()
 		return nil

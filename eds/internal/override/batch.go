@@ -13,33 +13,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// batch is the content of one transaction, on top of the store's state.
+// batch holds the changes of one transaction, as an overlay on the store's state.
 type batch struct {
 	store *Store
 	now   time.Time
 	clock replica.Clock
 	puts  []put
-	at    map[Key]int // the latest of puts for each key
+	at    map[Key]int // Index of each key's latest element in puts.
 	tags  map[string]etag
-	keys  int // number of added keys
-	force int // number of added overrides in force
+	keys  int // Change in the number of keys.
+	force int // Change in the number of active overrides.
 	audit []Entry
 
-	expired   []Override // by themselves
-	restamped int        // number of corrected stamps
+	expired   []Override // Overrides that expired in this batch.
+	restamped int        // Number of corrected stamps.
 
-	evicted   replica.Stamp // the highest stamp evicted
-	oldest    *oldest       // what may be evicted next; nil until needed
-	rescanned bool          // ended overrides were already looked for
+	evicted   replica.Stamp // The highest stamp that has been evicted.
+	oldest    *oldest       // Candidates for eviction. Nil until needed.
+	rescanned bool          // All records were scanned for expiry, so the schedule must be rebuilt.
 }
 
+// put is one change in a batch.
 type put struct {
 	record
-	forget bool // to delete
-	fresh  bool // made at this server
+	forget bool // Delete the record instead of storing it.
+	fresh  bool // The change was made at this server and must be replicated.
 }
 
-// get returns the record for k. Only the writer changes the store's records, so it needs no lock.
+// get returns the record for k, including the batch's changes. It needs no lock, because only the writer modifies the
+// store's records.
 func (b *batch) get(k Key) record {
 	if i, ok := b.at[k]; ok {
 		if b.puts[i].forget {
@@ -57,7 +59,7 @@ func (b *batch) etag(service string) etag {
 	return b.store.etags[service]
 }
 
-// create stores an override of this server with a new stamp.
+// create stamps, validates and stores an override that is made at this server.
 func (b *batch) create(o Override) (Override, error) {
 	o.Stamp = b.clock.Next(b.now)
 	if o.Since.IsZero() {
@@ -73,7 +75,7 @@ func (b *batch) create(o Override) (Override, error) {
 	}
 	most := b.store.most
 	if o.Kind() == OfRoute {
-		most -= most / 10 // endpoints can be drained whatever a program does to routes
+		most -= most / 10 // Keep 10% free, so that a flood of routes cannot prevent a drain.
 	}
 	if err := errors.Join(b.roomToSelect(o), b.room(o, most)); err != nil {
 		return Override{}, err
@@ -81,7 +83,7 @@ func (b *batch) create(o Override) (Override, error) {
 	return b.take(o, true), nil
 }
 
-// take replaces the record for the key of o and adds an audit entry.
+// apply replaces the record for o's key and adds an audit entry.
 func (b *batch) take(o Override, fresh bool) Override {
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(x, y Endpoint) int { return x.Addr.Compare(y.Addr) })
 	was := b.get(o.Key)
@@ -119,7 +121,7 @@ func (b *batch) put(p put) {
 	}
 }
 
-// save writes b to disk, if it has changes.
+// save writes the batch to disk, if it has any changes.
 func (b *batch) save() error {
 	if len(b.puts) == 0 && len(b.audit) == 0 && b.evicted == b.store.evicted {
 		return nil
@@ -154,8 +156,8 @@ func (b *batch) save() error {
 	return err
 }
 
-// diskKey sorts by service, then host, with the routes first. The key of a manual list is the
-// service's name alone, as in versions without other overrides.
+// diskKey returns the database key for k. Keys sort by service and then by endpoint, with routes first. The key of a
+// manual list is just the service name, for compatibility with versions that had no other overrides.
 func diskKey(k Key) []byte {
 	if k.Kind() == OfList {
 		return []byte(k.Service)
@@ -163,7 +165,7 @@ func diskKey(k Key) []byte {
 	return []byte(k.text())
 }
 
-// keyOf returns what diskKey was made of, for a log.
+// keyOf is the inverse of diskKey. It is used only for logging.
 func keyOf(b []byte) Key {
 	service, rest, _ := strings.Cut(string(b), "\x00")
 	if service != "" {

@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Check returns the first problem of o, with the path of the field in the API's JSON.
+// Check validates o. Errors refer to fields by their path in the API's JSON.
 func (o Override) Check() error {
 	if err := o.Key.check(); err != nil {
 		return err
@@ -38,7 +38,7 @@ func (o Override) checkControl() error {
 	return nil
 }
 
-// check accepts one spelling of each name only, so that a host and a route have one key.
+// check validates k. It accepts only canonical spellings, so that an endpoint or a route cannot have two keys.
 func (k Key) check() error {
 	if k.Route != "" {
 		r, err := fleet.ParseRoute(k.Route)
@@ -66,7 +66,7 @@ func (k Key) check() error {
 	return fleet.CheckAddr(addr)
 }
 
-// checkWords checks the texts of an override.
+// checkCommonFields validates the actor, owner, reason and expiry, which all kinds have.
 func (o Override) checkWords() error {
 	if err := errors.Join(fleet.CheckText("actor", o.Actor), fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
 		return err
@@ -125,7 +125,8 @@ func (o Override) checkSplit() error {
 	if o.Split == nil {
 		return errors.New("nothing is set: want shares")
 	}
-	if o.ramps() && !o.Until.IsZero() { // a version that was taken back would have its requests again
+	// When the ramp expired, a version that was rolled back would get traffic again.
+	if o.ramps() && !o.Until.IsZero() {
 		return errors.New("a ramp has no end: leave out expires_in and until")
 	}
 	return o.Split.Check()
@@ -149,7 +150,7 @@ func (o Override) checkRoute() error {
 	return nil
 }
 
-// maxEncoded limits the length of an override in a message to another server.
+// maxEncodedBytes limits the size of an override in a replication message.
 const maxEncoded = 3 << 20
 
 func (o Override) checkSize() error {
@@ -163,7 +164,7 @@ func (o Override) checkSize() error {
 	return err
 }
 
-// checkTags checks the values of the tags that are fields of an endpoint.
+// checkTags validates tags. The names az, region and canary stand for fields of an endpoint and have their own rules.
 func checkTags(tags map[string]string) error {
 	further := make(map[string]string, len(tags))
 	for name, value := range tags {

@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// renewClaims is after how long a claim is recorded again, long before it is forgotten.
+// refreshAfter is the age at which a claim or a ramp's control record is written again. They are stored as tombstones,
+// and would otherwise be purged.
 const renewClaims = keepEnded / 2
 
-// Claims returns the tombstones that say which service has a route that others claim, too, sorted by
-// route. Callers must not modify the result, which is the same until one of them changes.
+// Claims returns the records that say which service holds each contested route, sorted by route. The slice stays the
+// same until a claim changes, and callers must not modify it.
 func (s *Store) Claims() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,17 +26,17 @@ func (s *Store) Claims() []Override {
 	return s.claims
 }
 
-// Aged reports whether the claim o is to be recorded again.
+// NeedsRefresh reports whether a claim or control record is old enough that it should be written again.
 func (o Override) Aged(now time.Time) bool { return now.Sub(o.Since) > renewClaims }
 
-// Settle records which service has each of these contested routes. Other servers receive it. No
-// override comes of it, and the audit does not have it.
+// RecordClaims stores which service holds each contested route, given a map from route to service. The records are
+// replicated, but they are not active overrides and do not appear in the audit log.
 func (s *Store) Settle(services map[string]string) error {
 	_, err := s.write(func(b *batch) error {
 		for route, service := range services {
 			k := Key{Route: route, Endpoint: Claim}
 			if was := b.get(k); len(was.To) == 1 && was.To[0].Service == service && !was.Aged(b.now) {
-				continue // another server was first
+				continue // Another server has already recorded it.
 			}
 			if _, err := b.create(Override{Key: k, Revoked: true, To: []Target{{Service: service, Weight: 1}}, Actor: Itself}); err != nil {
 				return err

@@ -10,15 +10,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Digest returns the current digest.
+// Digest returns the checksums of all records, for anti-entropy.
 func (s *Store) Digest() replica.Digest {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.buckets
 }
 
-// Held returns the newest override for each key in the buckets that wanted selects,
-// including ended ones, unsorted.
+// Records returns the latest override for each key in the buckets that wanted selects, including ended ones, in no
+// particular order.
 func (s *Store) Held(wanted func(bucket byte) bool) []Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -32,22 +32,22 @@ func (s *Store) Held(wanted func(bucket byte) bool) []Override {
 	return held
 }
 
-// Server returns the id in the stamps of this store.
+// Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.clock.Server }
 
-// bucketOf returns the bucket of k.
+// bucketOf returns the digest bucket that k belongs to.
 func bucketOf(k Key) byte {
 	sum := sha256.Sum256([]byte(k.text()))
 	return sum[len(sum)-1]
 }
 
-// hash is the part of r in the checksum of its bucket.
+// hash returns the value that r contributes to the checksum of its bucket.
 func (r record) hash() uint64 { return binary.BigEndian.Uint64(r.sum[:]) }
 
-// etag is the checksum of all overrides in force for a service.
+// etag is the XOR of the hashes of a service's active overrides.
 type etag [16]byte
 
-// toggle adds r, or removes it.
+// toggle adds r to the checksum, or removes it if it is already included.
 func (e etag) toggle(r record) etag {
 	for i := range e {
 		e[i] ^= r.sum[8+i]
@@ -55,7 +55,7 @@ func (e etag) toggle(r record) etag {
 	return e
 }
 
-// String returns "" without an override in force.
+// String returns e in hexadecimal, or "" if there are no active overrides.
 func (e etag) String() string {
 	if e == (etag{}) {
 		return ""
@@ -63,8 +63,8 @@ func (e etag) String() string {
 	return hex.EncodeToString(e[:])
 }
 
-// ServiceTag returns a strong ETag for all overrides of a service: the same on every server
-// that has the same overrides in force, "" without any.
+// ServiceETag returns a strong ETag for all of a service's active overrides, or "" if there are none. Servers that have
+// the same overrides return the same tag.
 func (s *Store) ServiceTag(service string) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

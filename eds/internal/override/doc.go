@@ -1,19 +1,18 @@
-// Package override has operators' overrides: manual lists of endpoints, served in addition to or
-// instead of the self-registered ones, rules for single endpoints, settings of services, and
-// routes. The Store keeps them and their audit in a bbolt file.
+// Package override stores overrides, the instructions from operators that take precedence over what rollcall observes:
+// manual endpoint lists, rules for single endpoints, service settings, traffic splits and routes. The HTTP API writes
+// them and the registry applies them. The Store keeps them, and their audit log, in a bbolt database.
 //
-// # The later override wins, everywhere
+// # Last writer wins
 //
-// Each override has a stamp of a hybrid logical clock, with the server's id as tie-break, and for
-// each key the highest stamp wins, so that neither the order in which servers hear of overrides nor
-// a repetition matters. A deletion is an override, too: a tombstone, which is kept for 30 days, or
-// for 2 days if it is about a process. An end in time is a part of the override, so that each
-// server ends it by itself. What a partition hid from one side and a later override replaced is in
-// the audit.
+// Each override has a stamp from a hybrid logical clock, with the server's ID as a tie-breaker. For each key the
+// highest stamp wins, so servers converge even if messages are reordered or repeated. Revoking an override writes a
+// tombstone, which is kept for 30 days, or for 2 days if the override targets a process. The expiry time is part of the
+// override, so each server expires it independently. An override that was superseded while a partition hid it still
+// appears in the audit log.
 //
-// # A write is answered once it is on disk
+// # Writes are durable
 //
-// Its entry in the audit is on disk with it. Writers that come at the same time share one
-// transaction, and so one sync of the disk (write.go). The other EDS servers receive the override
-// after that (package share), and are not waited for.
+// A write returns once the override and its audit entry are on disk. Concurrent writers share one transaction and one
+// fsync (group commit, see write.go). Package antientropy replicates the override afterwards, and the write does not
+// wait for that.
 package override

@@ -7,28 +7,28 @@ import (
 	"maps"
 )
 
-// Edit is a change of one override.
+// Edit describes a change to one override.
 type Edit struct {
 	Key           Key
-	Actor, Reason string // who makes the change, and why; without a reason that of Change is used
-	Declares      bool   // the Actor is the owner of the result
+	Actor, Reason string // Who makes the change, and why. An empty Reason keeps the one that Change returns.
+	Declares      bool   // Make Actor the owner of the resulting override.
 
-	// IfMatch is called right before the change with the current tags of the service and the
-	// override, each "" if there is none. Nil accepts all.
+	// IfMatch is a precondition. It is called just before the change with the current ETags of the service and of the
+	// override, each of which is "" if there is none. Nil accepts any state.
 	IfMatch func(service, override string) bool
 
-	// Change returns the new override, given the current one. With Revoked it ends the current
-	// one, if any; ErrUnchanged keeps it. The Store sets Key, ID, Stamp, Actor and Reason, and
-	// Since if it is zero. Change must not block, and may be called from another goroutine.
+	// Change returns the new override, given the current one. It can set Revoked to revoke the current override, or
+	// return ErrUnchanged to keep it. The Store fills in Key, ID, Stamp, Actor and Reason, and also Since if that is
+	// zero. Change must not block, and may be called from another goroutine.
 	Change func(was Override, exists bool) (Override, error)
 }
 
-// ErrUnchanged is what Edit.Change returns to keep an override unchanged.
+// ErrUnchanged is returned by Edit.Change to leave an override as it is.
 var ErrUnchanged = errors.New("the override is unchanged")
 
-// Edit changes or ends an override. It returns the new one, or its tombstone, and the first
-// revision that includes it; 0 if nothing changed. An error of Change is returned unwrapped;
-// ErrStale means that IfMatch returned false.
+// Edit creates, changes or revokes an override. It returns the new override or tombstone, and the first revision that
+// includes it, which is 0 if nothing changed. An error from Change is returned unwrapped. ErrStale means that IfMatch
+// returned false.
 func (s *Store) Edit(e Edit) (Override, uint64, error) {
 	made, revision, err := s.EditAll([]Edit{e}, nil)
 	if err != nil {
@@ -37,12 +37,12 @@ func (s *Store) Edit(e Edit) (Override, uint64, error) {
 	return made[0], revision, nil
 }
 
-// EditAll makes all edits in one transaction, or none where one fails. It returns what Edit
-// does, a zero Override for each edit that had nothing to do.
+// EditAll applies all edits in one transaction, or none of them if one fails. Its results are like those of Edit, with
+// a zero Override for each edit that changed nothing.
 //
-// Before anything is stored, check receives all overrides that would then be in force,
-// sorted as those of InForce; its error abandons the edits and is returned unwrapped. It
-// may be nil, and may be called from another goroutine. Other writers wait for it.
+// If check is not nil, it is called before anything is stored, with all the overrides that would be active, sorted as
+// by Active. An error from check aborts the edits and is returned unwrapped. check may be called from another
+// goroutine, and blocks other writers.
 func (s *Store) EditAll(edits []Edit, check func(inForce []Override) error) ([]Override, uint64, error) {
 	made, changed := make([]Override, len(edits)), false
 	revision, err := s.write(func(b *batch) error {
@@ -66,7 +66,7 @@ func (s *Store) EditAll(edits []Edit, check func(inForce []Override) error) ([]O
 	return made, revision, err
 }
 
-// edit makes one change. Without one it returns ErrUnchanged.
+// edit applies one Edit. It returns ErrUnchanged if there is nothing to do.
 func (b *batch) edit(e Edit) (Override, error) {
 	was := b.get(e.Key)
 	if err := e.match(b, was); err != nil {
@@ -95,7 +95,7 @@ func (b *batch) edit(e Edit) (Override, error) {
 	return b.create(o)
 }
 
-// checkNames refuses reserved names, of the service of a key and of those that a route leads to.
+// checkNames rejects reserved service names, both in a key and in a route's targets.
 func (s *Store) checkNames(k Key, to []Target) error {
 	err := s.reserved.Check(k.Service)
 	for _, t := range to {
@@ -104,7 +104,7 @@ func (s *Store) checkNames(k Key, to []Target) error {
 	return err
 }
 
-// whole applies several changes, and takes back those that were made where it fails.
+// atomically calls apply, and rolls back its changes to the batch if it fails.
 func (b *batch) whole(apply func() error) error {
 	was := *b
 	was.at, was.tags, was.oldest = maps.Clone(b.at), maps.Clone(b.tags), nil
@@ -115,7 +115,7 @@ func (b *batch) whole(apply func() error) error {
 	return err
 }
 
-// inForce returns what would be in force after b, sorted.
+// activeOverrides returns the overrides that would be active after the batch, sorted by key.
 func (b *batch) inForce() []Override {
 	sorted, _ := b.store.InForce()
 	return merged(sorted, maps.Keys(b.at), b.get)
@@ -132,7 +132,7 @@ func (e Edit) match(b *batch, was record) error {
 	return nil
 }
 
-// Revoke ends an override and returns its tombstone, or ErrNotFound. ifMatch is as in Edit.
+// Revoke ends an override and returns its tombstone, or ErrNotFound. See Edit.IfMatch for ifMatch.
 func (s *Store) Revoke(k Key, actor, reason string, ifMatch func(service, override string) bool) (Override, uint64, error) {
 	return s.Edit(Edit{Key: k, Actor: actor, IfMatch: ifMatch, Change: func(_ Override, exists bool) (Override, error) {
 		if !exists {

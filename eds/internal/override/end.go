@@ -2,17 +2,16 @@ package override
 
 import "time"
 
-// lookEvery is how often the wall clock is read for overrides that end at a time: the clock
-// may have been set.
+// wallClockPollInterval is the longest wait between two checks for expired overrides. Polling is needed because
+// somebody may set the wall clock.
 const lookEvery = 30 * time.Second
 
-// closeEnough is how far the computed end may differ from Until before EndsAt returns the
-// computed one.
+// expiryTolerance is how far the monotonic deadline may drift from Until before EndsAt stops returning Until.
 const closeEnough = 2 * time.Second
 
-// begin starts the duration of o at this server. A message has the remaining time, measured by
-// the sender's monotonic clock. A record on disk does not, and a server that was offline can
-// receive o late: then the wall clock determines the rest, which is never more than the duration.
+// startClocks anchors o's duration and ramp to this server's monotonic clock. A replication message carries the
+// remaining time as the sender measured it. If that is missing, as in a record from disk, the wall clock determines the
+// remaining time. It never exceeds the full duration.
 func (o Override) begin(now time.Time) Override {
 	if o.ramps() {
 		age := o.Age
@@ -34,11 +33,11 @@ func (o Override) begin(now time.Time) Override {
 	return o
 }
 
-// withLeft returns o as it is sent to another server at now.
+// withRemaining returns o with Remaining and Age filled in, for sending to another server.
 func (o Override) withLeft(now time.Time) Override {
 	if !o.end.IsZero() {
 		if o.Left = o.end.Sub(now); o.Left <= 0 {
-			o.Left = -1 // 0 means unknown
+			o.Left = -1 // Zero would mean unknown.
 		}
 	}
 	if !o.began.IsZero() {
@@ -47,7 +46,7 @@ func (o Override) withLeft(now time.Time) Override {
 	return o
 }
 
-// Keep returns o with the end of was, for a change at now that does not name an end.
+// WithExpiryOf returns o with the same expiry as prev. It is for edits that do not specify an expiry.
 func (o Override) Keep(was Override, now time.Time) Override {
 	o.For, o.Until = was.For, was.Until
 	if !was.end.IsZero() {
@@ -57,8 +56,8 @@ func (o Override) Keep(was Override, now time.Time) Override {
 	return o
 }
 
-// EndsAt returns when o ends, by the wall clock at now; zero without an end. It differs from
-// Until if o has a duration and the clock was set since.
+// EndsAt returns when o expires according to the current wall clock, or zero if it never does. The result differs from
+// Until if o has a duration and the clock has been set since.
 func (o Override) EndsAt(now time.Time) time.Time {
 	if o.end.IsZero() {
 		return o.Until
@@ -70,17 +69,17 @@ func (o Override) EndsAt(now time.Time) time.Time {
 	return at
 }
 
-// Moment returns t by the wall clock, with the precision that is stored.
+// WallTime returns t in UTC, truncated to the precision that is stored.
 func Moment(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// expiry is when the next overrides end, by each of the two clocks. They cannot be compared,
-// since the wall clock may be set. Zero means that none ends.
+// expirySchedule holds the next expiry by the wall clock and the next by the monotonic clock. They are kept apart
+// because the wall clock may be set. A zero time means that nothing expires by that clock.
 type expiry struct {
 	wall, monotonic time.Time
-	past            time.Time // the latest end by the wall clock that was over, see early
+	past            time.Time // The latest Until among expired overrides. See record.expiredEarly.
 }
 
-// add includes an override in force. It reports whether the next end is now sooner.
+// add schedules an active override, and reports whether that moved the next expiry earlier.
 func (e *expiry) add(o Override) bool {
 	at, of := o.Until, &e.wall
 	if !o.end.IsZero() {
@@ -93,25 +92,26 @@ func (e *expiry) add(o Override) bool {
 	return true
 }
 
-// ended includes an override that is not in force any more.
+// addExpired updates lastWallExpiry for a record that has expired.
 func (e *expiry) ended(r record) {
 	if r.Ended && r.For == 0 && r.Until.After(e.past) {
 		e.past = r.Until
 	}
 }
 
-// early reports whether r ended at a time that is yet to come: the wall clock was ahead, often for
-// seconds only. Other servers still have r in force. What would end soon anyway does not return.
+// expiredEarly reports whether r has expired although its Until is still in the future. That happens when the wall
+// clock jumps ahead, often for only seconds, and other servers then still have r active. An override that is about to
+// expire anyway does not count.
 func (r record) early(now time.Time) bool {
 	return r.Ended && r.For == 0 && !now.Before(r.Since) && now.Add(lookEvery).Before(r.Until)
 }
 
-// over reports whether an override may have ended at now, or ended early.
+// isDue reports whether some override may need to be expired, or restored because it expired early.
 func (e expiry) over(now time.Time) bool {
 	return now.Add(lookEvery).Before(e.past) || !e.wall.IsZero() && !now.Before(e.wall) || !e.monotonic.IsZero() && !now.Before(e.monotonic)
 }
 
-// wait returns how long to wait at now before the next check.
+// wait returns the time until the next check.
 func (e expiry) wait(now time.Time) time.Duration {
 	wait := lookEvery
 	for _, at := range []time.Time{e.wall, e.monotonic} {

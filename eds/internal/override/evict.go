@@ -9,18 +9,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Ended overrides are kept, so that a server that was offline cannot restore them. There is as
-// much room for them as for those in force. When it is full, the oldest is dropped and its stamp
-// remembered: an unknown override with that stamp or an earlier one may have ended, so it is
-// treated as ended.
+// Expired and revoked overrides are kept so that a server that was offline cannot restore them. The store has as much
+// room for them as for active ones. When it is full, it evicts the oldest and remembers its stamp. An unknown override
+// with that stamp or an earlier one may be one that was evicted, so it is treated as ended.
 
-// evictedKey is the key in metaBucket of the highest stamp that was evicted.
+// evictedKey is the key in metaBucket that holds the highest evicted stamp.
 var evictedKey = []byte("evicted")
 
-// forgottenReason is used in tombstones for such overrides.
+// evictedReason is the reason in the tombstones that revokeStale creates.
 const forgottenReason = "it is older than overrides that ended and are not remembered any more: make it again if it is still wanted"
 
-// room makes room for o, or returns an error if most overrides are in force already.
+// makeRoom evicts an ended override if o needs its space. It returns ErrFull if o would exceed the limit on active
+// overrides.
 func (b *batch) room(o Override, most int) error {
 	was := b.get(o.Key)
 	if force := b.store.force + b.force; !was.inForce && o.InForce(b.now) && force >= most {
@@ -32,11 +32,11 @@ func (b *batch) room(o Override, most int) error {
 	return nil
 }
 
-// full reports whether an override must be dropped before a key is added. At least one has
-// ended then, since at most half of the room is for overrides in force.
+// isFull reports whether a record must be evicted before a key is added. There is always one to evict, because at most
+// half of the records are active.
 func (b *batch) full() bool { return len(b.store.all)+b.keys >= 2*b.store.most }
 
-// evict drops the ended override that is the oldest.
+// evict deletes the oldest ended override.
 func (b *batch) evict() {
 	if r, ok := b.eldest(); ok {
 		heap.Pop(b.oldest)
@@ -51,7 +51,7 @@ func (b *batch) noteEvicted(s replica.Stamp) {
 	}
 }
 
-// eldest returns the oldest ended override, which is the first in the heap.
+// oldestEnded returns the ended override with the lowest stamp, and leaves it at the top of the heap.
 func (b *batch) eldest() (record, bool) {
 	if b.oldest == nil {
 		b.oldest = new(oldest)
@@ -70,13 +70,13 @@ func (b *batch) eldest() (record, bool) {
 		if now := b.get(r.Key); now.Stamp == r.Stamp && !now.inForce {
 			return r, true
 		}
-		heap.Pop(b.oldest) // changed or dropped in this batch
+		heap.Pop(b.oldest) // The record was changed or deleted in this batch.
 	}
 	return record{}, false
 }
 
-// tooOld reports whether o, which has ended and is unknown here, would be the next to be
-// dropped. It is not stored, so that servers drop the same in any order of messages.
+// shouldDrop reports whether o, which has ended and is unknown here, would be the next to be evicted. Dropping it at
+// once makes servers evict the same records, whatever the order of messages.
 func (b *batch) tooOld(o Override) bool {
 	if b.ended(o) {
 		return true
@@ -89,14 +89,14 @@ func (b *batch) tooOld(o Override) bool {
 	return true
 }
 
-// age adds p to what may be evicted, if it has ended.
+// trackEvictable makes p a candidate for eviction if it has ended.
 func (b *batch) age(p put) {
 	if !p.forget && !p.inForce {
 		heap.Push(b.oldest, p.record)
 	}
 }
 
-// oldest is a heap of ended overrides.
+// evictionHeap is a min-heap of ended overrides, ordered by stamp.
 type oldest []record
 
 func (o oldest) Len() int           { return len(o) }
@@ -111,10 +111,10 @@ func (o *oldest) Pop() any {
 	return r
 }
 
-// ended reports whether an override that is unknown here may have ended.
+// mayBeEvicted reports whether an unknown override is old enough that its tombstone may have been evicted.
 func (b *batch) ended(o Override) bool { return o.Stamp.Compare(b.evicted) <= 0 }
 
-// end makes a tombstone for o, which another server still has in force.
+// revokeStale creates a tombstone for o, which is still active at another server but may have been revoked long ago.
 func (b *batch) end(o Override) error {
 	b.clock.Observe(o.Stamp)
 	tombstone, err := b.create(Override{Key: o.Key, Revoked: true, Actor: Itself, Reason: forgottenReason})
@@ -124,7 +124,7 @@ func (b *batch) end(o Override) error {
 	return err
 }
 
-// saveEvicted writes what is needed after a restart.
+// saveEvicted stores the highest evicted stamp, if it has changed.
 func (b *batch) saveEvicted(tx *bbolt.Tx) error {
 	if b.evicted == b.store.evicted {
 		return nil

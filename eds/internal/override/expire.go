@@ -7,16 +7,16 @@ import (
 	"github.com/google/uuid"
 )
 
-// How long an ended override is kept. A server that was offline for longer would restore it.
-// One for a process that has left is needed for less time.
+// How long ended overrides are kept. A server that is offline for longer would restore them. An override for a process
+// does not need to be kept as long, because the process is gone.
 const (
 	keepEnded   = 30 * 24 * time.Hour
 	keepProcess = 2 * 24 * time.Hour
-	forgetMost  = 500 // at a time
+	forgetMost  = 500
 )
 
-// Run ends overrides on time, and deletes those that ended long ago, until ctx ends. A change
-// of the wall clock is noticed within lookEvery. Overrides end even if the disk fails.
+// Run expires overrides and purges old tombstones until ctx is done. It notices a change of the wall clock within
+// wallClockPollInterval. Overrides expire even if the disk fails.
 func (s *Store) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -24,7 +24,7 @@ func (s *Store) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.sooner: // an override ends sooner than the current wait
+		case <-s.sooner: // The timer has to fire earlier.
 		case <-timer.C:
 			s.expireAll()
 		}
@@ -32,14 +32,14 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// expireAll is Expire, whatever the disk does.
+// expireAndLog calls Expire and logs any disk error.
 func (s *Store) expireAll() {
 	if err := s.Expire(); err != nil {
 		s.logger.Warn("could not record expired overrides in the audit: check the disk of --data-dir", "err", err)
 	}
 }
 
-// Expire ends what is over now and deletes some of what ended long ago.
+// Expire ends the overrides that are due, and purges some of those that ended long ago.
 func (s *Store) Expire() error {
 	_, err := s.write(func(b *batch) error {
 		b.forget()
@@ -48,7 +48,7 @@ func (s *Store) Expire() error {
 	return err
 }
 
-// forget deletes what ended long ago.
+// purge deletes ended overrides that are past their retention period.
 func (b *batch) forget() {
 	for _, r := range b.store.all {
 		if !r.inForce && r.forgotten(b.now) && b.get(r.Key).Stamp == r.Stamp {
@@ -59,14 +59,14 @@ func (b *batch) forget() {
 	}
 }
 
-// untilExpiry returns how long to wait until an override may end.
+// untilExpiry returns the time until the next check for expired overrides.
 func (s *Store) untilExpiry() time.Duration {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.expiry.wait(s.now())
 }
 
-// expire ends what is over, and takes back what ended early once the clocks agree.
+// expire ends the overrides that are due. It also restores those that expired early, once the servers' clocks agree.
 func (b *batch) expire() {
 	s := b.store
 	if !s.expiry.over(b.now) {
@@ -89,7 +89,7 @@ func (b *batch) expire() {
 	}
 }
 
-// findExpiry computes when the next overrides end. The caller holds mu.
+// rebuildExpiry recomputes the expiry schedule from all records. The caller holds mu.
 func (s *Store) findExpiry() {
 	s.expiry = expiry{}
 	for _, r := range s.all {
@@ -100,7 +100,7 @@ func (s *Store) findExpiry() {
 	}
 }
 
-// forgotten reports whether o ended so long ago that it is deleted.
+// isPastRetention reports whether o ended long enough ago to be deleted.
 func (o Override) forgotten(now time.Time) bool {
 	if o.InForce(now) {
 		return false

@@ -5,26 +5,27 @@ import (
 	"fmt"
 )
 
-// Kind says what an override is for. Its Key determines it.
+// Kind says what an override applies to. It is derived from the Key.
 type Kind int
 
-// The kinds of overrides.
+// The kinds of overrides, and the fields of Override that each one uses.
 const (
-	OfEndpoint  Kind = iota // one endpoint of a service: its State, Weight and Tags
-	OfList                  // the manual list of a service: its Mode and Endpoints
-	OfSettings              // a service as a whole: ServiceSettings
-	OfSplit                 // how a service's requests are shared among groups of its endpoints: Split
-	OfSelection             // endpoints of all services that meet conditions: State is Drain
-	OfRoute                 // a route: To
+	OfEndpoint  Kind = iota // One endpoint of a service: State, Weight and Tags.
+	OfList                  // A service's manual list: Mode and Endpoints.
+	OfSettings              // A whole service: ServiceSettings.
+	OfSplit                 // A traffic split between groups of a service's endpoints: Split.
+	OfSelection             // Matching endpoints of all services: State, which must be Drain.
+	OfRoute                 // A route: To.
 
-	// Records that are kept with overrides, and shared as they are. They are tombstones, and never in force.
+	// The remaining kinds are internal records that are stored and replicated like overrides. They are written as
+	// tombstones, so they are never active.
 
-	OfCourse // the course of a split's ramp: Control
-	OfBack   // that a ramp was taken back: Control
-	OfClaim  // which service has a route that several claim: To
+	OfCourse // A ramp was paused or continued: Control.
+	OfBack   // A ramp was rolled back: Control.
+	OfClaim  // The service that holds a contested route: To.
 )
 
-// What the Endpoint of a key is for these kinds.
+// Special values of Key.Endpoint, which select the corresponding Kind.
 const (
 	Settings = "settings"
 	Split    = "split"
@@ -33,7 +34,7 @@ const (
 	Claim    = "claim"
 )
 
-// Kind returns what an override with this key is for.
+// Kind returns the kind of the override with this key.
 func (k Key) Kind() Kind {
 	switch {
 	case k.Route != "" && k.Endpoint == Claim:
@@ -57,7 +58,7 @@ func (k Key) Kind() Kind {
 	}
 }
 
-// fields are groups of an Override's fields that belong to a kind.
+// fieldGroups says which groups of an Override's fields are set. Each kind uses one group.
 type fields struct{ host, list, settings, split, services bool }
 
 func (o Override) fields() fields {
@@ -70,7 +71,7 @@ func (o Override) fields() fields {
 	}
 }
 
-// check returns the first problem of what o sets. All but the fields of its kind have to be empty.
+// check validates the fields that kind k uses, and that all other fields are empty.
 func (k Kind) check(o Override) error {
 	has, err := o.fields(), error(nil)
 	switch k {

@@ -8,15 +8,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Merge takes overrides of other servers. For each key the highest stamp wins, in any order of
-// arrival. It returns those that were new here, once they are on disk. The error names the
-// refused ones; the others are stored anyway. After ErrUnwritten they are in force, too: the
-// server that the operator asked has already confirmed them.
+// Merge applies overrides from other servers, using last-writer-wins for each key. It returns those that it accepted,
+// once they are on disk. Invalid overrides are reported in the error and do not prevent the others from being stored.
+// After replica.ErrUnwritten the overrides are still active in memory, because the server that the operator used has
+// already confirmed them.
 func (s *Store) Merge(others []Override) ([]Override, error) {
 	var news []Override
 	var refused []error
 	_, err := s.enqueue(&write{heard: true, err: errAbandoned, apply: func(b *batch) error {
-		news, refused = nil, nil // another attempt if the disk fails
+		news, refused = nil, nil // This function runs again if the disk write fails.
 		for _, o := range others {
 			won, err := b.merge(o)
 			if err != nil {
@@ -34,7 +34,7 @@ func (s *Store) Merge(others []Override) ([]Override, error) {
 	return news, errors.Join(err, joinFew(refused))
 }
 
-// merge stores o if it is later than the override for the same key.
+// merge stores o if its stamp is higher than that of the current override for its key.
 func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
@@ -66,8 +66,8 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	return true, nil
 }
 
-// overtake records an override that came too late, unless it was known before. When a member
-// leaves, several servers revoke its overrides: one such entry is enough.
+// auditOvertaken records that o arrived after a later override, unless o is already in the audit log. A tombstone that
+// loses to another tombstone is skipped, because several servers revoke the overrides of a member that leaves.
 func (b *batch) overtake(o Override, by record) {
 	if o.Revoked && by.Revoked || b.store.knows(o.Stamp) {
 		return
@@ -82,7 +82,7 @@ func (b *batch) overtake(o Override, by record) {
 
 const fewErrors = 3
 
-// joinFew joins errors of which there may be thousands.
+// joinLimited joins the first few errors and counts the rest, of which there may be thousands.
 func joinFew(errs []error) error {
 	if n := len(errs); n > fewErrors {
 		errs = append(errs[:fewErrors:fewErrors], fmt.Errorf("and %d more", n-fewErrors))
@@ -90,10 +90,10 @@ func joinFew(errs []error) error {
 	return errors.Join(errs...)
 }
 
-// Version implements share.Record.
+// Version implements antientropy.Record.
 func (o Override) Version() (id string, made replica.Stamp) { return o.ID, o.Stamp }
 
-// Length implements share.Record.
+// Length implements antientropy.Record.
 func (o Override) Length() int {
 	return 300 + len(o.Reason) + 160*len(o.Endpoints) + 64*(len(o.Tags)+len(o.To))
 }
@@ -107,9 +107,8 @@ func Encode(list []Override) ([]byte, error) {
 	return json.Marshal(sent)
 }
 
-// Decode decodes what Encode returned. It comes from the network, so every override is checked: the
-// error names those that are left out. A later version may send what this one does not know, beside
-// what it does.
+// Decode decodes the output of Encode. The data comes from the network, so every override is validated. Invalid ones
+// are skipped and reported in the error, because a newer version may mix unknown kinds with known ones.
 func Decode(b []byte) ([]Override, error) {
 	var sent []json.RawMessage
 	if err := json.Unmarshal(b, &sent); err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// Metrics say what is in force.
+// Metrics returns the store's Prometheus collectors.
 func (s *Store) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{
 		metric.Gauge("rollcall_overrides_in_force", "Overrides of operators that are in force.", func() int { list, _ := s.InForce(); return len(list) }),

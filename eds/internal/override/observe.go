@@ -2,16 +2,16 @@ package override
 
 import "time"
 
-// Overtaken returns how many overrides of other servers came too late since this one started: a
-// later override for the same thing was in force here. The audit has them.
+// OvertakenCount returns how many overrides from other servers have arrived after a later one for the same key, since
+// this server started. The audit log lists them.
 func (s *Store) Overtaken() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.overtaken
 }
 
-// overtaken counts those of b. Two of one server are not counted: who made the later one there
-// knew of the earlier.
+// countOvertaken counts the overtaken overrides in the batch. It ignores those that lost to an override from the same
+// server, because the author of the later one knew about the earlier one.
 func (b *batch) overtaken() (n int) {
 	for _, e := range b.audit {
 		if e.Action == Overtaken && e.Override.Stamp.Server != e.Before.Stamp.Server {
@@ -21,8 +21,8 @@ func (b *batch) overtaken() (n int) {
 	return n
 }
 
-// WithoutEnd returns for how long the oldest override without an end has been in force; 0 if there
-// is none. Merged lists, settings, routes and what is declared are left out: they are configuration, and need no end.
+// OldestPermanentAge returns the age of the oldest active override that has no expiry, or 0 if there is none. Merged
+// lists, settings, routes and declared overrides are ignored, because they are configuration and are meant to last.
 func (s *Store) WithoutEnd() (age time.Duration) {
 	list, _ := s.InForce()
 	for _, o := range list {

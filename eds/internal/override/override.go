@@ -15,48 +15,50 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Mode is the relation of a manual list to the self-registered endpoints.
+// Mode says how a manual list is combined with the endpoints that registered themselves.
 type Mode string
 
 // The modes of a service. Auto means that there is no manual list.
 const (
-	Auto  Mode = "auto"  // the self-registered endpoints only
-	Merge Mode = "merge" // the manual endpoints in addition to the self-registered ones
-	Pin   Mode = "pin"   // the manual endpoints only
+	Auto  Mode = "auto"  // Only the registered endpoints.
+	Merge Mode = "merge" // The manual endpoints in addition to the registered ones.
+	Pin   Mode = "pin"   // Only the manual endpoints.
 )
 
-// State is an operator's rule for serving one host.
+// State is an operator's decision about whether an endpoint is served.
 type State string
 
-// The states of an override for a host. With the empty state, gossip and probes determine it.
+// The states that an override can give an endpoint. If the state is empty, gossip and health checks decide.
 const (
-	Drain   State = "drain"   // no new requests, those in flight finish
-	Exclude State = "exclude" // never served
-	Force   State = "force"   // always served, even if gossip and probes are against it
+	Drain   State = "drain"   // No new requests, while those in flight finish.
+	Exclude State = "exclude" // Never served.
+	Force   State = "force"   // Always served, whatever gossip and health checks say.
 )
 
 // The limits of an override.
 const (
-	MaxEndpoints = 10_000               // endpoints in a list
-	MaxTargets   = 100                  // services that share a route
-	MaxReason    = 1000                 // bytes
-	MaxFor       = 366 * 24 * time.Hour // from Since to Until, or For
+	MaxEndpoints = 10_000 // Endpoints in a manual list.
+	MaxTargets   = 100    // Services that share a route.
+	MaxReason    = 1000
+	MaxFor       = 366 * 24 * time.Hour // Applies to For, and to the time from Since to Until.
 )
 
-// Key is the target of an override: an endpoint of a service, its manual list, its settings, its
-// split, endpoints of all services (see Selection), or a route.
+// Key identifies the target of an override: an endpoint, a service's manual list, settings or split, matching endpoints
+// of all services (see Selection), or a route.
 type Key struct {
-	Service  string `json:"Service"`         // "" for a route and a Selection
-	Endpoint string `json:"Host,omitempty"`  // a member's uuid or an ip:port, both canonical; Settings; Split; a Selection; "" for the list
-	Route    string `json:"Route,omitempty"` // HOST[/PREFIX] as fleet.Route writes it; "" for all others
+	Service string `json:"Service"` // Empty for a route and for a Selection.
+	// A canonical member ID or ip:port, a constant such as SettingsKey, or an encoded Selection. Empty for a list.
+	Endpoint string `json:"Host,omitempty"`
+	Route    string `json:"Route,omitempty"` // HOST[/PREFIX], as formatted by fleet.Route. Empty for other kinds.
 }
 
-// Compare orders keys by service, then host. Routes come first.
+// Compare orders keys by service and then by endpoint. Routes come first.
 func (k Key) Compare(other Key) int {
 	return cmp.Or(strings.Compare(k.Service, other.Service), strings.Compare(k.Endpoint, other.Endpoint), strings.Compare(k.Route, other.Route))
 }
 
-// text is different for each key. No service has an empty name.
+// encode returns a string that is unique to k. Routes cannot collide with services, because no service has an empty
+// name.
 func (k Key) text() string {
 	if k.Route != "" {
 		return "\x00" + k.Endpoint + "\x00" + k.Route
@@ -64,13 +66,13 @@ func (k Key) text() string {
 	return k.Service + "\x00" + k.Endpoint
 }
 
-// ID returns the id of the override in URLs: 16 hexadecimal digits, the same on every server.
+// ID returns the override's ID for use in URLs. It has 16 hexadecimal digits and is the same on every server.
 func (k Key) ID() string {
 	sum := sha256.Sum256([]byte(k.text()))
 	return replica.FormatID(binary.BigEndian.Uint64(sum[:]))
 }
 
-// Name describes k for people.
+// Name describes k for use in messages.
 func (k Key) Name() string {
 	switch k.Kind() {
 	case OfRoute, OfClaim:
@@ -86,7 +88,7 @@ func (k Key) Name() string {
 	}
 }
 
-// Attr names k in logs.
+// Attr returns k as a log attribute.
 func (k Key) Attr() slog.Attr {
 	switch k.Kind() {
 	case OfRoute, OfClaim:
@@ -100,67 +102,70 @@ func (k Key) Attr() slog.Attr {
 	}
 }
 
-// Later reports whether EDS servers before routes, settings, splits and selections refuse k, and
-// with it the whole message that has it.
+// NeedsExtendedFormat implements antientropy.Record. The earliest EDS servers know only lists and endpoint overrides,
+// and reject a whole message that contains any other kind.
 func (k Key) Later() bool { return k.Kind() != OfEndpoint && k.Kind() != OfList }
 
-// Override is an operator's override. Its Kind says which fields it has. Do not modify
-// Endpoints, Tags, To or Split once it is in a Store.
+// Override is an operator's instruction that takes precedence over what rollcall observes. Its Kind determines which
+// fields are used. Do not modify Endpoints, Tags, To or Split once the override is in a Store.
 type Override struct {
 	Key
-	ID      string        `json:"-"`                 // Key.ID; filled in by the Store
-	Stamp   replica.Stamp `json:"Stamp,omitzero"`    // filled in by the Store
-	Revoked bool          `json:"Revoked,omitempty"` // a tombstone: the override was revoked
+	ID      string        `json:"-"`                 // Key.ID, filled in by the Store.
+	Stamp   replica.Stamp `json:"Stamp,omitzero"`    // Filled in by the Store.
+	Revoked bool          `json:"Revoked,omitempty"` // The record is a tombstone.
 
-	// For a manual list.
-	Mode      Mode       `json:"Mode,omitempty"` // Merge or Pin
-	Endpoints []Endpoint `json:"Hosts"`          // sorted by address; may be empty with Pin
+	// Fields of a manual list.
+	Mode      Mode       `json:"Mode,omitempty"` // Merge or Pin.
+	Endpoints []Endpoint `json:"Hosts"`          // Sorted by address. May be empty if Mode is Pin.
 
-	// For an endpoint; at least one is set.
-	State  State             `json:"State,omitempty"`
-	Weight uint32            `json:"Weight,omitempty"` // 0: not set
-	Tags   map[string]string `json:"Tags,omitempty"`   // by the API's names: az, region, canary and further ones
+	// Fields of an endpoint override. At least one is set.
+	State  State  `json:"State,omitempty"`
+	Weight uint32 `json:"Weight,omitempty"` // Zero leaves the weight unchanged.
+	// Keyed by the API's names: az, region, canary and custom tags.
+	Tags map[string]string `json:"Tags,omitempty"`
 
-	ServiceSettings // for the settings of a service; at least one is set
+	ServiceSettings // For KindSettings. At least one setting is set.
 
-	To []Target `json:"To,omitempty"` // for a route, sorted by service
+	To []Target `json:"To,omitempty"` // The targets of a route, sorted by service.
 
-	Split   *split.Split `json:"Split,omitempty"`   // for the split of a service
-	Step    int          `json:"-"`                 // of its ramp, at this server
-	Control *Control     `json:"Control,omitempty"` // for Course and Back
+	Split   *split.Split `json:"Split,omitempty"`   // For KindSplit.
+	Step    int          `json:"-"`                 // The step that the split's ramp has reached at this server.
+	Control *Control     `json:"Control,omitempty"` // For KindCourse and KindRollback.
 
-	Owner  string    `json:"Owner,omitempty"` // who has declared it; stays when another actor changes or revokes it
+	// Who declared the override in a file. Kept when another actor changes or revokes it.
+	Owner  string    `json:"Owner,omitempty"`
 	Actor  string    `json:"Actor,omitempty"`
 	Reason string    `json:"Reason,omitempty"`
-	Exact  string    `json:"Exact,omitempty"` // of Reason, on the wire and on disk alone; see portable
-	Since  time.Time `json:"Since"`           // when it was made, UTC; filled in by the Store when zero
-	Until  time.Time `json:"Until,omitzero"`  // when it ends, by the wall clock; zero: no end
+	Exact  string    `json:"Exact,omitempty"` // Only on the wire and on disk. See withPortableReason.
+	Since  time.Time `json:"Since"`           // Creation time in UTC. The Store fills it in if it is zero.
+	Until  time.Time `json:"Until,omitzero"`  // Expiry by the wall clock, or zero for none.
 
-	// For is the duration, if one was given. Each server measures it with its monotonic clock
-	// from when it received the override. Servers that do not know For use Until.
-	For  time.Duration `json:"For,omitempty"`
-	Left time.Duration `json:"Left,omitempty"` // what was left of For when a message was sent; negative: over
+	// For is the override's duration, if one was given. Each server measures it on its monotonic clock. Older servers
+	// that do not know For use Until.
+	For time.Duration `json:"For,omitempty"`
+	// The rest of For when the message was sent. Negative if it had elapsed.
+	Left time.Duration `json:"Left,omitempty"`
 
-	// Age is for how long the override was in force when a message was sent, for ramps.
+	// Age is how long a ramp had been running when the message was sent.
 	Age time.Duration `json:"Age,omitempty"`
 
-	end   time.Time // end of For by the monotonic clock; see begin
-	began time.Time // when a ramp was made, by the monotonic clock
+	end   time.Time // The end of For on the monotonic clock. See startClocks.
+	began time.Time // When the ramp was created, on the monotonic clock.
 }
 
 // Endpoint is an endpoint in a manual list.
 type Endpoint struct {
 	fleet.Endpoint
-	Probe bool `json:"Probe,omitempty"` // probed like a member; otherwise always served
+	Probe bool `json:"Probe,omitempty"` // Health-check the endpoint like a member. Otherwise it is always served.
 }
 
-// Target is a service that has a share of the requests of a route.
+// Target is a service that receives a share of a route's requests.
 type Target struct {
 	Service string `json:"Service"`
-	Weight  uint32 `json:"Weight"` // 1 to fleet.MaxWeight
+	Weight  uint32 `json:"Weight"` // From 1 to fleet.MaxWeight.
 }
 
-// Shares returns the weights of services; nil for none.
+// TargetWeights returns the targets' weights by service, or nil if there are no targets.
 func Shares(to []Target) map[string]uint32 {
 	if len(to) == 0 {
 		return nil
@@ -172,19 +177,19 @@ func Shares(to []Target) map[string]uint32 {
 	return weights
 }
 
-// Declared reports whether o is as its owner has declared it: no other actor has changed it since.
+// IsDeclared reports whether o is as its owner declared it, meaning that no other actor has changed it since.
 func (o Override) Declared() bool { return o.Owner != "" && o.Owner == o.Actor && !o.Revoked }
 
-// Tag returns the strong ETag of o.
+// ETag returns the strong ETag of o.
 func (o Override) Tag() string { return o.Stamp.String() }
 
-// Sets reports whether o changes how an endpoint or a service is served.
+// HasEffect reports whether o sets an endpoint's state, weight or tags, a service setting, or a split.
 func (o Override) Sets() bool {
 	has := o.fields()
 	return has.host || has.settings || has.split
 }
 
-// InForce reports whether o applies at now.
+// IsActive reports whether o is neither revoked nor expired at now.
 func (o Override) InForce(now time.Time) bool {
 	end := o.Until
 	if !o.end.IsZero() {
@@ -193,7 +198,7 @@ func (o Override) InForce(now time.Time) bool {
 	return !o.Revoked && (end.IsZero() || now.Before(end))
 }
 
-// The errors of a Store that callers distinguish.
+// Errors that callers of a Store can test for.
 var (
 	ErrExists   = errors.New("a manual list already exists")
 	ErrNotFound = errors.New("no override exists")

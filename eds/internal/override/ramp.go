@@ -8,19 +8,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// What changes a ramp is shared beside its override, so that no server overwrites what another one
-// has just said: its course, of which the latest counts, and that it was taken back, which is final.
-// Both are tombstones: they are never in force, and cannot be revoked.
+// A ramp shifts traffic to a group of endpoints in timed steps. Changes to a running ramp are replicated as two
+// separate records, so that servers do not overwrite each other's changes. One holds the ramp's course (paused or
+// continued), where the latest write wins. The other marks a rollback, which is final. Both are stored as tombstones,
+// so they are never active and cannot be revoked.
 
-// Control is about one ramp: a later split of the service has another stamp.
+// RampControl is the content of a course or rollback record. It applies to one ramp only, because a later split of the
+// same service has a different stamp.
 type Control struct {
-	Of     replica.Stamp `json:"Of"`     // of the split
-	Course split.Course  `json:"Course"` // zero where it is taken back
+	Of     replica.Stamp `json:"Of"`     // The stamp of the split that the record applies to.
+	Course split.Course  `json:"Course"` // Zero for a rollback.
 }
 
 func (o Override) ramps() bool { return o.Split != nil && o.Split.Ramp != nil }
 
-// Shares returns the split as it is now at this server.
+// CurrentSplit returns the split with the shares of the step that this server has reached, or nil if o has no split.
 func (o Override) Shares() *split.Split {
 	if o.Split == nil {
 		return nil
@@ -28,17 +30,17 @@ func (o Override) Shares() *split.Split {
 	return o.Split.At(o.Step)
 }
 
-// Ramp is a ramp in force.
+// Ramp is an active split with a ramp, together with its control records.
 type Ramp struct {
 	Override
-	Position split.Position // of this server
+	Position split.Position // This server's progress.
 	Course   split.Course
-	Elapsed  time.Duration // since it was made, whatever the wall clock did
-	Back     *Override     // who has taken it back, and why; nil if it was not
-	Changed  *Override     // who has changed its course last; nil for no one
+	Elapsed  time.Duration // Time since the ramp was created, on the monotonic clock.
+	Back     *Override     // The rollback record with its actor and reason, or nil.
+	Changed  *Override     // The latest course record, or nil.
 }
 
-// Ramp returns the ramp of a service, if it has one in force.
+// Ramp returns a service's active ramp, if it has one.
 func (s *Store) Ramp(service string) (Ramp, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -49,7 +51,7 @@ func (s *Store) Ramp(service string) (Ramp, bool) {
 	return s.ramp(r, func(k Key) record { return s.all[k] }, s.now()), true
 }
 
-// Ramps returns all ramps in force.
+// Ramps returns all active ramps.
 func (s *Store) Ramps() []Ramp {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -71,8 +73,9 @@ func (s *Store) ramp(r record, get func(Key) record, now time.Time) Ramp {
 	return ramp
 }
 
-// Reached stores how far this server has taken a ramp, unless its course has changed meanwhile. Other
-// servers do not receive it. After ErrUnwritten it counts, too: a full disk must not keep requests at what fails.
+// SavePosition stores this server's progress in a ramp, unless the course has changed meanwhile. The position is not
+// replicated. It takes effect even after replica.ErrUnwritten, because a full disk must not keep traffic on a failing
+// version.
 func (s *Store) Reached(of Ramp, p split.Position) error {
 	_, err := s.enqueue(&write{heard: true, err: errAbandoned, apply: func(b *batch) error {
 		if now, ok := b.rampOf(of.Stamp, of.Service); ok && now.Course == p.Course && (now.Back == nil || p.Step == split.Back) {
@@ -83,8 +86,8 @@ func (s *Store) Reached(of Ramp, p split.Position) error {
 	return err
 }
 
-// Steer changes the course of a ramp at all servers, or takes it back for good. ErrUnwritten is as
-// with Reached.
+// ControlRamp changes a ramp's course on all servers, or rolls the ramp back permanently. As with SavePosition, the
+// change takes effect even after replica.ErrUnwritten.
 func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) error {
 	k := Key{Service: of.Service, Endpoint: Course}
 	if back {
@@ -95,7 +98,7 @@ func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) 
 		case !ok:
 			return fmt.Errorf("the ramp of service %q: %w", of.Service, ErrStale)
 		case back && now.Back != nil:
-			return nil // another server was first
+			return nil // Another server has already rolled it back.
 		}
 		_, err := b.create(Override{Key: k, Revoked: true, Control: &Control{Of: of.Stamp, Course: c}, Actor: actor, Reason: reason})
 		return err
@@ -103,7 +106,7 @@ func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) 
 	return err
 }
 
-// rampOf returns the ramp that a split with this stamp is, if it is in force.
+// rampOf returns the service's active ramp, if its split has the given stamp.
 func (b *batch) rampOf(split replica.Stamp, service string) (Ramp, bool) {
 	r := b.get(Key{Service: service, Endpoint: Split})
 	if !r.inForce || !r.ramps() || r.Stamp != split {
@@ -112,7 +115,7 @@ func (b *batch) rampOf(split replica.Stamp, service string) (Ramp, bool) {
 	return b.store.ramp(r, b.get, b.now), true
 }
 
-// follow has this server follow a change of a ramp's course at once.
+// applyControl moves this server's position as soon as a control record is stored. It ignores other overrides.
 func (b *batch) follow(by Override) {
 	if by.Control == nil {
 		return
@@ -131,7 +134,7 @@ func (b *batch) move(ramp Ramp, to split.Position) {
 	b.put(put{record: r})
 }
 
-// start is where a server is that begins with a step, unless the ramp was taken back.
+// positionAt returns the position at the start of a step, or the rolled-back position if r was rolled back.
 func (r Ramp) start(step int) split.Position {
 	if r.Back != nil {
 		step = split.Back
@@ -139,7 +142,7 @@ func (r Ramp) start(step int) split.Position {
 	return split.Position{Step: step, Course: r.Course}
 }
 
-// position is where a server begins that receives the ramp o.
+// initialPosition returns the position at which this server joins the ramp o.
 func (b *batch) position(o Override) split.Position {
 	if !o.ramps() {
 		return split.Position{}
@@ -149,7 +152,7 @@ func (b *batch) position(o Override) split.Position {
 	return ramp.start(step)
 }
 
-// steered returns what a Control does, for the audit; "" for another override.
+// controlAction returns the audit action for a control record, or "" for any other override.
 func (o Override) steered() Action {
 	switch {
 	case o.Control == nil:
@@ -163,13 +166,14 @@ func (o Override) steered() Action {
 	}
 }
 
-// Aged reports whether what changed the course of r is to be recorded again, long before it is forgotten:
-// a server that joins after that would follow the time alone.
+// NeedsRefresh reports whether r's control records should be written again before they are purged. Without them, a
+// server that joined later would follow the original schedule.
 func (r Ramp) Aged(now time.Time) bool {
 	return r.Back != nil && r.Back.Aged(now) || r.Changed != nil && r.Changed.Aged(now)
 }
 
-// Record does so. A ramp that takes no further step by itself becomes a split with its present shares.
+// RefreshRamp writes r's course record again. A ramp that will take no more steps on its own is instead replaced by a
+// plain split with its current shares.
 func (s *Store) Record(r Ramp) error {
 	if last := len(r.Split.Ramp.Steps) - 1; r.Back == nil && !r.Course.Paused && r.Position.Step < last {
 		return s.Steer(r, false, r.Course, r.Changed.Actor, r.Changed.Reason)

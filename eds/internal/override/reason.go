@@ -25,8 +25,8 @@ func checkReason(reason string) error {
 	return nil
 }
 
-// portable returns o for other servers and for the disk. Earlier versions refuse an override whose reason has joiners:
-// they get one without, and Exact beside it.
+// withPortableReason prepares o for the wire and the disk. Earlier versions reject a reason that contains zero-width
+// joiners, so those are stripped from Reason and the original goes into ExactReason.
 func (o Override) portable() Override {
 	plain := strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -40,7 +40,7 @@ func (o Override) portable() Override {
 	return o
 }
 
-// exact is the inverse of portable.
+// withExactReason is the inverse of withPortableReason.
 func (o Override) exact() Override {
 	if o.Exact != "" {
 		o.Reason, o.Exact = o.Exact, ""

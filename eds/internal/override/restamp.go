@@ -6,15 +6,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// A clock that is wrong, often for seconds only, stamps overrides days or years ahead. Servers whose
-// clocks are right refuse those (servers of earlier versions always do), and every later override of
-// the same server with them, since each has a later stamp than the one before. So stamps come back once
-// the clocks of all EDS servers agree. As long as they do not, no server knows whose clock is wrong:
-// each accepts all stamps, and its own next one is later.
+// A wrong clock, even one that is wrong for only seconds, can stamp an override days or years ahead. Servers with
+// correct clocks reject that override (earlier versions always do). They also reject every later override from the same
+// server, because stamps only increase. Such stamps are therefore moved back once the clocks of all EDS servers agree.
+// Until then no server knows whose clock is wrong, so each accepts all stamps and advances its own clock past them.
 
 const day = 24 * time.Hour
 
-// Restamp corrects stamps if they are ahead and the clocks agree. Each write does so, too.
+// Restamp corrects stamps that are too far in the future, if the servers' clocks agree. Every write does the same.
 func (s *Store) Restamp() {
 	s.mu.RLock()
 	ahead := s.clock.Last.IsTooFarAhead(s.now())
@@ -24,7 +23,7 @@ func (s *Store) Restamp() {
 	}
 }
 
-// restamp corrects the stamps that are ahead, once the clocks agree.
+// restamp corrects the stamps that are too far in the future, if the servers' clocks agree.
 func (b *batch) restamp() {
 	s := b.store
 	if !b.clock.Last.IsTooFarAhead(b.now) || !s.sameTime(replica.MaxAhead) {
@@ -42,8 +41,8 @@ func (b *batch) restamp() {
 	}
 }
 
-// stampBack returns s at the same time of an earlier day, less than a day ahead: it is later than all stamps
-// of clocks that are right. All servers that have s make the same of it, and keep the order of two.
+// correctStamp moves s back by whole days until it is less than a day ahead, which keeps it later than all stamps from
+// correct clocks. Every server computes the same result for s, and two stamps keep their order.
 func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
 	if s.IsTooFarAhead(now) {
 		s.Wall -= (s.Wall - now.UnixMilli()) / day.Milliseconds() * day.Milliseconds()
@@ -51,7 +50,7 @@ func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
 	return s
 }
 
-// back returns r with its stamp corrected, as if it was made at now.
+// withCorrectedStamp returns r with a corrected stamp, and with its times moved as if it had been created at now.
 func (r record) back(now time.Time) record {
 	r.Stamp = stampBack(r.Stamp, now)
 	if r.Control != nil {

@@ -12,19 +12,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The names of the conditions of a Selection.
+// The names of the conditions in a Selection.
 const (
 	InRegion  = "region"
 	InZone    = "zone"
 	AtAddress = "ip"
-	WithTag   = "tag." // and the name of a tag, as the API has it
+	WithTag   = "tag." // A prefix, followed by the API's name of a tag.
 )
 
-// MaxSelections limits the selections in force: each endpoint is compared with all of them.
+// MaxSelections limits the active selections, because every endpoint is matched against all of them.
 const MaxSelections = 100
 
-// Selection is conditions that endpoints of all services may meet, by name. An endpoint has to
-// meet all of them.
+// Selection selects endpoints across all services. It maps condition names to values, and an endpoint must meet every
+// condition.
 type Selection map[string]string
 
 // Key returns the key of the override for the endpoints that s selects.
@@ -36,7 +36,7 @@ func (s Selection) Key() Key {
 	return Key{Endpoint: values.Encode()}
 }
 
-// Selection returns the conditions in k; nil where it has none.
+// Selection returns the conditions that k encodes, or nil if k is of another kind.
 func (k Key) Selection() Selection {
 	if k.Kind() != OfSelection {
 		return nil
@@ -52,7 +52,7 @@ func (k Key) Selection() Selection {
 	return s
 }
 
-// Check returns the first problem of s.
+// Check validates s.
 func (s Selection) Check() error {
 	if len(s) == 0 {
 		return errors.New("nothing is selected: want a zone, region, ip or tag")
@@ -103,7 +103,7 @@ func (o Override) checkSelection() error {
 	return nil
 }
 
-// Has reports whether e meets all conditions.
+// Matches reports whether e meets all conditions.
 func (s Selection) Has(e *fleet.Endpoint) bool {
 	for name, value := range s {
 		if ValueOf(name, e) != value {
@@ -113,7 +113,7 @@ func (s Selection) Has(e *fleet.Endpoint) bool {
 	return true
 }
 
-// ValueOf returns the value with which e meets the condition of this name.
+// ValueOf returns e's value for the named condition.
 func ValueOf(name string, e *fleet.Endpoint) string {
 	switch name {
 	case InRegion:
@@ -129,7 +129,7 @@ func ValueOf(name string, e *fleet.Endpoint) string {
 	}
 }
 
-// String describes s for people.
+// String formats s as name=value pairs, sorted by name.
 func (s Selection) String() string {
 	parts := s.names()
 	for i, name := range parts {
@@ -147,7 +147,7 @@ func (s Selection) names() []string {
 	return names
 }
 
-// roomToSelect refuses o where it is one selection too many.
+// checkSelectionLimit returns ErrFull if o would exceed MaxSelections.
 func (b *batch) roomToSelect(o Override) error {
 	if o.Kind() != OfSelection || o.Revoked || b.get(o.Key).inForce {
 		return nil

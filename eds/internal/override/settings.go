@@ -14,31 +14,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// ServiceSettings are what an operator can set for a service as a whole. A field is zero where nothing is set.
+// ServiceSettings are the settings that an operator can apply to a whole service. A zero field is not set.
 //
-// This file has all that the server knows of a setting: a new one needs a line in each type and most functions below, and
-// TestEachSettingIsKnownEverywhere names those that lack it. Outside the server it has a field in three types of
-// client/override.go, its words in cmd/internal/show/settings.go and the console's words.js, its command in
-// cmd/rollcall/operator/settings.go with a place in the help (cli/help.go), and its place in openapi.yaml.
+// To add a setting, extend each type and most functions in this file. TestEachSettingIsKnownEverywhere reports the ones
+// that you missed. Outside the server, a setting also needs:
+//   - a field in three types in client/override.go
+//   - its text in cmd/internal/show/settings.go and in the console's words.js
+//   - a command in cmd/rollcall/operator/settings.go, listed in cli/help.go
+//   - an entry in openapi.yaml
 type ServiceSettings struct {
-	Protocol string          `json:"Protocol,omitempty"` // HTTP1 or HTTP2
-	Policy   string          `json:"Policy,omitempty"`   // one of policies
-	Near     zoneaware.Scope `json:"Near,omitempty"`     // which endpoints clients prefer
-	Warmup   time.Duration   `json:"Warmup,omitempty"`   // in which a new endpoint comes to its weight
-	Aperture int             `json:"Aperture,omitempty"` // how many endpoints each client has; ApertureOff for all
+	Protocol string `json:"Protocol,omitempty"` // HTTP1 or HTTP2.
+	Policy   string `json:"Policy,omitempty"`   // The load balancing policy, one of policies.
+	// Makes clients prefer endpoints in their own zone or region.
+	Near zoneaware.Scope `json:"Near,omitempty"`
+	// Time over which a new endpoint ramps up to its full weight.
+	Warmup time.Duration `json:"Warmup,omitempty"`
+	// Size of the subset of endpoints that each client receives, or ApertureOff.
+	Aperture int `json:"Aperture,omitempty"`
 }
 
-// ApertureOff is the Aperture of a service of which each client has all endpoints.
+// ApertureOff is the Aperture value that gives every client all endpoints.
 const ApertureOff = -1
 
-// The bounds of an aperture.
+// The limits of ServiceSettings.Aperture.
 const (
 	MinAperture = 3
 	MaxAperture = 1_000_000
 )
 
-// PartSize returns how many of so many endpoints each client has at least; 0 for all. The aperture of the EDS server does not count
-// for policies that hash: they send a key to the same endpoint only where all clients have the same ones.
+// ApertureSize returns the minimum number of endpoints that each client receives, or 0 if it receives all of them. The
+// server's default does not apply to hashing policies, because those send a key to the same endpoint only if all
+// clients have the same endpoints.
 func (s ServiceSettings) PartSize(endpoints, ofServer int) int {
 	size := s.Aperture
 	if size == 0 && s.Policy != "ring_hash" && s.Policy != "maglev" {
@@ -62,7 +68,7 @@ const (
 // policies are the names of Envoy's load balancing policies that an operator can set for a service.
 var policies = []string{"round_robin", "least_request", "random", "ring_hash", "maglev"}
 
-// MaxWarmup limits in how long a new endpoint comes to its weight.
+// MaxWarmup limits ServiceSettings.Warmup.
 const MaxWarmup = time.Hour
 
 // SettingsJSON is the form of ServiceSettings in the API, in events and in declared files.
@@ -70,16 +76,16 @@ type SettingsJSON struct {
 	Protocol string       `json:"protocol,omitempty"`
 	Policy   string       `json:"lb_policy,omitempty"`
 	Near     string       `json:"near,omitempty"`
-	Warmup   string       `json:"warmup,omitempty"` // such as 1m0s
+	Warmup   string       `json:"warmup,omitempty"` // A duration such as "1m0s".
 	Aperture apertureJSON `json:"aperture,omitempty"`
 }
 
-// apertureJSON is written as a text, as all settings are. It is read from a number, too.
+// apertureJSON is encoded as a string, like all settings, but can also be decoded from a number.
 type apertureJSON string
 
 const allEndpoints apertureJSON = "off"
 
-// UnmarshalJSON implements json.Unmarshaler. SettingsJSON.Settings refuses what is neither.
+// UnmarshalJSON implements json.Unmarshaler. It accepts any value, and SettingsJSON.Settings rejects invalid ones.
 func (a *apertureJSON) UnmarshalJSON(b []byte) error {
 	var text string
 	if json.Unmarshal(b, &text) != nil {
@@ -89,7 +95,7 @@ func (a *apertureJSON) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// SettingsChange is the form of a change of ServiceSettings in the API. What stays is nil.
+// SettingsChange describes a change of ServiceSettings in the API. Unchanged settings are nil.
 type SettingsChange struct {
 	Protocol *client.BeforeAfter[string] `json:"protocol,omitempty"`
 	Policy   *client.BeforeAfter[string] `json:"lb_policy,omitempty"`
@@ -98,7 +104,7 @@ type SettingsChange struct {
 	Aperture *client.BeforeAfter[string] `json:"aperture,omitempty"`
 }
 
-// JSON returns s in that form.
+// JSON converts s to its API form.
 func (s ServiceSettings) JSON() SettingsJSON {
 	j := SettingsJSON{Protocol: s.Protocol, Policy: s.Policy, Near: string(s.Near)}
 	if s.Warmup != 0 {
@@ -114,7 +120,7 @@ func (s ServiceSettings) JSON() SettingsJSON {
 	return j
 }
 
-// Settings returns what j says. Override.Check checks the values.
+// Settings parses j. The ranges of the values are validated later, by Override.Check.
 func (j SettingsJSON) Settings() (ServiceSettings, error) {
 	s := ServiceSettings{Protocol: j.Protocol, Policy: j.Policy, Near: zoneaware.Scope(j.Near)}
 	if j.Warmup != "" {
@@ -134,13 +140,13 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 	return s, nil
 }
 
-// Show sets s in the answer about an override.
+// CopyTo copies the settings into an API response.
 func (s ServiceSettings) Show(in *client.Override) {
 	j := s.JSON()
 	in.Protocol, in.Policy, in.Near, in.Warmup, in.Aperture = j.Protocol, j.Policy, j.Near, j.Warmup, string(j.Aperture)
 }
 
-// Change returns what differs in to.
+// Diff returns the settings that differ between s and to.
 func (s ServiceSettings) Change(to ServiceSettings) SettingsChange {
 	before, after := s.JSON(), to.JSON()
 	return SettingsChange{
@@ -152,7 +158,7 @@ func (s ServiceSettings) Change(to ServiceSettings) SettingsChange {
 	}
 }
 
-// Words says what s sets.
+// Describe lists the settings that are set, for display.
 func (s ServiceSettings) Words() string {
 	said := []string{s.Protocol, s.Policy}
 	if s.Near != "" {
@@ -174,13 +180,13 @@ func changed[T comparable](before, after T) *client.BeforeAfter[T] {
 	return &client.BeforeAfter[T]{Before: before, After: after}
 }
 
-// Attr has the settings for logs.
+// Attr returns the settings as log attributes.
 func (s ServiceSettings) Attr() slog.Attr {
 	return slog.GroupAttrs("", logged("protocol", s.Protocol), logged("lb_policy", s.Policy), logged("near", s.Near), logged("warmup", s.Warmup),
 		logged("aperture", string(s.JSON().Aperture)))
 }
 
-// logged returns an attribute that handlers skip if the value is not set.
+// optionalAttr returns a log attribute, or an empty one, which handlers skip, if value is zero.
 func logged[T comparable](name string, value T) slog.Attr {
 	if value == *new(T) {
 		return slog.Attr{}
@@ -206,7 +212,7 @@ func (s ServiceSettings) check() error {
 	return nil
 }
 
-// settingsBy lists the names, with this word before the last one.
+// joinSettingNames lists the names of all settings, with conjunction before the last one.
 func settingsBy(word string) string {
 	last := len(SettingNames) - 1
 	return strings.Join(SettingNames[:last], ", ") + " " + word + " " + SettingNames[last]

@@ -23,16 +23,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// format is the version of the records. A database without one has this version; any other
-// version is refused.
+// format is the version of the stored records. A database without a version is assumed to have this one, and any other
+// version is rejected.
 const format = "1"
 
-// DefaultMaxInForce limits the overrides in force unless Options set another limit. The same
-// number of ended ones may be kept in addition.
+// DefaultMaxActive is the default limit on active overrides. As many ended ones may be kept in addition.
 const DefaultMaxInForce = 10_000
 
 var (
-	bucket     = []byte("overrides") // by diskKey
+	bucket     = []byte("overrides") // Keyed by diskKey.
 	metaBucket = []byte("overrides-meta")
 	serverKey  = []byte("server")
 	formatKey  = []byte("format")
@@ -40,86 +39,85 @@ var (
 
 // Options configure a Store.
 type Options struct {
-	Server uuid.UUID        // id in the stamps; zero: created once and stored in the db
-	Now    func() time.Time // nil: time.Now
-	Logger *slog.Logger     // nil: none
+	Server uuid.UUID        // The server ID in stamps. If zero, one is generated and kept in the database.
+	Now    func() time.Time // Defaults to time.Now.
+	Logger *slog.Logger     // If nil, nothing is logged.
 
-	MaxInForce int // 0 stands for DefaultMaxInForce
+	MaxInForce int // Zero means DefaultMaxActive.
 
-	// SameTime reports whether other EDS servers answer, and their clocks are this close to this server's.
-	// Nil: they are.
+	// ClocksAgree reports whether the other EDS servers respond and their clocks are within the given distance of this
+	// server's. If it is nil, the clocks are assumed to agree.
 	SameTime func(within time.Duration) bool
 
-	Reserved reserved.Names // that no service may have: Edit refuses overrides about them
+	Reserved reserved.Names // Service names for which Edit rejects overrides.
 
-	Unreadable func(kind string) // called for each record on disk that is skipped because it cannot be read; may be nil
+	Unreadable func(kind string) // Called for each stored record that cannot be decoded. May be nil.
 }
 
-// The kinds of records that cannot be read.
+// The kinds that are passed to Options.Unreadable.
 const (
 	UnreadableOverride = "override"
 	UnreadableAudit    = "audit"
 )
 
-// BucketNames returns the names of the buckets of a Store in its DB.
+// BucketNames returns the names of the database buckets that a Store uses.
 func BucketNames() []string {
 	return []string{string(bucket), string(metaBucket), string(auditBucket), string(stampsBucket)}
 }
 
-// Store keeps the newest override for each key. All methods may be called from any goroutine,
-// except Run and TakeMade, which have one caller. A write returns after bbolt has synced it to disk.
+// Store is a persistent last-writer-wins map of overrides. It is safe for concurrent use, except that Run and
+// DrainOutbox must each have a single caller. A write returns after bbolt has synced it to disk.
 type Store struct {
 	db       database.Transactor
 	now      func() time.Time
 	logger   *slog.Logger
-	most     int // limit of overrides in force; with ended ones twice as many
+	most     int // Limit on active overrides. The limit on all records is twice this.
 	reserved reserved.Names
 	sameTime func(within time.Duration) bool
 	changed  latest.Signal
 	made     latest.Signal
-	sooner   latest.Signal // receives when the next end is sooner
+	sooner   latest.Signal // Signaled when the next expiry moves earlier.
 
 	unreadable func(kind string)
 	skipped    skipped
 
-	queueing sync.Mutex // guards queue
+	queueing sync.Mutex // Guards queue.
 	queue    []*write
 
-	// writing is held by the goroutine that writes the queue. It guards the fields below.
+	// writeMu is held by the goroutine that commits the queue. It guards the fields below.
 	writing   sync.Mutex
-	clock     replica.Clock // changes while mu is held, too
+	clock     replica.Clock // Changing it also requires mu.
 	keptAudit auditSize
-	evicted   replica.Stamp // see evict.go
+	evicted   replica.Stamp // The highest evicted stamp. See evict.go.
 
-	mu       sync.RWMutex // guards the fields below; only the writer changes them
+	mu       sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
 	all      map[Key]record
 	byID     map[string]Key
-	force    int             // records that are in force
-	ramps    map[Key]bool    // that are in force
-	etags    map[string]etag // of each service
-	buckets  replica.Digest  // see Digest
-	stale    map[Key]bool    // keys that changed since sorted was made
-	sorted   []Override      // in force; replaced, never modified
-	claims   []Override      // see Claims; nil: one of them has changed
-	expiry   expiry          // when the next override ends
+	force    int
+	ramps    map[Key]bool    // The keys of active ramps.
+	etags    map[string]etag // Keyed by service.
+	buckets  replica.Digest
+	stale    map[Key]bool // Keys that have changed since sorted was built.
+	sorted   []Override   // The active overrides. Copy-on-write, because callers keep the slice.
+	claims   []Override   // Cached result of Claims, or nil if it must be rebuilt.
+	expiry   expiry
 	revision uint64
-	fresh    []Override // made here, not yet taken by TakeMade
+	fresh    []Override // Local changes that DrainOutbox has not returned yet.
 
-	overtaken int // see Overtaken
+	overtaken int // See OvertakenCount.
 }
 
-// record is the newest override for a key.
+// record is the latest override for a key, plus state that is local to this server.
 type record struct {
 	Override
-	Ended    bool           `json:"Ended,omitempty"`   // it ended, and the audit has the entry
-	Position split.Position `json:"Position,omitzero"` // of this server in a ramp
+	Ended    bool           `json:"Ended,omitempty"`   // The override has expired, and the audit log says so.
+	Position split.Position `json:"Position,omitzero"` // This server's progress in the ramp.
 
 	inForce bool
-	sum     [sha256.Size]byte // hash of key and stamp
+	sum     [sha256.Size]byte // Hash of the key and the stamp.
 }
 
-// NewStore reads the overrides in db. The caller owns db and closes it after the
-// last call to the Store.
+// NewStore loads the overrides from db. The caller owns db, and closes it after the last call to the Store.
 func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	s := &Store{
 		db: db, now: opts.Now, logger: opts.Logger, most: cmp.Or(opts.MaxInForce, DefaultMaxInForce), reserved: opts.Reserved, changed: latest.NewSignal(), made: latest.NewSignal(), sooner: latest.NewSignal(), clock: replica.Clock{Server: opts.Server},
@@ -140,11 +138,11 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	if err := db.Update(s.read); err != nil {
 		return nil, fmt.Errorf("read overrides: %w", err)
 	}
-	s.expireAll() // what ended meanwhile is never in force again
+	s.expireAll() // Overrides that expired while the server was down must never become active.
 	return s, nil
 }
 
-// read loads an empty s from disk.
+// read loads the database into an empty Store.
 func (s *Store) read(tx *bbolt.Tx) error {
 	meta, err := tx.CreateBucketIfNotExists(metaBucket)
 	if err != nil {
@@ -178,7 +176,7 @@ func (s *Store) read(tx *bbolt.Tx) error {
 	})
 }
 
-// readRecord reads what save wrote. v is nil if a bucket is where a record should be.
+// readRecord decodes and validates a stored record. v is nil if the key holds a nested bucket.
 func readRecord(k, v []byte, self uuid.UUID) (record, error) {
 	var r record
 	if err := json.Unmarshal(v, &r); err != nil {
@@ -187,14 +185,14 @@ func readRecord(k, v []byte, self uuid.UUID) (record, error) {
 	if !bytes.Equal(diskKey(r.Key), k) {
 		return r, fmt.Errorf("its key does not match its contents, which name the %s", r.Key.Name())
 	}
-	if r.Stamp.IsZero() { // written by a version without stamps
+	if r.Stamp.IsZero() { // The record was written by a version without stamps.
 		r.Stamp = replica.Stamp{Wall: max(r.Since.UnixMilli(), 1), Server: self}
 	}
 	r.Override = r.exact()
 	return r, r.Check()
 }
 
-// readServer returns the id for the stamps of this data directory.
+// readServer loads this data directory's server ID, or generates one, unless Options.Server was set.
 func (s *Store) readServer(meta *bbolt.Bucket) error {
 	if s.clock.Server != uuid.Nil {
 		return nil
@@ -207,7 +205,7 @@ func (s *Store) readServer(meta *bbolt.Bucket) error {
 	return meta.Put(serverKey, s.clock.Server[:])
 }
 
-// seal computes the derived fields.
+// withDerivedFields returns r with its ID, step, hash and active flag filled in.
 func (r record) seal(inForce bool) record {
 	r.ID, r.inForce, r.Step = r.Key.ID(), inForce, r.Position.Step
 	r.sum = sha256.Sum256([]byte(r.text() + "\x00" + r.Stamp.String()))
@@ -241,7 +239,7 @@ func (s *Store) remove(k Key) {
 	}
 }
 
-// count adds r to the checksums, or removes it.
+// count adds r to the checksums and counters if delta is 1, and removes it if delta is -1.
 func (s *Store) count(r record, by int) {
 	s.buckets[bucketOf(r.Key)] ^= r.hash()
 	if r.inForce {
@@ -254,11 +252,10 @@ func (s *Store) count(r record, by int) {
 	s.stale[r.Key] = true
 }
 
-// Most returns how many overrides can be in force.
+// MaxActive returns the limit on active overrides.
 func (s *Store) Most() int { return s.most }
 
-// InForce returns the overrides in force, sorted by service and host, and their revision.
-// Callers must not modify the result.
+// Active returns the active overrides, sorted by key, and the store's revision. Callers must not modify the result.
 func (s *Store) InForce() ([]Override, uint64) {
 	s.mu.RLock()
 	sorted, revision, fresh := s.sorted, s.revision, len(s.stale) == 0
@@ -272,7 +269,7 @@ func (s *Store) InForce() ([]Override, uint64) {
 	return s.sorted, s.revision
 }
 
-// sort updates sorted. The caller holds mu.
+// sort brings sorted up to date. The caller holds mu.
 func (s *Store) sort() {
 	if len(s.stale) > 0 {
 		s.sorted = merged(s.sorted, maps.Keys(s.stale), func(k Key) record { return s.all[k] })
@@ -280,8 +277,8 @@ func (s *Store) sort() {
 	}
 }
 
-// merged returns sorted with what became of some keys in their places: one that is not in
-// force has none. It does not write to sorted.
+// applyChanges returns a copy of sorted in which each changed key has its current override from lookup, or is left out
+// if that is not active.
 func merged(sorted []Override, changed iter.Seq[Key], now func(Key) record) []Override {
 	keys := slices.SortedFunc(changed, Key.Compare)
 	list := make([]Override, 0, len(sorted)+len(keys))
@@ -298,7 +295,7 @@ func merged(sorted []Override, changed iter.Seq[Key], now func(Key) record) []Ov
 	return append(list, sorted...)
 }
 
-// Get returns the override in force with this id.
+// Get returns the active override with the given ID.
 func (s *Store) Get(id string) (Override, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -307,33 +304,32 @@ func (s *Store) Get(id string) (Override, bool) {
 	return r.Override, ok && r.inForce
 }
 
-// StampOf returns the stamp of the newest override with this id, in force or not, and a
-// revision that has it; zero where none is known.
+// StampOf returns the stamp of the latest override with the given ID, active or not, and a revision that includes it.
+// The stamp is zero if the ID is unknown.
 func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.all[s.byID[id]].Stamp, s.revision
 }
 
-// Newest returns the newest override for a key, in force or not; zero where none is known.
+// Newest returns the latest override for a key, active or not. It returns the zero value if the key is unknown.
 func (s *Store) Newest(k Key) Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.all[k].Override
 }
 
-// Changed receives after the result of InForce changed. It holds one signal, for any number
-// of changes.
+// Changed is signaled when the result of Active has changed. Signals are coalesced.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// Made receives after an override was made at this server. It holds one signal.
+// OutboxReady is signaled after this server has changed an override. Signals are coalesced.
 func (s *Store) Made() <-chan struct{} { return s.made }
 
-// maxFresh limits the overrides that wait for TakeMade. Dropped ones are found by comparing digests.
+// maxOutbox limits the overrides that wait for DrainOutbox. Anti-entropy repairs any that are dropped.
 const maxFresh = 4096
 
-// TakeMade returns the overrides made at this server since the last call, the latest maxFresh
-// at most. It has one caller.
+// DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them. It must
+// have a single caller.
 func (s *Store) TakeMade() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,10 +7,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// write is a change that waits for the disk.
+// pendingWrite is a change that is waiting to be committed.
 type write struct {
-	apply    func(*batch) error // adds nothing to puts if it fails
-	heard    bool               // from other servers, or of a ramp: in force even if it cannot be written
+	apply    func(*batch) error // Must leave the batch's puts unchanged if it fails.
+	heard    bool               // Apply in memory even if the disk fails. Set for replicated and ramp changes.
 	err      error
 	revision uint64
 	done     bool
@@ -18,8 +18,8 @@ type write struct {
 
 var errAbandoned = errors.New("the change was abandoned before it was written")
 
-// write applies a change together with those that other goroutines queued meanwhile, so that
-// they share one sync of the disk.
+// write commits a change and returns its revision. Changes that other goroutines have queued meanwhile join the same
+// transaction and share its fsync (group commit).
 func (s *Store) write(apply func(*batch) error) (uint64, error) {
 	return s.enqueue(&write{apply: apply, err: errAbandoned})
 }
@@ -41,7 +41,7 @@ func (s *Store) enqueue(w *write) (uint64, error) {
 	return w.revision, w.err
 }
 
-// commit writes the queue to disk, then to memory. The caller holds writing.
+// commit writes the queued changes to disk and then applies them in memory. The caller holds writeMu.
 func (s *Store) commit(queue []*write) {
 	for _, w := range queue {
 		w.done = true
@@ -53,9 +53,10 @@ func (s *Store) commit(queue []*write) {
 		ends[i] = len(b.puts)
 	}
 	if err := b.save(); err != nil {
-		b = s.begin() // what is over has ended even if the disk fails
+		b = s.begin() // Start over, so that overrides still expire when the disk fails.
 		for i, w := range queue {
-			w.err = fmt.Errorf("store the override: %w", err) // the reason for refusing it may not be on disk
+			// Replaces any earlier error, which may have depended on a change that was not stored.
+			w.err = fmt.Errorf("store the override: %w", err)
 			if w.heard {
 				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", replica.ErrUnwritten, err))
 			}
@@ -74,7 +75,7 @@ func (s *Store) commit(queue []*write) {
 	}
 }
 
-// begin starts a batch by ending what is over, and correcting stamps.
+// newBatch starts a batch, which first expires overrides and corrects stamps.
 func (s *Store) begin() *batch {
 	b := &batch{store: s, now: s.now(), clock: s.clock, at: make(map[Key]int), tags: make(map[string]etag), evicted: s.evicted}
 	b.expire()
@@ -82,7 +83,7 @@ func (s *Store) begin() *batch {
 	return b
 }
 
-// publish applies b to memory and returns the revision before it.
+// publish applies b to the in-memory state, and returns the revision before it.
 func (s *Store) publish(b *batch) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
