@@ -162,7 +162,7 @@ func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver
 	server := joinHandler.Servers()[0].HTTP
 	// If there is no address, other machines cannot reach this server, which Invite reports.
 	addr, _ := netip.ParseAddrPort(server)
-	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, CreatedBy: override.Itself, MaxUses: 1, From: addr.Addr()}, joinserver.MaxEDSInvitationTTL)
+	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, CreatedBy: override.SystemActor, MaxUses: 1, From: addr.Addr()}, joinserver.MaxEDSInvitationTTL)
 	if err != nil {
 		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
 		return

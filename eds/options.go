@@ -204,7 +204,7 @@ func (a Access) withDefaults() Access {
 	a.Names = cmp.Or(a.Names, xds.DefaultMaxNames)
 	a.NameBytes = cmp.Or(a.NameBytes, xds.DefaultMaxNameBytes)
 	a.RequestBytes = cmp.Or(a.RequestBytes, xds.DefaultMaxRequestBytes)
-	a.Overrides = cmp.Or(a.Overrides, override.DefaultMaxInForce)
+	a.Overrides = cmp.Or(a.Overrides, override.DefaultMaxActive)
 	a.Readers = cmp.Or(a.Readers, events.DefaultMaxReaders)
 	a.Blocking = cmp.Or(a.Blocking, consul.DefaultMaxBlocking)
 	a.Held = cmp.Or(a.Held, lifecycle.DefaultMaxHeld)

@@ -58,7 +58,7 @@ func TestTwoPartitionedServersAgreeWithinTwoSeconds(t *testing.T) {
 			o, _ := s.stored(both)
 			_, l := s.stored(left)
 			_, r := s.stored(right)
-			if o.Reason != "a, later" || !l || !r || s.Overrides.ServiceTag(service) != a.Overrides.ServiceTag(service) {
+			if o.Reason != "a, later" || !l || !r || s.Overrides.ServiceETag(service) != a.Overrides.ServiceETag(service) {
 				t.Errorf("one holds %+v, %t, %t", o, l, r)
 			}
 			entries, err := s.Overrides.Audit(time.Time{}, 100, "")
@@ -72,7 +72,7 @@ func TestTwoPartitionedServersAgreeWithinTwoSeconds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if list, _ := s.InForce(); len(list) != 3 || list[0].Reason != "a, later" {
+		if list, _ := s.Active(); len(list) != 3 || list[0].Reason != "a, later" {
 			t.Errorf("%s has %+v on disk", db, list)
 		}
 		db1 = db2

@@ -65,7 +65,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	logger := slog.New(slog.DiscardHandler)
 	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	discovery := xds.New(xds.Options{Ledger: clients, Loads: reports, Logger: logger})
-	hub := events.New(events.Options{Overrides: store.InForce, Clients: clients.Connected, Rollouts: clients})
+	hub := events.New(events.Options{Overrides: store.Active, Clients: clients.Connected, Rollouts: clients})
 	stateHistory, err := history.New(history.Options{DB: db, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Losses:      func() status.Losses { return status.Losses{} },
 		CertReports: new(certreports.Table), Lifecycle: lifecycle.New(lifecycle.Options{Store: registrations}),
 		StatusInput: func(now time.Time) status.Input {
-			active, _ := store.InForce()
+			active, _ := store.Active()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.Failing}
 		},
 		Address: "127.0.0.1:8080", Peers: peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
@@ -169,7 +169,7 @@ type fakeLoop struct {
 }
 
 func (f *fakeLoop) Snapshot() *registry.Snapshot {
-	overrides, revision := f.store.InForce()
+	overrides, revision := f.store.Active()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
 		Now: time.Now(), Settled: !f.unsettled.Load(), Revision: revision, Members: *f.members.Load(), Overrides: overrides,
 	})

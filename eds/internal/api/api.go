@@ -60,16 +60,16 @@ type Registry interface {
 // includes it.
 type Overrides interface {
 	EditAll(edits []override.Edit, check func(inForce []override.Override) error) ([]override.Override, uint64, error)
-	InForce() ([]override.Override, uint64)
-	Most() int // The maximum number of active overrides.
+	Active() ([]override.Override, uint64)
+	MaxActive() int // The maximum number of active overrides.
 	Get(id string) (override.Override, bool)
 	Newest(k override.Key) override.Override
-	ServiceTag(service string) string
+	ServiceETag(service string) string
 	StampOf(id string) (replica.Stamp, uint64)
-	Audit(since time.Time, limit int, before string) ([]override.Entry, error)
-	Note(d override.Done) error
+	Audit(since time.Time, limit int, before string) ([]override.AuditEntry, error)
+	RecordEvent(d override.AuditEvent) error
 	Ramp(service string) (override.Ramp, bool)
-	Steer(of override.Ramp, back bool, c split.Course, actor, reason string) error
+	ControlRamp(of override.Ramp, back bool, c split.Course, actor, reason string) error
 }
 
 // Discovery serves Envoys that poll over REST. It enforces its own limit on request size.

@@ -21,7 +21,7 @@ const (
 	maxAuditPageBytes = 4 << 20 // A page ends after the entry that exceeds this size.
 )
 
-func viewAuditEntry(e override.Entry) client.Entry {
+func viewAuditEntry(e override.AuditEntry) client.Entry {
 	v := client.Entry{ID: e.ID, At: e.At, Action: string(e.Action), Key: e.Key, Override: viewOverride(e.Override)}
 	if e.Before != nil {
 		v.Before = new(viewOverride(*e.Before))

@@ -16,7 +16,7 @@ func TestPatchWithoutAnEndKeepsTheDuration(t *testing.T) {
 	}
 	key := override.Key{Service: "web", Endpoint: "10.0.0.1:80"}
 	made, err := p.apply(override.Override{Key: key}, "ann", now)
-	if err != nil || made.For != time.Hour || !made.Until.Equal(override.Moment(now).Add(time.Hour)) {
+	if err != nil || made.For != time.Hour || !made.Until.Equal(override.WallTime(now).Add(time.Hour)) {
 		t.Fatalf("it lasts %s until %s: %v", made.For, made.Until, err)
 	}
 	made.Stamp.Wall = 1

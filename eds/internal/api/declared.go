@@ -26,7 +26,7 @@ func (a *apiHandler) listDeclared(w http.ResponseWriter, r *http.Request) error 
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	list, _ := a.Overrides.InForce()
+	list, _ := a.Overrides.Active()
 	return writeJSON(w, http.StatusOK, viewState(list))
 }
 
@@ -38,7 +38,7 @@ func (a *apiHandler) getDeclared(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list, _ := a.Overrides.InForce()
+	list, _ := a.Overrides.Active()
 	state := declared.Of(owner, list)
 	setETag(w, declared.Tag(state))
 	return writeJSON(w, http.StatusOK, viewState(state))
@@ -151,7 +151,7 @@ func (a *apiHandler) readDesiredState(w http.ResponseWriter, r *http.Request, d 
 		return err
 	}
 	d.Newest = a.Overrides.Newest
-	d.Wanted, d.expired, err = readState(body, time.Now(), a.Overrides.Most())
+	d.Wanted, d.expired, err = readState(body, time.Now(), a.Overrides.MaxActive())
 	return err
 }
 
@@ -177,7 +177,7 @@ func readMode(query url.Values) (declared.Mode, error) {
 // applyDeclared plans the changes, commits them and writes the response. It returns errConcurrentChange if the caller
 // should retry.
 func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d declaration) error {
-	d.InForce, _ = a.Overrides.InForce()
+	d.InForce, _ = a.Overrides.Active()
 	tag := declared.Tag(declared.Of(d.Owner, d.InForce))
 	if !d.opts.match.allows(cmp.Or(tag, noOverrideETag), true) {
 		return fmt.Errorf("the declared state of %s: %w", d.Owner, override.ErrStale)
@@ -209,7 +209,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		a.awaitVisible(r, revision)
 	}
 	acked := a.waitAcked(w, r, d.opts, declaredWrites(d, plan, written, before)...)
-	list, _ := a.Overrides.InForce()
+	list, _ := a.Overrides.Active()
 	setETag(w, declared.Tag(declared.Of(d.Owner, list)))
 	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: v}, acked})
 }

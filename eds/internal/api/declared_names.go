@@ -70,7 +70,7 @@ func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all [
 func unmatchedSelectors(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	selections := 0
 	for _, o := range wanted {
-		if o.Kind() != override.OfSelection {
+		if o.Kind() != override.KindSelection {
 			continue
 		}
 		// The store rejects a state with this many selectors anyway.

@@ -55,7 +55,7 @@ type stateReader struct {
 // readState parses and validates a declared state. It returns the overrides sorted by key, and the number that have
 // already expired. A state with more than maxOverrides overrides fails with override.ErrFull.
 func readState(body []byte, now time.Time, maxOverrides int) (wanted []override.Override, expired int, err error) {
-	r := stateReader{now: override.Moment(now), maxOverrides: maxOverrides, seen: make(map[override.Key]bool)}
+	r := stateReader{now: override.WallTime(now), maxOverrides: maxOverrides, seen: make(map[override.Key]bool)}
 	if r.readObject("", body, stateFields) != nil {
 		r.readSections(body)
 	}
@@ -111,13 +111,13 @@ func (r *stateReader) readService(at jsontext.Pointer, name string, v jsontext.V
 		}
 	}
 	if v := fields[fieldSplit]; v != nil {
-		r.readSplit(childPointer(at, fieldSplit), of(override.Split), v)
+		r.readSplit(childPointer(at, fieldSplit), of(override.SplitKey), v)
 	}
 	maps.DeleteFunc(fields, func(name string, _ jsontext.Value) bool {
 		return !slices.Contains(override.SettingNames, name) && name != fieldReason && name != fieldUntil
 	})
 	if len(fields) > 0 {
-		r.readAsPatch(at, of(override.Settings), fields)
+		r.readAsPatch(at, of(override.SettingsKey), fields)
 	}
 }
 
@@ -175,7 +175,7 @@ func (r *stateReader) readReasonAndExpiry(at jsontext.Pointer, fields map[string
 		}
 	}
 	delete(fields, fieldUntil)
-	return reason, override.Moment(until)
+	return reason, override.WallTime(until)
 }
 
 // extractBody stores the reason and expiry from v in o, and re-encodes the other fields as a request body for one of

@@ -183,7 +183,7 @@ func TestOnlyTheOwnerDeclaresAndOthersKeepWhatTheyChanged(t *testing.T) {
 	if p := planOf(t, r.as("spiffe://pool/ci", 200, "PUT", "/declared/"+id+"?force=true", drained)); len(p.Steps) != 2 {
 		t.Errorf("with force it has %+v", p)
 	}
-	if o := r.store.Newest(override.Key{Service: "myservice", Endpoint: "10.0.0.7:8081"}); o.State != override.Drain || !o.Declared() {
+	if o := r.store.Newest(override.Key{Service: "myservice", Endpoint: "10.0.0.7:8081"}); o.State != override.Drain || !o.IsDeclared() {
 		t.Errorf("it comes to %+v", o)
 	}
 }
@@ -192,7 +192,7 @@ func TestOnlyTheOwnerDeclaresAndOthersKeepWhatTheyChanged(t *testing.T) {
 func TestDifferenceChangesNothing(t *testing.T) {
 	r := newRig(t)
 	r.as("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"off"}}}`)
-	_, revision := r.store.InForce()
+	_, revision := r.store.Active()
 	for body, want := range map[string]int{everything: 9, `{"services":{"myservice":{"near":"off"}}}`: 0, `{}`: 1} {
 		if p := planOf(t, r.as("vera", 200, "POST", "/diff/ci", body)); p.Owner != "ci" || len(p.Steps) != want {
 			t.Errorf("%s: the difference is %+v, want %d steps", body, p, want)
@@ -201,7 +201,7 @@ func TestDifferenceChangesNothing(t *testing.T) {
 	for _, query := range []string{"dry_run=false", "force=true", "import=true", "keep=0", "wait=acked"} {
 		r.as("vera", 400, "POST", "/diff/ci?"+query, everything)
 	}
-	if _, now := r.store.InForce(); now != revision {
+	if _, now := r.store.Active(); now != revision {
 		t.Errorf("the overrides went from revision %d to %d", revision, now)
 	}
 	var compared []string

@@ -103,9 +103,9 @@ func viewState(list []override.Override) stateView {
 		host := declaredHost{Selector: v.Selector, State: v.State, Weight: v.Weight, Tags: v.Tags, declaredMeta: terms}
 		_, notProcess := uuid.Parse(o.Endpoint)
 		switch {
-		case o.Kind() == override.OfRoute:
+		case o.Kind() == override.KindRoute:
 			s.Routes[o.Route] = viewTargets(v.Services, terms)
-		case o.Kind() == override.OfSelection:
+		case o.Kind() == override.KindSelection:
 			s.Hosts = append(s.Hosts, host)
 		case notProcess != nil:
 			if s.Services[o.Service] == nil {
@@ -120,9 +120,9 @@ func viewState(list []override.Override) stateView {
 func (s *declaredService) add(o override.Override, v client.Override, host declaredHost) {
 	terms := host.declaredMeta
 	switch {
-	case o.Kind() == override.OfSettings:
+	case o.Kind() == override.KindSettings:
 		s.SettingsJSON, s.declaredMeta = o.JSON(), terms
-	case o.Kind() == override.OfSplit:
+	case o.Kind() == override.KindSplit:
 		s.Split = &declaredSplit{*o.Split.JSON(), terms}
 	case o.Mode == override.Pin:
 		s.Pin = viewList(o.Endpoints, terms)

@@ -49,7 +49,7 @@ func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error 
 		return problemf(http.StatusNotFound, "no guard is active for service %q", name)
 	}
 	a.Logger.Info("guard released by an operator", "service", name, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.Note(override.Done{Action: override.Confirmed, Service: name, Actor: by}); err != nil {
+	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.Confirmed, Service: name, Actor: by}); err != nil {
 		return fmt.Errorf("the guard was released but the audit could not be written: %w", err)
 	}
 	w.WriteHeader(http.StatusNoContent)

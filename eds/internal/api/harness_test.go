@@ -66,7 +66,7 @@ func (m *merged) Snapshot() *registry.Snapshot {
 	if m.stale != nil {
 		return m.stale
 	}
-	overrides, revision := m.store.InForce()
+	overrides, revision := m.store.Active()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
 		Now: start, Settled: m.settled, Revision: revision, Members: slices.Concat(m.members, m.registered.Members()), Overrides: overrides,
 	})
@@ -130,11 +130,11 @@ func newRig(t testing.TB) *rig {
 	clients := func() []ledger.Client { return append(connected.Clients(), nackingClient()) }
 	discovery := xds.New(xds.Options{Ledger: connected, Loads: reports, Logger: logger})
 	discovery.Update(reg.Snapshot())
-	hub := events.New(events.Options{Overrides: store.InForce, Clients: connected.Connected, Rollouts: connected})
+	hub := events.New(events.Options{Overrides: store.Active, Clients: connected.Connected, Rollouts: connected})
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
 	programs := lifecycle.New(lifecycle.Options{
 		Store: registrations, ServiceAcks: discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(2, 1),
-		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} }, Audit: store.Note, Logger: logger,
+		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} }, Audit: store.RecordEvent, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var saving sync.WaitGroup
@@ -176,7 +176,7 @@ func newRig(t testing.TB) *rig {
 		Losses:      func() status.Losses { return status.Losses{} },
 		CertReports: new(certreports.Table),
 		StatusInput: func(now time.Time) status.Input {
-			inForce, _ := store.InForce()
+			inForce, _ := store.Active()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers(), FailingClients: reports.Failing}
 		},
 		Address: "127.0.0.1:8080", Peers: fakePeers{}, Probe: fakeProbe,

@@ -128,7 +128,7 @@ func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *cl
 	}
 	v, tag := client.HostOverride{Service: n.key.Service, Host: n.key.Endpoint}, ""
 	if o, ok := a.Overrides.Get(n.key.ID()); ok {
-		v.Override, tag = new(viewOverride(o)), o.Tag()
+		v.Override, tag = new(viewOverride(o)), o.ETag()
 	}
 	s, _ := a.Registry.Snapshot().Find(n.key.Service)
 	v.Served, v.Of = s.Count()

@@ -113,7 +113,7 @@ func TestOverrideWaitsForItsAddress(t *testing.T) {
 		}
 		r.ask(200, "GET", path, "")
 	}
-	if list, _ := r.store.InForce(); len(list) != 2 || list[1].Endpoint != "[2001:db8::1]:80" {
+	if list, _ := r.store.Active(); len(list) != 2 || list[1].Endpoint != "[2001:db8::1]:80" {
 		t.Errorf("the store has %+v", list)
 	}
 	m := upstream()
@@ -237,7 +237,7 @@ func TestPatchThatRevokesRecordsItsReason(t *testing.T) {
 		if err != nil || len(entries) != 1 || entries[0].Action != "revoked" || entries[0].Override.Actor != "bob" || entries[0].Override.Reason != want {
 			t.Errorf("%s: the audit has %+v, %v, want it revoked by bob because %q", body, entries, err, want)
 		}
-		if list, _ := r.store.InForce(); len(list) > 0 {
+		if list, _ := r.store.Active(); len(list) > 0 {
 			t.Errorf("%s: in force is %+v", body, list)
 		}
 	}
@@ -247,7 +247,7 @@ func TestListsExpireAndRecordWhy(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/myservice?expires_in=90m&reason=more+power", payload)
 	r.must(200, "PUT", "/edsservice/myservice?expires_in=2d&reason=less", payload)
-	list, _ := r.store.InForce()
+	list, _ := r.store.Active()
 	if o := list[0]; o.Reason != "less" || o.Actor != "127.0.0.1" || o.Until.Sub(o.Since) != 48*time.Hour {
 		t.Errorf("kept: %+v", o)
 	}
@@ -256,7 +256,7 @@ func TestListsExpireAndRecordWhy(t *testing.T) {
 	}
 	end := time.Now().Add(36 * time.Hour).UTC().Truncate(time.Millisecond)
 	r.must(200, "PUT", "/edsservice/myservice?until="+end.Format(time.RFC3339Nano), payload)
-	if list, _ = r.store.InForce(); !list[0].Until.Equal(end) || list[0].Reason != "" {
+	if list, _ = r.store.Active(); !list[0].Until.Equal(end) || list[0].Reason != "" {
 		t.Errorf("kept: %+v, want it to end at %s and without the reason of the list before", list[0], end)
 	}
 	for _, query := range []string{"?until=tomorrow", "?until=2026-01-02T15:04:05Z", "?until=2999-01-02T15:04:05Z", "?expires_in=1h&until=" + end.Format(time.RFC3339)} {

@@ -95,7 +95,7 @@ func (a *apiHandler) changeKeys(w http.ResponseWriter, r *http.Request, action o
 			return keys, err
 		}
 		a.Logger.Info("gossip keys changed by an operator", "action", action, "fingerprint", changed, "without", without, "actor", by, "remote", r.RemoteAddr)
-		if err := a.Overrides.Note(override.Done{Action: action, Key: changed, Actor: by}); err != nil {
+		if err := a.Overrides.RecordEvent(override.AuditEvent{Action: action, Key: changed, Actor: by}); err != nil {
 			return keys, fmt.Errorf("the keys were changed but the audit could not be written: %w", err)
 		}
 		return keys, nil

@@ -86,7 +86,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	a.Logger.Info("machine invited by an operator", "invitation", i.ID, "role", i.Role, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.Note(override.Done{Action: override.MachineInvited, Key: i.ID, Actor: by}); err != nil {
+	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.MachineInvited, Key: i.ID, Actor: by}); err != nil {
 		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusCreated, client.Invitation{
@@ -116,7 +116,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	a.Logger.Info("machine revoked by an operator", "name", m.Name, "key", m.Key, "address", m.Address, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.Note(override.Done{Action: override.MachineRevoked, Key: m.Name, Actor: by}); err != nil {
+	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.MachineRevoked, Key: m.Name, Actor: by}); err != nil {
 		return fmt.Errorf("the machine is revoked but the audit could not be written: %w", err)
 	}
 	v := client.Revocation{Machine: viewMachine(m)}

@@ -74,7 +74,7 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 	seen := make(map[events.Kind]int)
 	synctest.Test(t, func(t *testing.T) {
 		hub := events.New(events.Options{
-			Overrides: func() ([]override.Override, uint64) { return r.store.InForce() },
+			Overrides: func() ([]override.Override, uint64) { return r.store.Active() },
 			Clients:   func(uint64) ([]ledger.Client, uint64) { return []ledger.Client{nackingClient()}, 1 },
 			Rollouts:  laggard{},
 		})

@@ -23,22 +23,22 @@ func viewOverride(o override.Override) client.Override {
 		Mode:     string(o.Mode),
 		State:    client.State(o.State),
 		Weight:   o.Weight,
-		Split:    o.Shares().JSON(),
+		Split:    o.CurrentSplit().JSON(),
 		Selector: client.Selector(o.Selection()),
 		Route:    o.Route,
-		Services: override.Shares(o.To),
+		Services: override.TargetWeights(o.To),
 		Owner:    o.Owner,
 		Actor:    o.Actor,
 		Reason:   o.Reason,
 		Since:    o.Since,
 		Until:    o.EndsAt(time.Now()),
 	}
-	o.ServiceSettings.Show(&v)
+	o.ServiceSettings.CopyTo(&v)
 	if v.Selector != nil {
 		v.Host = ""
 	}
 	if o.Control != nil { // Ramp control records appear only in the audit log.
-		v.Host = override.Split
+		v.Host = override.SplitKey
 	}
 	for _, h := range o.Endpoints {
 		v.Hosts = append(v.Hosts, client.ListedHost{IPAddress: h.Addr.Addr(), Port: h.Addr.Port(), Tags: tagsOf(h.Endpoint), Probe: h.Probe})
@@ -60,7 +60,7 @@ func (a *apiHandler) listOverrides(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
-	list, _ := a.Overrides.InForce()
+	list, _ := a.Overrides.Active()
 	views := []client.Override{}
 	for _, o := range list {
 		if !query.Has("service") || o.Service == query.Get("service") {
@@ -75,7 +75,7 @@ func (a *apiHandler) getOverride(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	setETag(w, o.Tag())
+	setETag(w, o.ETag())
 	return writeJSON(w, http.StatusOK, viewOverride(o))
 }
 
@@ -102,7 +102,7 @@ func (a *apiHandler) revokeOverrides(w http.ResponseWriter, r *http.Request) err
 		return problemf(http.StatusBadRequest, "service: %v", err)
 	}
 	var keys []override.Key
-	list, _ := a.Overrides.InForce()
+	list, _ := a.Overrides.Active()
 	for _, o := range list {
 		if o.Service == service {
 			keys = append(keys, o.Key)
@@ -185,7 +185,7 @@ func revocationEdits(t writeOptions, match func(service, overrideTag string) boo
 func (a *apiHandler) logStored(o override.Override) {
 	var shares slog.Attr
 	if len(o.To) > 0 {
-		shares = slog.Any("services", override.Shares(o.To))
+		shares = slog.Any("services", override.TargetWeights(o.To))
 	} else if o.Split != nil {
 		shares = slog.String("shares", o.Split.String())
 	}

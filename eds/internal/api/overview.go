@@ -30,7 +30,7 @@ func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 		list, points = []registry.Service{s}, timeseries.Points
 	}
 	markUnsettled(w, snap)
-	overrides, _ := a.Overrides.InForce()
+	overrides, _ := a.Overrides.Active()
 	return writeJSON(w, http.StatusOK, a.overview(snap, list, points, overrides))
 }
 

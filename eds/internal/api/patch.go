@@ -55,15 +55,15 @@ func decodePatch(body []byte) (mergePatch, error) {
 func (p mergePatch) apply(was override.Override, actor string, now time.Time) (override.Override, error) {
 	o := was
 	o.Actor = actor
-	if o.Since = override.Moment(now); !p.hasExpiry() {
-		o = o.Keep(was, now)
+	if o.Since = override.WallTime(now); !p.hasExpiry() {
+		o = o.WithExpiryOf(was, now)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if err := p.applyField(&o, name, now); err != nil {
 			return was, err
 		}
 	}
-	if !o.Sets() && (p.changesServing() || was.Sets()) {
+	if !o.HasEffect() && (p.changesServing() || was.HasEffect()) {
 		return p.tombstone(o)
 	}
 	if !was.Stamp.IsZero() && hasSameEffect(o, was) && o.Reason == was.Reason && (!p.hasExpiry() || o.Until.Equal(was.Until)) {
@@ -148,7 +148,7 @@ func (p mergePatch) applyField(o *override.Override, name string, now time.Time)
 		if err != nil {
 			return fmt.Errorf("%s %w", name, err)
 		}
-		o.Until, o.For = override.Moment(now).Add(d), d
+		o.Until, o.For = override.WallTime(now).Add(d), d
 	default:
 		return unknownField(name, name, []string{"state", "load_balancing_weight", "tags", "reason", "expires_in"})
 	}

@@ -42,7 +42,7 @@ type servicePreview struct {
 // *dryRunResult, and a write that would leave too few endpoints returns a problem. The edits must all concern one
 // service, one route or one selector.
 func (a *apiHandler) commitEdits(r *http.Request, t writeOptions, edits ...override.Edit) ([]override.Override, uint64, error) {
-	if !t.dryRun && t.minServed == 0 && edits[0].Key.Kind() != override.OfSplit {
+	if !t.dryRun && t.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
 	return a.Overrides.EditAll(edits, func(active []override.Override) error {
@@ -52,7 +52,7 @@ func (a *apiHandler) commitEdits(r *http.Request, t writeOptions, edits ...overr
 		}
 		var replaced *client.Override
 		if t.dryRun {
-			now, _ := a.Overrides.InForce()
+			now, _ := a.Overrides.Active()
 			replaced = findReplacedOverride(t.actor, edits, overrideState{now, before}, overrideState{active, after})
 		}
 		return a.checkWrite(t, edits[0].Key, before, after, replaced)
@@ -69,13 +69,13 @@ func (a *apiHandler) previewSnapshots(r *http.Request, active []override.Overrid
 // checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
 // That includes every dry run. replaced is another operator's override that the write replaces, or nil.
 func (a *apiHandler) checkWrite(t writeOptions, key override.Key, before, after *registry.Snapshot, replaced *client.Override) error {
-	if key.Kind() == override.OfRoute {
+	if key.Kind() == override.KindRoute {
 		if !t.dryRun {
 			return nil
 		}
 		return &dryRunResult{previewRoute(key.Route, routeTable(before), routeTable(after), replaced)}
 	}
-	if key.Kind() == override.OfSelection {
+	if key.Kind() == override.KindSelection {
 		return a.checkSelectionWrite(t, key.Selection(), before, after, replaced)
 	}
 	was, _ := before.Find(key.Service)
@@ -83,7 +83,7 @@ func (a *apiHandler) checkWrite(t writeOptions, key override.Key, before, after 
 	if left, _ := next.Count(); left < t.minServed {
 		return tooFewEndpointsError(left, key.Service, t.minServed)
 	}
-	if key.Kind() == override.OfSplit && next.Split != nil && next.Split.Off {
+	if key.Kind() == override.KindSplit && next.Split != nil && next.Split.Off {
 		return unachievableSplitError(next.Split)
 	}
 	if t.dryRun {
@@ -115,7 +115,7 @@ func findReplacedOverride(actor string, edits []override.Edit, before, after ove
 // effectiveOverride returns the override that applies to the target of k, or nil. For an endpoint, that may be an
 // override by address, by process ID or by selector.
 func (d overrideState) effectiveOverride(k override.Key) *override.Override {
-	if k.Kind() == override.OfEndpoint {
+	if k.Kind() == override.KindEndpoint {
 		s, _ := d.snap.Find(k.Service)
 		for _, h := range s.Endpoints {
 			if h.Addr.String() == k.Endpoint || h.IDText() == k.Endpoint {
@@ -180,7 +180,7 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 	p.Served.Before, _ = was.Count()
 	p.Served.After, p.Of = next.Count()
 	p.Version, p.Clients = a.PreviewAssignment(next)
-	p.SettingsChange = settingsOf(&was).Change(settingsOf(&next))
+	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
 	if was.Split == nil || next.Split == nil || was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
 		p.Split = viewSplit(next.Split)
 	}

@@ -31,7 +31,7 @@ func withThree(t testing.TB) *rig {
 func TestDryRunOfEachWriteSaysWhatChangesAndChangesNothing(t *testing.T) {
 	r := withThree(t)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8083", `{"state":"exclude"}`)
-	before, revision := r.store.InForce()
+	before, revision := r.store.Active()
 	id := before[0].Key.ID()
 	check := r.form()
 	for _, tt := range []struct{ method, path, body, want string }{
@@ -62,7 +62,7 @@ func TestDryRunOfEachWriteSaysWhatChangesAndChangesNothing(t *testing.T) {
 	} {
 		r.must(status, "DELETE", path, "")
 	}
-	if now, at := r.store.InForce(); at != revision || len(now) != len(before) {
+	if now, at := r.store.Active(); at != revision || len(now) != len(before) {
 		t.Errorf("revision %d is in force, want %d: %+v", at, revision, now)
 	}
 	if entries, err := r.store.Audit(start, 100, ""); err != nil || len(entries) != 1 {
@@ -86,7 +86,7 @@ func TestPreviewOfAWarmupListsTheEndpointsThatWarmUp(t *testing.T) {
 		snap, _ := registry.New(registry.Options{}).Decide(in)
 		return &snap.Services[0]
 	}
-	warmup := override.Override{Key: override.Key{Service: "myservice", Endpoint: override.Settings}, ServiceSettings: override.ServiceSettings{Warmup: time.Minute}}
+	warmup := override.Override{Key: override.Key{Service: "myservice", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Warmup: time.Minute}}
 	for news, want := range []string{"[]", "[127.0.0.1:8081 25→3]", "[127.0.0.1:8081 25→5 127.0.0.1:8082 25→5]", "[]"} { // where most are new, none warms up
 		for _, weight := range []uint32{1, 100} {
 			var got []string
@@ -126,7 +126,7 @@ func TestKeepRefusesTooFewEndpoints(t *testing.T) {
 	if got := drain(8082, "2"); !strings.Contains(got, `1 endpoints of service \"myservice\" would be served`) {
 		t.Errorf("the second is answered %s", got)
 	}
-	if list, _ := r.store.InForce(); len(list) != 1 {
+	if list, _ := r.store.Active(); len(list) != 1 {
 		t.Errorf("in force is %+v", list)
 	}
 	r.must(409, "PUT", "/edsservice/myservice?keep=1", `{"hosts":[]}`)
@@ -142,7 +142,7 @@ func TestKeepHoldsAgainstConcurrentWrites(t *testing.T) {
 		})
 	}
 	writing.Wait()
-	if list, _ := r.store.InForce(); len(list) != 2 {
+	if list, _ := r.store.Active(); len(list) != 2 {
 		t.Errorf("%d are drained, want 2", len(list))
 	}
 }
@@ -153,9 +153,9 @@ func TestAllOverridesOfAServiceAreRevokedAtOnce(t *testing.T) {
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8082", `{"load_balancing_weight":3}`)
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	r.must(201, "POST", "/edsservice/other", payload)
-	_, before := r.store.InForce()
+	_, before := r.store.Active()
 	r.must(204, "DELETE", "/overrides?service=myservice&reason=done", "")
-	if list, revision := r.store.InForce(); len(list) != 1 || list[0].Key != (override.Key{Service: "other"}) || revision != before+3 {
+	if list, revision := r.store.Active(); len(list) != 1 || list[0].Key != (override.Key{Service: "other"}) || revision != before+3 {
 		t.Errorf("at revision %d, %d before, in force is %+v", revision, before, list)
 	}
 	r.form()(answers{404, "DELETE", "/overrides?service=myservice", ""})

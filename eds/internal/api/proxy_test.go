@@ -108,7 +108,7 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 		if want := origin + "/fleet/edsservice/myservice"; url != want || !strings.HasPrefix(status, step.status) {
 			t.Errorf("%s: %s at %s, want %s at %s", step.operation, status, url, step.status, want)
 		}
-		list, _ := r.store.InForce()
+		list, _ := r.store.Active()
 		list = slices.DeleteFunc(slices.Clone(list), func(o override.Override) bool { return o.Mode != step.mode })
 		if len(list) != 1 || list[0].Service != "myservice" ||
 			len(list[0].Endpoints) != 1 || list[0].Endpoints[0].Addr.String() != "127.0.0.1:18080" || list[0].Endpoints[0].Weight != 50 {

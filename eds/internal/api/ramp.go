@@ -21,17 +21,17 @@ func (a *apiHandler) viewRamp(service string) *client.Ramp {
 	}
 	steps := r.Split.Ramp.Steps
 	v := &client.Ramp{State: "running", Step: r.Position.Step + 1, Of: len(steps)}
-	by := r.Changed
+	by := r.CourseChange
 	switch {
-	case r.Back != nil:
-		v.State, by = "back", r.Back
+	case r.Rollback != nil:
+		v.State, by = "back", r.Rollback
 	case r.Course.Paused:
 		v.State = "paused"
 	case v.Step == v.Of:
 		v.State = "done"
 	default:
 		due, since := r.Split.Ramp.Due(r.Course, r.Elapsed)
-		v.Next = override.Moment(time.Now().Add(since + steps[due].For - r.Elapsed))
+		v.Next = override.WallTime(time.Now().Add(since + steps[due].For - r.Elapsed))
 	}
 	if by != nil {
 		v.Actor, v.Reason = by.Actor, by.Reason
@@ -74,11 +74,11 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err := (override.Override{Key: ramp.Key, Revoked: true, Actor: by, Reason: query.Get("reason")}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if err := a.Overrides.Steer(ramp, back, c, by, query.Get("reason")); err != nil {
+	if err := a.Overrides.ControlRamp(ramp, back, c, by, query.Get("reason")); err != nil {
 		return err
 	}
 	a.Logger.Info("ramp steered", "service", name, "to", change.Ramp, "actor", by, optionalAttr("reason", query.Get("reason")))
-	_, revision := a.Overrides.InForce()
+	_, revision := a.Overrides.Active()
 	a.awaitVisible(r, revision)
 	return writeJSON(w, http.StatusOK, a.viewRamp(name))
 }

@@ -44,7 +44,7 @@ func viewRoute(r route.Rule, st ledger.AckStatus) client.Route {
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service
 	} else {
-		v.Services = override.Shares(r.To)
+		v.Services = override.TargetWeights(r.To)
 	}
 	if r.Override != nil {
 		v.Override = new(viewOverride(*r.Override))
@@ -123,7 +123,7 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
-	setETag(w, written[0].Tag())
+	setETag(w, written[0].ETag())
 	return writeJSON(w, http.StatusOK, waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OfOperator(&written[0]))[0], acked})
 }
 
@@ -224,7 +224,7 @@ type routePreview struct {
 func previewRoute(name string, before, after *route.Table, replaced *client.Override) *routePreview {
 	shares := func(t *route.Table) map[string]uint32 {
 		if r := findRule(t, name); r != nil {
-			return override.Shares(r.To)
+			return override.TargetWeights(r.To)
 		}
 		return nil
 	}

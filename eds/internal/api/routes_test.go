@@ -109,7 +109,7 @@ func TestBadRouteIsRefusedAndChangesNothing(t *testing.T) {
 			t.Errorf("PUT %s %s: %s, want %s", tt.path, tt.body, got.body, tt.want)
 		}
 	}
-	if list, _ := r.store.InForce(); len(list) > 0 || len(r.routes().Routes) != 1 {
+	if list, _ := r.store.Active(); len(list) > 0 || len(r.routes().Routes) != 1 {
 		t.Errorf("in force is %+v", list)
 	}
 }
@@ -161,7 +161,7 @@ func TestSettingsOfAServiceAreSetAndRevoked(t *testing.T) {
 	r.must(400, "PATCH", path+"/hosts/127.0.0.1:8081", `{"protocol":"h2"}`)
 	r.must(404, "PATCH", "/edsservice/unknown", `{"protocol":"h2"}`)
 	r.must(200, "PATCH", "/edsservice/unknown?ahead=true", `{"protocol":"h2"}`)
-	if list, _ := r.store.InForce(); len(list) != 1 {
+	if list, _ := r.store.Active(); len(list) != 1 {
 		t.Errorf("in force is %+v", list)
 	}
 }

@@ -39,7 +39,7 @@ func (a *apiHandler) patchSelected(w http.ResponseWriter, r *http.Request) error
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
 	v, tag := client.Selected{Selector: client.Selector(selection)}, ""
 	if o, ok := a.Overrides.Get(k.ID()); ok {
-		v.Override, tag = new(viewOverride(o)), o.Tag()
+		v.Override, tag = new(viewOverride(o)), o.ETag()
 	}
 	v.Served, v.Of = countSelected(a.Registry.Snapshot(), selection)
 	setETag(w, tag)
@@ -66,7 +66,7 @@ func readSelection(query url.Values) (override.Selection, error) {
 // selectedEndpoints returns a service's endpoints that match the selector, one per address.
 func selectedEndpoints(s registry.Service, selection override.Selection) (hosts []*registry.Endpoint) {
 	for _, h := range s.Endpoints {
-		if selection.Has(&h.Endpoint) && (len(hosts) == 0 || hosts[len(hosts)-1].Addr != h.Addr) {
+		if selection.Matches(&h.Endpoint) && (len(hosts) == 0 || hosts[len(hosts)-1].Addr != h.Addr) {
 			hosts = append(hosts, h)
 		}
 	}

@@ -22,7 +22,7 @@ func TestDrainOfAZoneIsPreviewedForEachService(t *testing.T) {
 	if !strings.HasPrefix(got, `{"dry_run":true,"selector":{"zone":"a"},"of":2,"changes":[{"dry_run":true,"service":"myservice","served":{"before":3,"after":1},"of":3,`) {
 		t.Errorf("the preview is %s", got)
 	}
-	if list, _ := r.store.InForce(); len(list) > 0 {
+	if list, _ := r.store.Active(); len(list) > 0 {
 		t.Errorf("in force is %+v", list)
 	}
 	r.form()(answers{409, "PATCH", "/hosts?region=eu&keep=1", `{"state":"drain"}`})
@@ -39,7 +39,7 @@ func TestDrainOfAZoneIsShownAndRevoked(t *testing.T) {
 	if strings.Count(hosts, `"selector":{"zone":"a"}`) != 2 || strings.Count(hosts, "drained with zone=a by 127.0.0.1 until") != 2 || !strings.Contains(hosts, `"served":1,"of":3`) {
 		t.Errorf("the service is %s", hosts)
 	}
-	list, _ := r.store.InForce()
+	list, _ := r.store.Active()
 	got = r.must(200, "DELETE", "/overrides/"+list[0].Key.ID()+"?wait=acked", "").body
 	if !strings.Contains(got, `"selector":{"zone":"a"},"served":2,"of":2,"acked":true`) {
 		t.Errorf("the revocation is answered %s", got)

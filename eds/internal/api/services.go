@@ -191,7 +191,7 @@ func (a *apiHandler) writeListResponse(w http.ResponseWriter, r *http.Request, s
 	s, ok := snap.Find(o.Service)
 	if !ok || snap.Revision < revision {
 		// The registry has not applied the change yet, so respond with the state that it will have.
-		overrides, _ := a.Overrides.InForce()
+		overrides, _ := a.Overrides.Active()
 		_, after, err := a.previewSnapshots(r, overrides)
 		if err != nil { // The registry is not responding, so compute the result without its accumulated state.
 			after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: o.Since, Members: snap.Members, Overrides: overrides})
@@ -206,8 +206,8 @@ func (a *apiHandler) writeListResponse(w http.ResponseWriter, r *http.Request, s
 // setServiceETag sets a service's ETag once the registry has applied its overrides. If the ETag covered an override
 // that the response did not show, a client could overwrite that override without having seen it.
 func (a *apiHandler) setServiceETag(w http.ResponseWriter, r *http.Request, service string) {
-	tag := a.Overrides.ServiceTag(service)
-	if _, revision := a.Overrides.InForce(); a.awaitVisible(r, revision) {
+	tag := a.Overrides.ServiceETag(service)
+	if _, revision := a.Overrides.Active(); a.awaitVisible(r, revision) {
 		setETag(w, tag)
 	}
 }

@@ -26,7 +26,7 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 	if err := a.requireServices(r, []override.Target{{Service: name}}); err != nil {
 		return err
 	}
-	k := override.Key{Service: name, Endpoint: override.Settings}
+	k := override.Key{Service: name, Endpoint: override.SettingsKey}
 	written, revision, err := a.patchOverrides(r, p, t, a.matchService(t, name), k)
 	if err != nil {
 		return err

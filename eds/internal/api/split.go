@@ -37,7 +37,7 @@ func viewSplit(s *registry.Split) *client.Shared {
 }
 
 func splitKey(service string) override.Key {
-	return override.Key{Service: service, Endpoint: override.Split}
+	return override.Key{Service: service, Endpoint: override.SplitKey}
 }
 
 // setSplit stores a split, which divides a service's traffic among groups of its endpoints by percentage.
@@ -71,7 +71,7 @@ func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: written, before: before})
-	setETag(w, written[0].Tag())
+	setETag(w, written[0].ETag())
 	return a.writeService(w, r, name, acked)
 }
 

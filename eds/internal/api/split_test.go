@@ -57,7 +57,7 @@ func TestSplitThatWeightsCannotGiveIsRefused(t *testing.T) {
 	if !strings.Contains(got, "the rest would get ") || !strings.Contains(got, ", not 0.01 %: weights go from 1 to 65535") {
 		t.Error(got)
 	}
-	if _, ok := r.store.Get(override.Key{Service: "myservice", Endpoint: override.Split}.ID()); ok {
+	if _, ok := r.store.Get(override.Key{Service: "myservice", Endpoint: override.SplitKey}.ID()); ok {
 		t.Error("it is in force")
 	}
 }

@@ -19,11 +19,11 @@ func summarizeOverrides(snap *registry.Snapshot, overrides []override.Override) 
 	summaries, hasSelectors := make(map[string][]string), false
 	for _, o := range overrides {
 		switch o.Kind() {
-		case override.OfRoute:
+		case override.KindRoute:
 			for _, to := range o.To {
 				summaries[to.Service] = append(summaries[to.Service], describeOverride(snap, o))
 			}
-		case override.OfSelection:
+		case override.KindSelection:
 			hasSelectors = true
 		default:
 			summaries[o.Service] = append(summaries[o.Service], describeOverride(snap, o))
@@ -34,7 +34,7 @@ func summarizeOverrides(snap *registry.Snapshot, overrides []override.Override) 
 	}
 	for _, s := range snap.Services {
 		for _, h := range s.Endpoints {
-			if h.Override == nil || h.Override.Kind() != override.OfSelection {
+			if h.Override == nil || h.Override.Kind() != override.KindSelection {
 				continue
 			}
 			if summary := describeOverride(snap, *h.Override); !slices.Contains(summaries[s.Name], summary) {
@@ -48,22 +48,22 @@ func summarizeOverrides(snap *registry.Snapshot, overrides []override.Override) 
 // describeOverride returns a short description of an override, without the service name.
 func describeOverride(snap *registry.Snapshot, o override.Override) string {
 	switch o.Kind() {
-	case override.OfRoute, override.OfClaim:
+	case override.KindRoute, override.KindClaim:
 		return o.Key.Name()
-	case override.OfSelection:
+	case override.KindSelection:
 		return fmt.Sprintf("%s %s", override.Drain, o.Selection())
-	case override.OfList:
+	case override.KindList:
 		if len(o.Endpoints) == 1 {
 			return string(o.Mode) + " " + o.Endpoints[0].Addr.String()
 		}
 		return fmt.Sprintf("%s %d endpoints", o.Mode, len(o.Endpoints))
-	case override.OfSplit:
+	case override.KindSplit:
 		if o.Split != nil { // Split is nil once the override has been revoked.
 			return "split " + o.Split.Tag
 		}
 		return o.Key.Name()
-	case override.OfSettings:
-		return o.ServiceSettings.Words()
+	case override.KindSettings:
+		return o.ServiceSettings.Describe()
 	}
 	what := string(o.State)
 	switch {

@@ -61,7 +61,7 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 }
 
 // describeAuditEntry returns a short description of an audit log entry.
-func describeAuditEntry(snap *registry.Snapshot, e override.Entry) string {
+func describeAuditEntry(snap *registry.Snapshot, e override.AuditEntry) string {
 	switch e.Action {
 	case override.Created, override.Changed:
 		return describeOverride(snap, e.Override)

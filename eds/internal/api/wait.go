@@ -76,7 +76,7 @@ func (a *apiHandler) waitAcked(w http.ResponseWriter, r *http.Request, t writeOp
 	end := time.Now().Add(t.wait)
 	ctx, cancel := extendDeadline(w, r, end)
 	defer cancel()
-	_, revision := a.Overrides.InForce()
+	_, revision := a.Overrides.Active()
 	if err := a.Registry.Wait(ctx, revision); err != nil {
 		return &client.Waited{Behind: []string{"this EDS server: the override is not in service yet"}}
 	}
@@ -171,16 +171,16 @@ func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Qu
 	var addrs []netip.AddrPort
 	for _, k := range s.keys {
 		switch k.Kind() {
-		case override.OfList:
+		case override.KindList:
 			addrs = append(addrs, affectedAddresses(s.before, after)...)
-		case override.OfSettings:
+		case override.KindSettings:
 			q.Cluster = true
 			// The clients keep the same endpoints.
-			if n := len(after.Endpoints); s.before.PartSize(n, aperture) == after.PartSize(n, aperture) {
+			if n := len(after.Endpoints); s.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {
 				continue
 			}
 			fallthrough
-		case override.OfSplit: // Every endpoint gets a new weight, or goes to different clients.
+		case override.KindSplit: // Every endpoint gets a new weight, or goes to different clients.
 			for _, from := range []registry.Service{s.before, after} {
 				for h := range from.EachServed() {
 					addrs = append(addrs, h.Addr)

@@ -151,7 +151,7 @@ func TestWaitIsChecked(t *testing.T) {
 			t.Errorf("%s: %s", query, got.body)
 		}
 	}
-	if list, _ := r.store.InForce(); len(list) != 0 {
+	if list, _ := r.store.Active(); len(list) != 0 {
 		t.Errorf("something was written: %+v", list)
 	}
 }

@@ -62,7 +62,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	st := acks.statusAt(v.Host)
 	v.Clients = client.Behind{Have: st.Have, Of: st.Of, Behind: append([]string{}, st.Behind...)}
-	if s.PartSize(len(s.Endpoints), a.Aperture) > 0 {
+	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
 		h := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: h.Have, Of: h.Of, Nodes: append([]string{}, h.Nodes...)}
 	}

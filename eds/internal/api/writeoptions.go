@@ -71,8 +71,8 @@ func readExpiry(query url.Values, now time.Time) (time.Time, time.Duration, erro
 		if err != nil {
 			return time.Time{}, 0, problemf(http.StatusBadRequest, "until is %.60q: want a time such as 2026-01-02T15:04:05Z", query.Get("until"))
 		}
-		if t = t.UTC().Truncate(time.Millisecond); !t.After(now) || t.After(now.Add(override.MaxFor)) {
-			return time.Time{}, 0, problemf(http.StatusBadRequest, "until is %.60q: want a time in the future, at most %dd away", query.Get("until"), override.MaxFor/(24*time.Hour))
+		if t = t.UTC().Truncate(time.Millisecond); !t.After(now) || t.After(now.Add(override.MaxDuration)) {
+			return time.Time{}, 0, problemf(http.StatusBadRequest, "until is %.60q: want a time in the future, at most %dd away", query.Get("until"), override.MaxDuration/(24*time.Hour))
 		}
 		return t, 0, nil
 	case query.Has("expires_in"):
@@ -112,8 +112,8 @@ func parseDuration(text string) (time.Duration, error) {
 	if err != nil || d < 0 {
 		return 0, fmt.Errorf("is %.60q: want a duration such as 30m, 1h30m or 7d", text)
 	}
-	if d == 0 || d > override.MaxFor {
-		return 0, fmt.Errorf("is %.60q: want more than 0 and at most %dd", text, override.MaxFor/(24*time.Hour))
+	if d == 0 || d > override.MaxDuration {
+		return 0, fmt.Errorf("is %.60q: want more than 0 and at most %dd", text, override.MaxDuration/(24*time.Hour))
 	}
 	return d, nil
 }
@@ -127,4 +127,4 @@ func optionalAttr[T comparable](name string, value T) slog.Attr {
 }
 
 // nowUTC returns the current time, truncated to the precision with which overrides are stored.
-func nowUTC() time.Time { return override.Moment(time.Now()) }
+func nowUTC() time.Time { return override.WallTime(time.Now()) }

@@ -37,7 +37,7 @@ func TestPreviewIsTheSnapshotThatFollowsTheWrite(t *testing.T) {
 		edits := []override.Edit{{Key: override.Key{Service: "myservice", Endpoint: p.members[3].ID.String()}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.State = override.Drain
 			return o, nil
-		}}, {Key: override.Key{Service: "myservice", Endpoint: override.Settings}, Change: func(o override.Override, _ bool) (override.Override, error) {
+		}}, {Key: override.Key{Service: "myservice", Endpoint: override.SettingsKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.Protocol = override.HTTP1 // so that the one that speaks HTTP/2 is in service, too
 			return o, nil
 		}}}

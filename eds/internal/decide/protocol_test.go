@@ -210,7 +210,7 @@ func TestOperatorWhoDrainsTheLastEndpointOfAProtocolHasTheOthersTakeOver(t *test
 		}}}, func([]override.Override) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		inForce, _ := store.InForce()
+		inForce, _ := store.Active()
 		f := s.loop.fork()
 		_, after := f.decide(time.Now(), inForce)
 		s.loop.decide()

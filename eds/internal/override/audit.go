@@ -23,9 +23,9 @@ const (
 	Expired   Action = "expired"
 	Overtaken Action = "overtaken" // The override arrived from another server after a later one for the same key.
 
-	RampPaused    Action = "ramp paused"
-	RampContinued Action = "ramp continued"
-	RampBack      Action = "ramp taken back"
+	RampPaused     Action = "ramp paused"
+	RampContinued  Action = "ramp continued"
+	RampRolledBack Action = "ramp taken back"
 
 	// Actions that are recorded with RecordEvent and do not involve an override.
 	Confirmed Action = "confirmed" // An operator confirmed that a service's unreachable endpoints are dead.
@@ -40,28 +40,28 @@ const (
 )
 
 // SystemActor is the actor of changes that EDS servers make automatically.
-const Itself = "rollcall"
+const SystemActor = "rollcall"
 
 // The limits of the audit log.
 const (
-	keepAudit  = 90 * 24 * time.Hour
-	maxAudit   = 100_000
-	auditBytes = 256 << 20 // Entries with manual lists can be large.
-	pruneMost  = 256       // Entries deleted in one transaction, beyond the number added.
+	auditRetention    = 90 * 24 * time.Hour
+	maxAuditEntries   = 100_000
+	maxAuditBytes     = 256 << 20 // Entries with manual lists can be large.
+	maxPrunedPerWrite = 256       // Entries deleted in one transaction, beyond the number added.
 
 	// maxAuditSkew is how far the clock may have been set back between two entries. Entries are stored in the order in
 	// which they were written, so their times are not necessarily sorted.
-	auditSkew = 24 * time.Hour
+	maxAuditSkew = 24 * time.Hour
 )
 
 var (
-	auditBucket  = []byte("audit")        // Entries, keyed by sequence number.
-	stampsBucket = []byte("audit-stamps") // The set of stamps that appear in the entries.
-	auditKey     = []byte("audit-bytes")
+	auditBucket   = []byte("audit")        // Entries, keyed by sequence number.
+	stampsBucket  = []byte("audit-stamps") // The set of stamps that appear in the entries.
+	auditBytesKey = []byte("audit-bytes")
 )
 
 // AuditEntry is one entry of the audit log.
-type Entry struct {
+type AuditEntry struct {
 	ID       string    `json:"-"` // Sorts by age. Audit accepts it as a cursor.
 	At       time.Time `json:"At"`
 	Action   Action    `json:"Action"`
@@ -72,21 +72,21 @@ type Entry struct {
 
 // Audit returns up to limit entries that were made at or after since, newest first. If before is the ID of an entry,
 // only older entries are returned. Unreadable entries are skipped and reported.
-func (s *Store) Audit(since time.Time, limit int, before string) ([]Entry, error) {
-	var entries []Entry
+func (s *Store) Audit(since time.Time, limit int, before string) ([]AuditEntry, error) {
+	var entries []AuditEntry
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(auditBucket).Cursor()
-		k, v, err := newest(c, before)
+		k, v, err := seekNewest(c, before)
 		if err != nil {
 			return err
 		}
 		for ; k != nil && len(entries) < limit; k, v = c.Prev() {
 			e, err := readEntry(k, v)
 			if err != nil {
-				s.skip(k, err)
+				s.reportUnreadableEntry(k, err)
 				continue
 			}
-			if e.At.Before(since.Add(-auditSkew)) {
+			if e.At.Before(since.Add(-maxAuditSkew)) {
 				break
 			}
 			if e.At.Before(since) {
@@ -103,13 +103,13 @@ func (s *Store) Audit(since time.Time, limit int, before string) ([]Entry, error
 }
 
 // seekNewest moves c to the last entry, or to the last one before the given ID.
-func newest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
+func seekNewest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
 	if before != "" {
 		n, err := replica.ParseID(before)
 		if err != nil {
 			return nil, nil, err
 		}
-		if k, _ := c.Seek(sequence(n)); k != nil {
+		if k, _ := c.Seek(sequenceKey(n)); k != nil {
 			k, v = c.Prev()
 			return k, v, nil
 		}
@@ -118,13 +118,13 @@ func newest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
 	return k, v, nil
 }
 
-func readEntry(k, v []byte) (Entry, error) {
-	var e Entry
+func readEntry(k, v []byte) (AuditEntry, error) {
+	var e AuditEntry
 	if len(k) != 8 {
 		return e, fmt.Errorf("its key has %d bytes: want 8", len(k))
 	}
 	if err := json.Unmarshal(v, &e); err != nil {
-		return Entry{}, err
+		return AuditEntry{}, err
 	}
 	e.ID = replica.FormatID(binary.BigEndian.Uint64(k))
 	e.Override.ID = e.Override.Key.ID()
@@ -134,18 +134,18 @@ func readEntry(k, v []byte) (Entry, error) {
 	return e, nil
 }
 
-func sequence(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func sequenceKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 // actionOf returns the action that turns prev into next, or "" if neither is active.
-func actionOf(was, now record) Action {
+func actionOf(prev, next record) Action {
 	switch {
-	case now.inForce && was.inForce:
+	case next.active && prev.active:
 		return Changed
-	case now.inForce:
+	case next.active:
 		return Created
-	case !was.inForce:
+	case !prev.active:
 		return ""
-	case now.Override.Revoked:
+	case next.Override.Revoked:
 		return Revoked
 	default:
 		return Expired
@@ -153,7 +153,7 @@ func actionOf(was, now record) Action {
 }
 
 // AuditEvent is an operator's action that is not an override.
-type Done struct {
+type AuditEvent struct {
 	Action  Action
 	Service string // Set for Confirmed and Deregistered.
 	Host    string // The endpoint's ip:port, for Deregistered.
@@ -163,10 +163,10 @@ type Done struct {
 }
 
 // RecordEvent adds an event to this server's audit log. It is not replicated.
-func (s *Store) Note(d Done) error {
+func (s *Store) RecordEvent(d AuditEvent) error {
 	_, err := s.write(func(b *batch) error {
-		at := Moment(b.now)
-		b.audit = append(b.audit, Entry{At: at, Action: d.Action, Key: d.Key, Override: Override{
+		at := WallTime(b.now)
+		b.audit = append(b.audit, AuditEntry{At: at, Action: d.Action, Key: d.Key, Override: Override{
 			Key: Key{Service: d.Service, Endpoint: d.Host}, Stamp: b.clock.Next(b.now), Since: at, Actor: d.Actor, Reason: d.Reason,
 		}})
 		return nil
@@ -175,22 +175,22 @@ func (s *Store) Note(d Done) error {
 }
 
 // addAudit adds an audit entry for a change from before to r.
-func (b *batch) note(action Action, r, before record) {
-	e := Entry{At: Moment(b.now), Action: action, Override: r.Override}
-	if before.inForce || action == Overtaken {
+func (b *batch) addAudit(action Action, r, before record) {
+	e := AuditEntry{At: WallTime(b.now), Action: action, Override: r.Override}
+	if before.active || action == Overtaken {
 		e.Before = &before.Override
 	}
 	b.audit = append(b.audit, e)
 }
 
 // auditLog tracks the extent of the audit log on disk.
-type auditSize struct {
+type auditLog struct {
 	first, next uint64 // Sequence numbers of the oldest entry and of the next one.
 	bytes       int64
 }
 
 // read creates the audit log's buckets if necessary, and loads its extent.
-func (a *auditSize) read(tx *bbolt.Tx) error {
+func (a *auditLog) read(tx *bbolt.Tx) error {
 	b, err := tx.CreateBucketIfNotExists(auditBucket)
 	if err != nil {
 		return err
@@ -209,14 +209,14 @@ func (a *auditSize) read(tx *bbolt.Tx) error {
 			break
 		}
 	}
-	if v := tx.Bucket(metaBucket).Get(auditKey); len(v) == 8 {
+	if v := tx.Bucket(metaBucket).Get(auditBytesKey); len(v) == 8 {
 		a.bytes = int64(binary.BigEndian.Uint64(v))
 	}
 	return nil
 }
 
 // append writes entries, and prunes old ones if the log exceeds its limits.
-func (a *auditSize) append(tx *bbolt.Tx, entries []Entry, now time.Time) error {
+func (a *auditLog) append(tx *bbolt.Tx, entries []AuditEntry, now time.Time) error {
 	b, stamps := tx.Bucket(auditBucket), tx.Bucket(stampsBucket)
 	b.FillPercent = 0.9 // Pages can be fuller, because keys are only appended.
 	for _, e := range entries {
@@ -224,7 +224,7 @@ func (a *auditSize) append(tx *bbolt.Tx, entries []Entry, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if err := b.Put(sequence(a.next), v); err != nil {
+		if err := b.Put(sequenceKey(a.next), v); err != nil {
 			return err
 		}
 		if err := stamps.Put([]byte(e.Override.Stamp.String()), nil); err != nil {
@@ -232,22 +232,22 @@ func (a *auditSize) append(tx *bbolt.Tx, entries []Entry, now time.Time) error {
 		}
 		a.next, a.bytes = a.next+1, a.bytes+int64(len(v))
 	}
-	if err := a.prune(b, stamps, now, len(entries)+pruneMost); err != nil {
+	if err := a.prune(b, stamps, now, len(entries)+maxPrunedPerWrite); err != nil {
 		return err
 	}
-	return tx.Bucket(metaBucket).Put(auditKey, binary.BigEndian.AppendUint64(nil, uint64(a.bytes)))
+	return tx.Bucket(metaBucket).Put(auditBytesKey, binary.BigEndian.AppendUint64(nil, uint64(a.bytes)))
 }
 
 // prune deletes up to limit of the oldest entries, until the log is within its limits.
-func (a *auditSize) prune(b, stamps *bbolt.Bucket, now time.Time, most int) error {
-	for range most {
-		k := sequence(a.first)
+func (a *auditLog) prune(b, stamps *bbolt.Bucket, now time.Time, limit int) error {
+	for range limit {
+		k := sequenceKey(a.first)
 		v := b.Get(k)
 		if v == nil {
 			return nil
 		}
 		e, err := readEntry(k, v)
-		if err == nil && a.next-a.first <= maxAudit && a.bytes <= auditBytes && now.Sub(e.At) <= keepAudit {
+		if err == nil && a.next-a.first <= maxAuditEntries && a.bytes <= maxAuditBytes && now.Sub(e.At) <= auditRetention {
 			return nil
 		}
 		size := int64(len(v))
@@ -263,7 +263,7 @@ func (a *auditSize) prune(b, stamps *bbolt.Bucket, now time.Time, most int) erro
 }
 
 // skippedKeys remembers which unreadable audit entries have been reported.
-type skipped struct {
+type skippedKeys struct {
 	mu   sync.Mutex
 	keys map[string]struct{}
 }
@@ -272,7 +272,7 @@ type skipped struct {
 const maxSkipped = 1000
 
 // add remembers k, and reports whether it is new.
-func (s *skipped) add(k []byte) bool {
+func (s *skippedKeys) add(k []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.keys[string(k)]; known || len(s.keys) >= maxSkipped {
@@ -286,7 +286,7 @@ func (s *skipped) add(k []byte) bool {
 }
 
 // reportUnreadableEntry logs and counts an unreadable audit entry the first time that it is seen.
-func (s *Store) skip(k []byte, err error) {
+func (s *Store) reportUnreadableEntry(k []byte, err error) {
 	if s.skipped.add(k) {
 		s.logger.Warn("ignoring an audit entry that cannot be read", "id", fmt.Sprintf("%x", k), "err", err)
 		s.unreadable(UnreadableAudit)
@@ -294,7 +294,7 @@ func (s *Store) skip(k []byte, err error) {
 }
 
 // isAudited reports whether the audit log has an entry for the override with this stamp.
-func (s *Store) knows(stamp replica.Stamp) (known bool) {
+func (s *Store) isAudited(stamp replica.Stamp) (known bool) {
 	_ = s.db.View(func(tx *bbolt.Tx) error { // An error causes at worst a duplicate entry.
 		k, _ := tx.Bucket(stampsBucket).Cursor().Seek([]byte(stamp.String()))
 		known = string(k) == stamp.String()

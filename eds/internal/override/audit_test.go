@@ -47,14 +47,14 @@ func (j *journal) open() {
 // padding.
 func (j *journal) write(n int, more string) {
 	j.t.Helper()
-	var entries []Entry
+	var entries []AuditEntry
 	for range n {
-		entries = append(entries, Entry{At: j.now, Action: Created, Override: Override{
+		entries = append(entries, AuditEntry{At: j.now, Action: Created, Override: Override{
 			Key: Key{Service: "s"}, Reason: strconv.Itoa(j.count) + more, Stamp: replica.Stamp{Wall: int64(j.count), Server: uuid.Max},
 		}})
 		j.count++
 	}
-	if err := j.db.Update(func(tx *bbolt.Tx) error { return j.store.keptAudit.append(tx, entries, j.now) }); err != nil {
+	if err := j.db.Update(func(tx *bbolt.Tx) error { return j.store.auditLog.append(tx, entries, j.now) }); err != nil {
 		j.t.Fatal(err)
 	}
 }
@@ -85,8 +85,8 @@ func (j *journal) holds(n int, others int64) {
 		}
 		bytes += int64(len(b))
 	}
-	if bytes != j.store.keptAudit.bytes {
-		j.t.Fatalf("they have %d bytes, and are said to have %d", bytes, j.store.keptAudit.bytes)
+	if bytes != j.store.auditLog.bytes {
+		j.t.Fatalf("they have %d bytes, and are said to have %d", bytes, j.store.auditLog.bytes)
 	}
 	_ = j.db.View(func(tx *bbolt.Tx) error {
 		if stamps := tx.Bucket(stampsBucket).Stats().KeyN; stamps != n {
@@ -100,7 +100,7 @@ func (j *journal) holds(n int, others int64) {
 func TestAuditKeepsTheNewestHundredThousandEntries(t *testing.T) {
 	j := newJournal(t)
 	j.write(10, "")
-	j.store.keptAudit.next = maxAudit // one below the limit
+	j.store.auditLog.next = maxAuditEntries // one below the limit
 	j.write(1, "")
 	j.holds(11, 0)
 	j.write(1, "")
@@ -115,9 +115,9 @@ func TestAuditKeepsTheNewestQuarterOfAGiB(t *testing.T) {
 	j := newJournal(t)
 	j.count = 100 // so that all entries have the same length
 	j.write(9, "")
-	size := j.store.keptAudit.bytes / 9
-	others := auditBytes - 10*size
-	j.store.keptAudit.bytes += others
+	size := j.store.auditLog.bytes / 9
+	others := maxAuditBytes - 10*size
+	j.store.auditLog.bytes += others
 	j.write(1, "")
 	j.holds(10, others)
 	j.write(1, "")
@@ -128,15 +128,15 @@ func TestAuditKeepsTheNewestQuarterOfAGiB(t *testing.T) {
 
 func TestAuditForgetsWhatIsOldALittleAtATime(t *testing.T) {
 	j := newJournal(t)
-	j.write(3*pruneMost, "")
-	j.now = j.now.Add(keepAudit)
+	j.write(3*maxPrunedPerWrite, "")
+	j.now = j.now.Add(auditRetention)
 	j.write(1, "")
-	j.holds(3*pruneMost+1, 0) // they are as old as is allowed
+	j.holds(3*maxPrunedPerWrite+1, 0) // they are as old as is allowed
 	j.now = j.now.Add(time.Millisecond)
 	j.write(1, "")
-	j.holds(2*pruneMost+1, 0) // one for the new entry, and some of the rest
+	j.holds(2*maxPrunedPerWrite+1, 0) // one for the new entry, and some of the rest
 	j.write(1, "")
-	j.holds(pruneMost+1, 0)
+	j.holds(maxPrunedPerWrite+1, 0)
 	j.write(1, "")
 	j.holds(4, 0)
 }
@@ -145,7 +145,7 @@ func TestAuditContinuesFromAnyPosition(t *testing.T) {
 	j := newJournal(t)
 	j.write(3, "")
 	began := j.now
-	j.now = j.now.Add(keepAudit + 1)
+	j.now = j.now.Add(auditRetention + 1)
 	j.write(2, "") // the first three are deleted
 	read := func(since time.Time, limit int, before uint64) (numbers string) {
 		t.Helper()

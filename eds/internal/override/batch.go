@@ -15,45 +15,45 @@ import (
 
 // batch holds the changes of one transaction, as an overlay on the store's state.
 type batch struct {
-	store *Store
-	now   time.Time
-	clock replica.Clock
-	puts  []put
-	at    map[Key]int // Index of each key's latest element in puts.
-	tags  map[string]etag
-	keys  int // Change in the number of keys.
-	force int // Change in the number of active overrides.
-	audit []Entry
+	store       *Store
+	now         time.Time
+	clock       replica.Clock
+	puts        []put
+	putIndex    map[Key]int // Index of each key's latest element in puts.
+	etags       map[string]etag
+	keyDelta    int // Change in the number of keys.
+	activeDelta int // Change in the number of active overrides.
+	audit       []AuditEntry
 
 	expired   []Override // Overrides that expired in this batch.
 	restamped int        // Number of corrected stamps.
 
 	evicted   replica.Stamp // The highest stamp that has been evicted.
-	oldest    *oldest       // Candidates for eviction. Nil until needed.
+	evictable *evictionHeap // Candidates for eviction. Nil until needed.
 	rescanned bool          // All records were scanned for expiry, so the schedule must be rebuilt.
 }
 
 // put is one change in a batch.
 type put struct {
 	record
-	forget bool // Delete the record instead of storing it.
-	fresh  bool // The change was made at this server and must be replicated.
+	remove bool // Delete the record instead of storing it.
+	local  bool // The change was made at this server and must be replicated.
 }
 
 // get returns the record for k, including the batch's changes. It needs no lock, because only the writer modifies the
 // store's records.
 func (b *batch) get(k Key) record {
-	if i, ok := b.at[k]; ok {
-		if b.puts[i].forget {
+	if i, ok := b.putIndex[k]; ok {
+		if b.puts[i].remove {
 			return record{}
 		}
 		return b.puts[i].record
 	}
-	return b.store.all[k]
+	return b.store.records[k]
 }
 
 func (b *batch) etag(service string) etag {
-	if e, ok := b.tags[service]; ok {
+	if e, ok := b.etags[service]; ok {
 		return e
 	}
 	return b.store.etags[service]
@@ -63,61 +63,61 @@ func (b *batch) etag(service string) etag {
 func (b *batch) create(o Override) (Override, error) {
 	o.Stamp = b.clock.Next(b.now)
 	if o.Since.IsZero() {
-		o.Since = Moment(b.now)
+		o.Since = WallTime(b.now)
 	}
-	o.Left = 0
-	o = o.begin(b.now)
+	o.Remaining = 0
+	o = o.startClocks(b.now)
 	if err := o.Check(); err != nil {
 		return Override{}, err
 	}
 	if err := o.checkSize(); err != nil {
 		return Override{}, err
 	}
-	most := b.store.most
-	if o.Kind() == OfRoute {
-		most -= most / 10 // Keep 10% free, so that a flood of routes cannot prevent a drain.
+	limit := b.store.maxActive
+	if o.Kind() == KindRoute {
+		limit -= limit / 10 // Keep 10% free, so that a flood of routes cannot prevent a drain.
 	}
-	if err := errors.Join(b.roomToSelect(o), b.room(o, most)); err != nil {
+	if err := errors.Join(b.checkSelectionLimit(o), b.makeRoom(o, limit)); err != nil {
 		return Override{}, err
 	}
-	return b.take(o, true), nil
+	return b.apply(o, true), nil
 }
 
 // apply replaces the record for o's key and adds an audit entry.
-func (b *batch) take(o Override, fresh bool) Override {
+func (b *batch) apply(o Override, local bool) Override {
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(x, y Endpoint) int { return x.Addr.Compare(y.Addr) })
-	was := b.get(o.Key)
-	r := record{Override: o, Ended: !o.InForce(b.now) && !o.Revoked, Position: b.position(o)}.seal(o.InForce(b.now))
-	b.put(put{record: r, fresh: fresh})
-	if action := cmp.Or(o.steered(), actionOf(was, r)); action != "" {
-		b.note(action, r, was)
+	prev := b.get(o.Key)
+	r := record{Override: o, Ended: !o.IsActive(b.now) && !o.Revoked, Position: b.initialPosition(o)}.withDerivedFields(o.IsActive(b.now))
+	b.put(put{record: r, local: local})
+	if action := cmp.Or(o.controlAction(), actionOf(prev, r)); action != "" {
+		b.addAudit(action, r, prev)
 	}
-	b.follow(o)
+	b.applyControl(o)
 	return r.Override
 }
 
 func (b *batch) put(p put) {
-	was := b.get(p.Key)
-	if was.Stamp.IsZero() {
-		b.keys++
+	prev := b.get(p.Key)
+	if prev.Stamp.IsZero() {
+		b.keyDelta++
 	}
-	if p.forget {
-		b.keys--
+	if p.remove {
+		b.keyDelta--
 	}
 	tag := b.etag(p.Service)
-	if was.inForce {
-		tag = tag.toggle(was)
-		b.force--
+	if prev.active {
+		tag = tag.toggle(prev)
+		b.activeDelta--
 	}
-	if p.inForce {
+	if p.active {
 		tag = tag.toggle(p.record)
-		b.force++
+		b.activeDelta++
 	}
-	b.tags[p.Service] = tag
-	b.at[p.Key] = len(b.puts)
+	b.etags[p.Service] = tag
+	b.putIndex[p.Key] = len(b.puts)
 	b.puts = append(b.puts, p)
-	if b.oldest != nil {
-		b.age(p)
+	if b.evictable != nil {
+		b.trackEvictable(p)
 	}
 }
 
@@ -126,17 +126,17 @@ func (b *batch) save() error {
 	if len(b.puts) == 0 && len(b.audit) == 0 && b.evicted == b.store.evicted {
 		return nil
 	}
-	size := b.store.keptAudit
+	size := b.store.auditLog
 	err := b.store.db.Update(func(tx *bbolt.Tx) error {
 		bk := tx.Bucket(bucket)
 		for _, p := range b.puts {
-			if p.forget {
+			if p.remove {
 				if err := bk.Delete(diskKey(p.Key)); err != nil {
 					return err
 				}
 				continue
 			}
-			p.Override = p.portable()
+			p.Override = p.withPortableReason()
 			v, err := json.Marshal(p.record)
 			if err != nil {
 				return err
@@ -151,7 +151,7 @@ func (b *batch) save() error {
 		return size.append(tx, b.audit, b.now)
 	})
 	if err == nil {
-		b.store.keptAudit = size
+		b.store.auditLog = size
 	}
 	return err
 }
@@ -159,10 +159,10 @@ func (b *batch) save() error {
 // diskKey returns the database key for k. Keys sort by service and then by endpoint, with routes first. The key of a
 // manual list is just the service name, for compatibility with versions that had no other overrides.
 func diskKey(k Key) []byte {
-	if k.Kind() == OfList {
+	if k.Kind() == KindList {
 		return []byte(k.Service)
 	}
-	return []byte(k.text())
+	return []byte(k.encode())
 }
 
 // keyOf is the inverse of diskKey. It is used only for logging.

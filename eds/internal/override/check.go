@@ -18,7 +18,7 @@ func (o Override) Check() error {
 	if err := o.Key.check(); err != nil {
 		return err
 	}
-	if err := o.checkWords(); err != nil {
+	if err := o.checkCommonFields(); err != nil {
 		return err
 	}
 	if err := o.checkControl(); err != nil || o.Revoked {
@@ -32,7 +32,7 @@ func (o Override) checkControl() error {
 		return nil
 	}
 	kind, course := o.Kind(), o.Control.Course
-	if !o.Revoked || kind != OfCourse && kind != OfBack || course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
+	if !o.Revoked || kind != KindCourse && kind != KindRollback || course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
 		return errors.New("the course of a ramp is not one")
 	}
 	return nil
@@ -45,15 +45,15 @@ func (k Key) check() error {
 		switch {
 		case err != nil:
 			return err
-		case r.String() != k.Route || k.Service != "" || k.Endpoint != "" && k.Endpoint != Claim:
+		case r.String() != k.Route || k.Service != "" || k.Endpoint != "" && k.Endpoint != ClaimKey:
 			return fmt.Errorf("route %.100q is not in its canonical form, or not alone in its key", k.Route)
 		}
 		return nil
 	}
-	if k.Kind() == OfSelection {
+	if k.Kind() == KindSelection {
 		return k.checkSelection()
 	}
-	if err := fleet.CheckService(k.Service); err != nil || k.Kind() != OfEndpoint {
+	if err := fleet.CheckService(k.Service); err != nil || k.Kind() != KindEndpoint {
 		return err
 	}
 	if id, err := uuid.Parse(k.Endpoint); err == nil && id.String() == k.Endpoint {
@@ -67,19 +67,19 @@ func (k Key) check() error {
 }
 
 // checkCommonFields validates the actor, owner, reason and expiry, which all kinds have.
-func (o Override) checkWords() error {
+func (o Override) checkCommonFields() error {
 	if err := errors.Join(fleet.CheckText("actor", o.Actor), fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
 		return err
 	}
 	switch {
-	case o.For < 0 || o.For > MaxFor || o.For > 0 && o.Until.IsZero():
-		return fmt.Errorf("duration %s is invalid: want an end within %d days", o.For, MaxFor/(24*time.Hour))
+	case o.For < 0 || o.For > MaxDuration || o.For > 0 && o.Until.IsZero():
+		return fmt.Errorf("duration %s is invalid: want an end within %d days", o.For, MaxDuration/(24*time.Hour))
 	case o.Until.IsZero():
 		return nil
 	case !o.Until.After(o.Since):
 		return errors.New("the override would end before it begins")
-	case o.Until.Sub(o.Since) > MaxFor:
-		return fmt.Errorf("the override would last %s: want at most %d days", o.Until.Sub(o.Since), MaxFor/(24*time.Hour))
+	case o.Until.Sub(o.Since) > MaxDuration:
+		return fmt.Errorf("the override would last %s: want at most %d days", o.Until.Sub(o.Since), MaxDuration/(24*time.Hour))
 	}
 	return nil
 }
@@ -104,8 +104,8 @@ func (o Override) checkList() error {
 	return nil
 }
 
-func (o Override) checkHost() error {
-	if !o.fields().host {
+func (o Override) checkEndpoint() error {
+	if !o.usedFields().endpoint {
 		return errors.New("nothing is set: want state, load_balancing_weight or tags")
 	}
 	switch o.State {
@@ -126,7 +126,7 @@ func (o Override) checkSplit() error {
 		return errors.New("nothing is set: want shares")
 	}
 	// When the ramp expired, a version that was rolled back would get traffic again.
-	if o.ramps() && !o.Until.IsZero() {
+	if o.hasRamp() && !o.Until.IsZero() {
 		return errors.New("a ramp has no end: leave out expires_in and until")
 	}
 	return o.Split.Check()
@@ -151,22 +151,22 @@ func (o Override) checkRoute() error {
 }
 
 // maxEncodedBytes limits the size of an override in a replication message.
-const maxEncoded = 3 << 20
+const maxEncodedBytes = 3 << 20
 
 func (o Override) checkSize() error {
 	if len(o.Endpoints) == 0 {
 		return nil
 	}
 	b, err := Encode([]Override{o})
-	if len(b) > maxEncoded {
-		return fmt.Errorf("the list is %d bytes: want at most %d, use fewer or shorter tags: %w", len(b), maxEncoded, ErrTooLong)
+	if len(b) > maxEncodedBytes {
+		return fmt.Errorf("the list is %d bytes: want at most %d, use fewer or shorter tags: %w", len(b), maxEncodedBytes, ErrTooLong)
 	}
 	return err
 }
 
 // checkTags validates tags. The names az, region and canary stand for fields of an endpoint and have their own rules.
 func checkTags(tags map[string]string) error {
-	further := make(map[string]string, len(tags))
+	custom := make(map[string]string, len(tags))
 	for name, value := range tags {
 		switch name {
 		case "az", "region":
@@ -178,8 +178,8 @@ func checkTags(tags map[string]string) error {
 				return fmt.Errorf("tag canary is %.100q: want true or false", value)
 			}
 		default:
-			further[name] = value
+			custom[name] = value
 		}
 	}
-	return fleet.CheckTags(further)
+	return fleet.CheckTags(custom)
 }

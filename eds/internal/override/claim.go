@@ -7,7 +7,7 @@ import (
 
 // refreshAfter is the age at which a claim or a ramp's control record is written again. They are stored as tombstones,
 // and would otherwise be purged.
-const renewClaims = keepEnded / 2
+const refreshAfter = tombstoneRetention / 2
 
 // Claims returns the records that say which service holds each contested route, sorted by route. The slice stays the
 // same until a claim changes, and callers must not modify it.
@@ -16,8 +16,8 @@ func (s *Store) Claims() []Override {
 	defer s.mu.Unlock()
 	if s.claims == nil {
 		s.claims = []Override{}
-		for _, r := range s.all {
-			if r.Kind() == OfClaim && len(r.To) == 1 {
+		for _, r := range s.records {
+			if r.Kind() == KindClaim && len(r.To) == 1 {
 				s.claims = append(s.claims, r.Override)
 			}
 		}
@@ -27,18 +27,18 @@ func (s *Store) Claims() []Override {
 }
 
 // NeedsRefresh reports whether a claim or control record is old enough that it should be written again.
-func (o Override) Aged(now time.Time) bool { return now.Sub(o.Since) > renewClaims }
+func (o Override) NeedsRefresh(now time.Time) bool { return now.Sub(o.Since) > refreshAfter }
 
 // RecordClaims stores which service holds each contested route, given a map from route to service. The records are
 // replicated, but they are not active overrides and do not appear in the audit log.
-func (s *Store) Settle(services map[string]string) error {
+func (s *Store) RecordClaims(services map[string]string) error {
 	_, err := s.write(func(b *batch) error {
 		for route, service := range services {
-			k := Key{Route: route, Endpoint: Claim}
-			if was := b.get(k); len(was.To) == 1 && was.To[0].Service == service && !was.Aged(b.now) {
+			k := Key{Route: route, Endpoint: ClaimKey}
+			if prev := b.get(k); len(prev.To) == 1 && prev.To[0].Service == service && !prev.NeedsRefresh(b.now) {
 				continue // Another server has already recorded it.
 			}
-			if _, err := b.create(Override{Key: k, Revoked: true, To: []Target{{Service: service, Weight: 1}}, Actor: Itself}); err != nil {
+			if _, err := b.create(Override{Key: k, Revoked: true, To: []Target{{Service: service, Weight: 1}}, Actor: SystemActor}); err != nil {
 				return err
 			}
 		}

@@ -23,7 +23,7 @@ func claimsAreShared(t *testing.T) {
 	}
 	settle := func(s *Store, route, service string) {
 		t.Helper()
-		if err := s.Settle(map[string]string{route: service}); err != nil {
+		if err := s.RecordClaims(map[string]string{route: service}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -48,7 +48,7 @@ func claimsAreShared(t *testing.T) {
 	}
 	again, _ := open(t, path)
 	for name, s := range map[string]*Store{"one server": a, "another": b, "one that starts again": again} {
-		if list, _ := s.InForce(); len(list) != 1 || services(s) != "h=late h/api=shop " {
+		if list, _ := s.Active(); len(list) != 1 || services(s) != "h=late h/api=shop " {
 			t.Errorf("%s has %q, and %d overrides in force", name, services(s), len(list))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func (s *Store) Digest() replica.Digest {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.buckets
+	return s.digest
 }
 
 // Records returns the latest override for each key in the buckets that wanted selects, including ended ones, in no
@@ -22,14 +22,14 @@ func (s *Store) Digest() replica.Digest {
 func (s *Store) Held(wanted func(bucket byte) bool) []Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var held []Override
+	var records []Override
 	now := s.now()
-	for k, r := range s.all {
+	for k, r := range s.records {
 		if wanted(bucketOf(k)) {
-			held = append(held, r.withLeft(now))
+			records = append(records, r.withRemaining(now))
 		}
 	}
-	return held
+	return records
 }
 
 // Server returns the server ID that this store puts in its stamps.
@@ -37,7 +37,7 @@ func (s *Store) Server() uuid.UUID { return s.clock.Server }
 
 // bucketOf returns the digest bucket that k belongs to.
 func bucketOf(k Key) byte {
-	sum := sha256.Sum256([]byte(k.text()))
+	sum := sha256.Sum256([]byte(k.encode()))
 	return sum[len(sum)-1]
 }
 
@@ -65,7 +65,7 @@ func (e etag) String() string {
 
 // ServiceETag returns a strong ETag for all of a service's active overrides, or "" if there are none. Servers that have
 // the same overrides return the same tag.
-func (s *Store) ServiceTag(service string) string {
+func (s *Store) ServiceETag(service string) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.etags[service].String()

@@ -11,7 +11,7 @@ import (
 type Edit struct {
 	Key           Key
 	Actor, Reason string // Who makes the change, and why. An empty Reason keeps the one that Change returns.
-	Declares      bool   // Make Actor the owner of the resulting override.
+	SetOwner      bool   // Make Actor the owner of the resulting override.
 
 	// IfMatch is a precondition. It is called just before the change with the current ETags of the service and of the
 	// override, each of which is "" if there is none. Nil accepts any state.
@@ -30,11 +30,11 @@ var ErrUnchanged = errors.New("the override is unchanged")
 // includes it, which is 0 if nothing changed. An error from Change is returned unwrapped. ErrStale means that IfMatch
 // returned false.
 func (s *Store) Edit(e Edit) (Override, uint64, error) {
-	made, revision, err := s.EditAll([]Edit{e}, nil)
+	result, revision, err := s.EditAll([]Edit{e}, nil)
 	if err != nil {
 		return Override{}, revision, err
 	}
-	return made[0], revision, nil
+	return result[0], revision, nil
 }
 
 // EditAll applies all edits in one transaction, or none of them if one fails. Its results are like those of Edit, with
@@ -43,43 +43,43 @@ func (s *Store) Edit(e Edit) (Override, uint64, error) {
 // If check is not nil, it is called before anything is stored, with all the overrides that would be active, sorted as
 // by Active. An error from check aborts the edits and is returned unwrapped. check may be called from another
 // goroutine, and blocks other writers.
-func (s *Store) EditAll(edits []Edit, check func(inForce []Override) error) ([]Override, uint64, error) {
-	made, changed := make([]Override, len(edits)), false
+func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Override, uint64, error) {
+	result, changed := make([]Override, len(edits)), false
 	revision, err := s.write(func(b *batch) error {
-		return b.whole(func() error {
+		return b.atomically(func() error {
 			for i, e := range edits {
 				o, err := b.edit(e)
 				if err != nil && !errors.Is(err, ErrUnchanged) {
 					return err
 				}
-				made[i], changed = o, changed || err == nil
+				result[i], changed = o, changed || err == nil
 			}
 			if check == nil {
 				return nil
 			}
-			return check(b.inForce())
+			return check(b.activeOverrides())
 		})
 	})
 	if err == nil && !changed {
 		revision = 0
 	}
-	return made, revision, err
+	return result, revision, err
 }
 
 // edit applies one Edit. It returns ErrUnchanged if there is nothing to do.
 func (b *batch) edit(e Edit) (Override, error) {
-	was := b.get(e.Key)
-	if err := e.match(b, was); err != nil {
+	prev := b.get(e.Key)
+	if err := e.checkPrecondition(b, prev); err != nil {
 		return Override{}, err
 	}
-	if !was.inForce {
-		was.Override = Override{Key: e.Key}
+	if !prev.active {
+		prev.Override = Override{Key: e.Key}
 	}
-	o, err := e.Change(was.Override, was.inForce)
+	o, err := e.Change(prev.Override, prev.active)
 	switch {
 	case err != nil:
 		return Override{}, err
-	case o.Revoked && !was.inForce:
+	case o.Revoked && !prev.active:
 		return Override{}, ErrUnchanged
 	case o.Revoked:
 		o = Override{Revoked: true, Reason: o.Reason}
@@ -88,8 +88,8 @@ func (b *batch) edit(e Edit) (Override, error) {
 			return Override{}, err
 		}
 	}
-	o.Key, o.Owner, o.Actor, o.Reason = e.Key, was.Owner, e.Actor, cmp.Or(e.Reason, o.Reason)
-	if e.Declares {
+	o.Key, o.Owner, o.Actor, o.Reason = e.Key, prev.Owner, e.Actor, cmp.Or(e.Reason, o.Reason)
+	if e.SetOwner {
 		o.Owner = e.Actor
 	}
 	return b.create(o)
@@ -105,26 +105,26 @@ func (s *Store) checkNames(k Key, to []Target) error {
 }
 
 // atomically calls apply, and rolls back its changes to the batch if it fails.
-func (b *batch) whole(apply func() error) error {
-	was := *b
-	was.at, was.tags, was.oldest = maps.Clone(b.at), maps.Clone(b.tags), nil
+func (b *batch) atomically(apply func() error) error {
+	prev := *b
+	prev.putIndex, prev.etags, prev.evictable = maps.Clone(b.putIndex), maps.Clone(b.etags), nil
 	err := apply()
 	if err != nil {
-		*b = was
+		*b = prev
 	}
 	return err
 }
 
 // activeOverrides returns the overrides that would be active after the batch, sorted by key.
-func (b *batch) inForce() []Override {
-	sorted, _ := b.store.InForce()
-	return merged(sorted, maps.Keys(b.at), b.get)
+func (b *batch) activeOverrides() []Override {
+	sorted, _ := b.store.Active()
+	return applyChanges(sorted, maps.Keys(b.putIndex), b.get)
 }
 
-func (e Edit) match(b *batch, was record) error {
+func (e Edit) checkPrecondition(b *batch, prev record) error {
 	tag := ""
-	if was.inForce {
-		tag = was.Tag()
+	if prev.active {
+		tag = prev.ETag()
 	}
 	if e.IfMatch != nil && !e.IfMatch(b.etag(e.Key.Service).String(), tag) {
 		return fmt.Errorf("%s: %w", e.Key.Name(), ErrStale)

@@ -19,7 +19,7 @@ func edit(k Key, o Override) Edit {
 func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
 	s := newStore(t)
 	drain(t, s, endpointKey(1), 0)
-	before, revision := s.InForce()
+	before, revision := s.Active()
 	failed := errors.New("failed")
 	for name, last := range map[string]Edit{
 		"a change that fails": {Key: endpointKey(3), Change: func(Override, bool) (Override, error) { return Override{}, failed }},
@@ -30,7 +30,7 @@ func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
 		if _, _, err := s.EditAll(edits, nil); err == nil {
 			t.Errorf("%s is no error", name)
 		}
-		if now, at := s.InForce(); at != revision || !reflect.DeepEqual(now, before) {
+		if now, at := s.Active(); at != revision || !reflect.DeepEqual(now, before) {
 			t.Errorf("after %s revision %d is in force: %+v", name, at, now)
 		}
 	}
@@ -41,7 +41,7 @@ func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
 
 func TestRefusedCheckLeavesEverythingAsItWas(t *testing.T) {
 	s := newStore(t)
-	s.most = 2
+	s.maxActive = 2
 	for i := range 4 { // as many as are kept, two of which have ended
 		drain(t, s, endpointKey(i), 0)
 		if i < 2 {
@@ -74,7 +74,7 @@ func TestCheckSeesWhatIsInForceAfterTheEdits(t *testing.T) {
 		if _, _, err := s.EditAll(edits, func(inForce []Override) error { seen = inForce; return nil }); err != nil {
 			t.Fatal(err)
 		}
-		if now, _ := s.InForce(); !slices.EqualFunc(now, seen, func(a, b Override) bool { return reflect.DeepEqual(a, b) }) {
+		if now, _ := s.Active(); !slices.EqualFunc(now, seen, func(a, b Override) bool { return reflect.DeepEqual(a, b) }) {
 			t.Fatalf("in force is %+v\nthe check saw %+v", now, seen)
 		}
 	})

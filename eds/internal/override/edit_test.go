@@ -66,7 +66,7 @@ func TestEditSeesWhatWasAndFillsInTheRest(t *testing.T) {
 		return was, nil
 	}})
 	got, ok := s.Get(drained.ID())
-	if err != nil || revision != 2 || !ok || got.Weight != 5 || got.State != Drain || got.Actor != "bob" || got.Tag() != second.Tag() || got.Tag() <= first.Tag() {
+	if err != nil || revision != 2 || !ok || got.Weight != 5 || got.State != Drain || got.Actor != "bob" || got.ETag() != second.ETag() || got.ETag() <= first.ETag() {
 		t.Errorf("revision %d, %v: %+v", revision, err, got)
 	}
 	mine := errors.New("mine")
@@ -95,17 +95,17 @@ func TestChangeIsRefusedAfterAConcurrentChange(t *testing.T) {
 			}
 		}
 	}
-	none := s.ServiceTag("s")
+	none := s.ServiceETag("s")
 	try("match", func(service, override string) bool { return service == none && override == "" })
 	o := drain(t, s, drained, 0)
 	try("stale", func(service, override string) bool { return service == none || override == "" })
-	now := s.ServiceTag("s")
+	now := s.ServiceETag("s")
 	drain(t, s, Key{Service: "other", Endpoint: drained.Endpoint}, 0)
-	if now == none || none != "" || s.ServiceTag("s") != now {
-		t.Errorf("the tag of the service is %s, then %s", now, s.ServiceTag("s"))
+	if now == none || none != "" || s.ServiceETag("s") != now {
+		t.Errorf("the tag of the service is %s, then %s", now, s.ServiceETag("s"))
 	}
-	try("match", func(service, override string) bool { return service == now && override == o.Tag() }) // revokes it
-	if s.ServiceTag("s") != none {
+	try("match", func(service, override string) bool { return service == now && override == o.ETag() }) // revokes it
+	if s.ServiceETag("s") != none {
 		t.Error("without an override the tag is another one than before it")
 	}
 }
@@ -115,7 +115,7 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 	s, _ := open(t, filepath.Join(dir, "db"))
 	again, db := open(t, filepath.Join(dir, "again"))
 	synctest.Test(t, func(t *testing.T) {
-		s.changed, s.sooner, again.changed, again.sooner = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+		s.changed, s.expiryMoved, again.changed, again.expiryMoved = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -125,7 +125,7 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 		drain(t, s, drained, time.Hour)
 		drain(t, s, Key{Service: "s", Endpoint: "10.0.0.2:80"}, time.Minute)
 		signalled(s)
-		in := func() int { list, _ := s.InForce(); return len(list) }
+		in := func() int { list, _ := s.Active(); return len(list) }
 		time.Sleep(time.Minute - time.Millisecond)
 		if in() != 2 || signalled(s) {
 			t.Error("it ended before its time")
@@ -138,7 +138,7 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		want := "created 10.0.0.1:80\ncreated 10.0.0.2:80\nexpired 10.0.0.2:80 after 00000001\nexpired 10.0.0.1:80 after 00000000"
-		if in() != 0 || story(t, s) != want || s.ServiceTag("s") != "" {
+		if in() != 0 || story(t, s) != want || s.ServiceETag("s") != "" {
 			t.Errorf("%d in force, the audit says\n%s", in(), story(t, s))
 		}
 
@@ -150,7 +150,7 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 			if err := again.Expire(); err != nil {
 				t.Fatal(err)
 			}
-			if list, _ := again.InForce(); len(list) > 0 || story(t, again) != "created 10.0.0.1:80\nexpired 10.0.0.1:80 after 00000000" {
+			if list, _ := again.Active(); len(list) > 0 || story(t, again) != "created 10.0.0.1:80\nexpired 10.0.0.1:80 after 00000000" {
 				t.Errorf("after a restart %+v are in force, the audit says\n%s", list, story(t, again))
 			}
 			_ = db.Close()
@@ -162,20 +162,20 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 func TestOverrideOfAnotherServerHoldsEvenIfTheDiskFails(t *testing.T) {
 	other, _ := open(t, filepath.Join(t.TempDir(), "other"))
 	drain(t, other, drained, 0)
-	list, _ := other.InForce()
+	list, _ := other.Active()
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
 	_ = db.Close()
 	news, err := s.Merge(list)
 	if len(news) != 1 || !errors.Is(err, replica.ErrUnwritten) {
 		t.Errorf("%d are news, and it says %v", len(news), err)
 	}
-	if mine, _ := s.InForce(); len(mine) != 1 || s.Digest() != other.Digest() || !signalled(s) {
+	if mine, _ := s.Active(); len(mine) != 1 || s.Digest() != other.Digest() || !signalled(s) {
 		t.Errorf("%+v is in force", mine)
 	}
 	if _, _, err := s.Edit(Edit{Key: drained, Change: func(o Override, _ bool) (Override, error) { o.Weight = 7; return o, nil }}); err == nil || errors.Is(err, replica.ErrUnwritten) {
 		t.Errorf("a change of its own says %v", err)
 	}
-	if mine, _ := s.InForce(); len(mine) != 1 || mine[0].Weight == 7 {
+	if mine, _ := s.Active(); len(mine) != 1 || mine[0].Weight == 7 {
 		t.Errorf("%+v is in force after a change that failed", mine)
 	}
 }
@@ -190,7 +190,7 @@ func TestOverrideEndsOnTimeEvenIfTheDiskFails(t *testing.T) {
 	if err := s.Expire(); err == nil {
 		t.Error("nothing is said of the disk")
 	}
-	if list, _ := s.InForce(); len(list) > 0 {
+	if list, _ := s.Active(); len(list) > 0 {
 		t.Errorf("%+v is in force still", list)
 	}
 }
@@ -279,7 +279,7 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 	for _, tt := range []struct {
 		after time.Duration
 		kept  int
-	}{{time.Hour, 2}, {keepProcess, 2}, {keepProcess + 2*time.Hour, 1}, {keepEnded, 1}, {keepEnded + 2*time.Hour, 0}} {
+	}{{time.Hour, 2}, {processTombstoneRetention, 2}, {processTombstoneRetention + 2*time.Hour, 1}, {tombstoneRetention, 1}, {tombstoneRetention + 2*time.Hour, 0}} {
 		clock.at = epoch.Add(tt.after)
 		for range 2 {
 			if err := s.Expire(); err != nil {
@@ -329,14 +329,14 @@ func TestAuditIsReadInPagesAndKeptForNinetyDays(t *testing.T) {
 	}
 	_ = db.Close()
 	s, _ = open(t, path) // it continues where it stopped
-	clock.at = epoch.Add(keepAudit + 80*time.Hour)
+	clock.at = epoch.Add(auditRetention + 80*time.Hour)
 	s.now = clock.now
 	drain(t, s, drained, 0)
 	if page, err := s.Audit(time.Time{}, 10, ""); err != nil || len(page) != 3 {
 		t.Errorf("%d entries are left, %v", len(page), err)
 	}
-	if s.keptAudit.bytes <= 0 || s.keptAudit.bytes > 3000 {
-		t.Errorf("they are said to take %d bytes", s.keptAudit.bytes)
+	if s.auditLog.bytes <= 0 || s.auditLog.bytes > 3000 {
+		t.Errorf("they are said to take %d bytes", s.auditLog.bytes)
 	}
 }
 
@@ -346,7 +346,7 @@ func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
 	k := Key{Service: "web", Endpoint: "10.0.0.1:80"}
 	edit := func(actor string, declares bool, o Override) Override {
 		t.Helper()
-		made, _, err := s.Edit(Edit{Key: k, Actor: actor, Declares: declares, Change: func(Override, bool) (Override, error) { return o, nil }})
+		made, _, err := s.Edit(Edit{Key: k, Actor: actor, SetOwner: declares, Change: func(Override, bool) (Override, error) { return o, nil }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -370,8 +370,8 @@ func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
 		{"ops", true, Override{State: Drain}, "ops", true},
 		{"ops", true, Override{Revoked: true}, "ops", false},
 	} {
-		if got := edit(step.actor, step.declares, step.o); got.Owner != step.owner || got.Declared() != step.declared {
-			t.Errorf("step %d: its owner is %q, declared %t", i, got.Owner, got.Declared())
+		if got := edit(step.actor, step.declares, step.o); got.Owner != step.owner || got.IsDeclared() != step.declared {
+			t.Errorf("step %d: its owner is %q, declared %t", i, got.Owner, got.IsDeclared())
 		}
 	}
 }

@@ -17,16 +17,16 @@ import (
 var evictedKey = []byte("evicted")
 
 // evictedReason is the reason in the tombstones that revokeStale creates.
-const forgottenReason = "it is older than overrides that ended and are not remembered any more: make it again if it is still wanted"
+const evictedReason = "it is older than overrides that ended and are not remembered any more: make it again if it is still wanted"
 
 // makeRoom evicts an ended override if o needs its space. It returns ErrFull if o would exceed the limit on active
 // overrides.
-func (b *batch) room(o Override, most int) error {
-	was := b.get(o.Key)
-	if force := b.store.force + b.force; !was.inForce && o.InForce(b.now) && force >= most {
-		return fmt.Errorf("%s: %w: %d are in force", o.Key.Name(), ErrFull, force)
+func (b *batch) makeRoom(o Override, limit int) error {
+	prev := b.get(o.Key)
+	if active := b.store.activeCount + b.activeDelta; !prev.active && o.IsActive(b.now) && active >= limit {
+		return fmt.Errorf("%s: %w: %d are in force", o.Key.Name(), ErrFull, active)
 	}
-	if was.Stamp.IsZero() && b.full() {
+	if prev.Stamp.IsZero() && b.isFull() {
 		b.evict()
 	}
 	return nil
@@ -34,13 +34,13 @@ func (b *batch) room(o Override, most int) error {
 
 // isFull reports whether a record must be evicted before a key is added. There is always one to evict, because at most
 // half of the records are active.
-func (b *batch) full() bool { return len(b.store.all)+b.keys >= 2*b.store.most }
+func (b *batch) isFull() bool { return len(b.store.records)+b.keyDelta >= 2*b.store.maxActive }
 
 // evict deletes the oldest ended override.
 func (b *batch) evict() {
-	if r, ok := b.eldest(); ok {
-		heap.Pop(b.oldest)
-		b.put(put{record: r, forget: true})
+	if r, ok := b.oldestEnded(); ok {
+		heap.Pop(b.evictable)
+		b.put(put{record: r, remove: true})
 		b.noteEvicted(r.Stamp)
 	}
 }
@@ -52,37 +52,37 @@ func (b *batch) noteEvicted(s replica.Stamp) {
 }
 
 // oldestEnded returns the ended override with the lowest stamp, and leaves it at the top of the heap.
-func (b *batch) eldest() (record, bool) {
-	if b.oldest == nil {
-		b.oldest = new(oldest)
-		for k, r := range b.store.all {
-			if _, changed := b.at[k]; !changed && !r.inForce {
-				*b.oldest = append(*b.oldest, r)
+func (b *batch) oldestEnded() (record, bool) {
+	if b.evictable == nil {
+		b.evictable = new(evictionHeap)
+		for k, r := range b.store.records {
+			if _, changed := b.putIndex[k]; !changed && !r.active {
+				*b.evictable = append(*b.evictable, r)
 			}
 		}
-		heap.Init(b.oldest)
+		heap.Init(b.evictable)
 		for _, p := range b.puts {
-			b.age(p)
+			b.trackEvictable(p)
 		}
 	}
-	for b.oldest.Len() > 0 {
-		r := (*b.oldest)[0]
-		if now := b.get(r.Key); now.Stamp == r.Stamp && !now.inForce {
+	for b.evictable.Len() > 0 {
+		r := (*b.evictable)[0]
+		if current := b.get(r.Key); current.Stamp == r.Stamp && !current.active {
 			return r, true
 		}
-		heap.Pop(b.oldest) // The record was changed or deleted in this batch.
+		heap.Pop(b.evictable) // The record was changed or deleted in this batch.
 	}
 	return record{}, false
 }
 
 // shouldDrop reports whether o, which has ended and is unknown here, would be the next to be evicted. Dropping it at
 // once makes servers evict the same records, whatever the order of messages.
-func (b *batch) tooOld(o Override) bool {
-	if b.ended(o) {
+func (b *batch) shouldDrop(o Override) bool {
+	if b.mayBeEvicted(o) {
 		return true
 	}
-	r, ok := b.eldest()
-	if !b.full() || !ok || o.Stamp.Compare(r.Stamp) > 0 {
+	r, ok := b.oldestEnded()
+	if !b.isFull() || !ok || o.Stamp.Compare(r.Stamp) > 0 {
 		return false
 	}
 	b.noteEvicted(o.Stamp)
@@ -90,21 +90,21 @@ func (b *batch) tooOld(o Override) bool {
 }
 
 // trackEvictable makes p a candidate for eviction if it has ended.
-func (b *batch) age(p put) {
-	if !p.forget && !p.inForce {
-		heap.Push(b.oldest, p.record)
+func (b *batch) trackEvictable(p put) {
+	if !p.remove && !p.active {
+		heap.Push(b.evictable, p.record)
 	}
 }
 
 // evictionHeap is a min-heap of ended overrides, ordered by stamp.
-type oldest []record
+type evictionHeap []record
 
-func (o oldest) Len() int           { return len(o) }
-func (o oldest) Less(i, j int) bool { return o[i].Stamp.Compare(o[j].Stamp) < 0 }
-func (o oldest) Swap(i, j int)      { o[i], o[j] = o[j], o[i] }
-func (o *oldest) Push(x any)        { *o = append(*o, x.(record)) }
+func (o evictionHeap) Len() int           { return len(o) }
+func (o evictionHeap) Less(i, j int) bool { return o[i].Stamp.Compare(o[j].Stamp) < 0 }
+func (o evictionHeap) Swap(i, j int)      { o[i], o[j] = o[j], o[i] }
+func (o *evictionHeap) Push(x any)        { *o = append(*o, x.(record)) }
 
-func (o *oldest) Pop() any {
+func (o *evictionHeap) Pop() any {
 	last := len(*o) - 1
 	r := (*o)[last]
 	*o = (*o)[:last]
@@ -112,14 +112,14 @@ func (o *oldest) Pop() any {
 }
 
 // mayBeEvicted reports whether an unknown override is old enough that its tombstone may have been evicted.
-func (b *batch) ended(o Override) bool { return o.Stamp.Compare(b.evicted) <= 0 }
+func (b *batch) mayBeEvicted(o Override) bool { return o.Stamp.Compare(b.evicted) <= 0 }
 
 // revokeStale creates a tombstone for o, which is still active at another server but may have been revoked long ago.
-func (b *batch) end(o Override) error {
+func (b *batch) revokeStale(o Override) error {
 	b.clock.Observe(o.Stamp)
-	tombstone, err := b.create(Override{Key: o.Key, Revoked: true, Actor: Itself, Reason: forgottenReason})
+	tombstone, err := b.create(Override{Key: o.Key, Revoked: true, Actor: SystemActor, Reason: evictedReason})
 	if err == nil {
-		b.note(Overtaken, record{Override: o}, record{Override: tombstone})
+		b.addAudit(Overtaken, record{Override: o}, record{Override: tombstone})
 	}
 	return err
 }

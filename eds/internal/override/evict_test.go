@@ -17,7 +17,7 @@ import (
 func few(t *testing.T, most int) (*Store, *bbolt.DB) {
 	t.Helper()
 	db := databasetest.New(t)
-	s, err := NewStore(db, Options{MaxInForce: most})
+	s, err := NewStore(db, Options{MaxActive: most})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
 	if evicted := s.evicted; !kept || evicted.IsZero() {
 		t.Errorf("the newest is kept %v, evicted is %v", kept, evicted)
 	}
-	again, err := NewStore(db, Options{MaxInForce: 20})
+	again, err := NewStore(db, Options{MaxActive: 20})
 	if err != nil || again.evicted != s.evicted {
 		t.Errorf("after a restart evicted is %v, want %v: %v", again.evicted, s.evicted, err)
 	}

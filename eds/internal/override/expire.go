@@ -10,9 +10,9 @@ import (
 // How long ended overrides are kept. A server that is offline for longer would restore them. An override for a process
 // does not need to be kept as long, because the process is gone.
 const (
-	keepEnded   = 30 * 24 * time.Hour
-	keepProcess = 2 * 24 * time.Hour
-	forgetMost  = 500
+	tombstoneRetention        = 30 * 24 * time.Hour
+	processTombstoneRetention = 2 * 24 * time.Hour
+	maxPurgedPerWrite         = 500
 )
 
 // Run expires overrides and purges old tombstones until ctx is done. It notices a change of the wall clock within
@@ -24,16 +24,16 @@ func (s *Store) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.sooner: // The timer has to fire earlier.
+		case <-s.expiryMoved: // The timer has to fire earlier.
 		case <-timer.C:
-			s.expireAll()
+			s.expireAndLog()
 		}
 		timer.Reset(s.untilExpiry())
 	}
 }
 
 // expireAndLog calls Expire and logs any disk error.
-func (s *Store) expireAll() {
+func (s *Store) expireAndLog() {
 	if err := s.Expire(); err != nil {
 		s.logger.Warn("could not record expired overrides in the audit: check the disk of --data-dir", "err", err)
 	}
@@ -42,17 +42,17 @@ func (s *Store) expireAll() {
 // Expire ends the overrides that are due, and purges some of those that ended long ago.
 func (s *Store) Expire() error {
 	_, err := s.write(func(b *batch) error {
-		b.forget()
+		b.purge()
 		return nil
 	})
 	return err
 }
 
 // purge deletes ended overrides that are past their retention period.
-func (b *batch) forget() {
-	for _, r := range b.store.all {
-		if !r.inForce && r.forgotten(b.now) && b.get(r.Key).Stamp == r.Stamp {
-			if b.put(put{record: r, forget: true}); len(b.puts) >= forgetMost {
+func (b *batch) purge() {
+	for _, r := range b.store.records {
+		if !r.active && r.isPastRetention(b.now) && b.get(r.Key).Stamp == r.Stamp {
+			if b.put(put{record: r, remove: true}); len(b.puts) >= maxPurgedPerWrite {
 				return
 			}
 		}
@@ -69,48 +69,48 @@ func (s *Store) untilExpiry() time.Duration {
 // expire ends the overrides that are due. It also restores those that expired early, once the servers' clocks agree.
 func (b *batch) expire() {
 	s := b.store
-	if !s.expiry.over(b.now) {
+	if !s.expiry.isDue(b.now) {
 		return
 	}
 	b.rescanned = true
-	for _, r := range s.all {
-		now := r
+	for _, r := range s.records {
+		next := r
 		switch {
-		case r.inForce && !r.InForce(b.now):
-			now.Ended, now.inForce = true, false
+		case r.active && !r.IsActive(b.now):
+			next.Ended, next.active = true, false
 			b.expired = append(b.expired, r.Override)
-		case r.early(b.now) && s.sameTime(lookEvery):
-			now.Ended, now.inForce = false, true
+		case r.expiredEarly(b.now) && s.clocksAgree(wallClockPollInterval):
+			next.Ended, next.active = false, true
 		default:
 			continue
 		}
-		b.put(put{record: now})
-		b.note(actionOf(r, now), now, r)
+		b.put(put{record: next})
+		b.addAudit(actionOf(r, next), next, r)
 	}
 }
 
 // rebuildExpiry recomputes the expiry schedule from all records. The caller holds mu.
-func (s *Store) findExpiry() {
-	s.expiry = expiry{}
-	for _, r := range s.all {
-		if r.inForce {
+func (s *Store) rebuildExpiry() {
+	s.expiry = expirySchedule{}
+	for _, r := range s.records {
+		if r.active {
 			s.expiry.add(r.Override)
 		}
-		s.expiry.ended(r)
+		s.expiry.addExpired(r)
 	}
 }
 
 // isPastRetention reports whether o ended long enough ago to be deleted.
-func (o Override) forgotten(now time.Time) bool {
-	if o.InForce(now) {
+func (o Override) isPastRetention(now time.Time) bool {
+	if o.IsActive(now) {
 		return false
 	}
-	end, keep := o.Until, keepEnded
+	end, keep := o.Until, tombstoneRetention
 	if o.Revoked {
 		end = time.UnixMilli(o.Stamp.Wall)
 	}
 	if _, err := uuid.Parse(o.Endpoint); err == nil {
-		keep = keepProcess
+		keep = processTombstoneRetention
 	}
 	return now.Sub(end) > keep
 }

@@ -9,7 +9,7 @@ import (
 // EDS servers store overrides and audit entries, and replicate overrides to servers of other versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
-		Entry{}, Key{}, Override{}, Endpoint{}, Target{}, Control{}, ServiceSettings{}, SettingsJSON{}, SettingsChange{},
+		AuditEntry{}, Key{}, Override{}, Endpoint{}, Target{}, RampControl{}, ServiceSettings{}, SettingsJSON{}, SettingsChange{},
 		record{},
 	)
 }

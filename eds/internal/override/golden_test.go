@@ -20,12 +20,12 @@ func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
 	l.Stamp = replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}
 	one := Override{
 		Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Weight: 5, Tags: map[string]string{"az": "a"},
-		Actor: "ann", Reason: "disk", Since: made, Until: made.Add(time.Hour), For: time.Hour, Left: time.Minute, Revoked: true,
+		Actor: "ann", Reason: "disk", Since: made, Until: made.Add(time.Hour), For: time.Hour, Remaining: time.Minute, Revoked: true,
 	}
 	route := Override{Key: shop, To: []Target{{"a", 95}, {"b", 5}}, Since: made}
 	h2 := Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2, Policy: "ring_hash"}, Since: made}
 	zone := Override{Key: Selection{InZone: "a", InRegion: "eu"}.Key(), State: Drain, Since: made}
-	shared := Override{Key: Key{Service: "web", Endpoint: Split}, Split: halves, Owner: "ci", Actor: "ann", Since: made}
+	shared := Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves, Owner: "ci", Actor: "ann", Since: made}
 	sent, err := Encode([]Override{l, one, route, h2, zone, shared})
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry, err := json.Marshal(Entry{Override: one, Before: &l})
+	entry, err := json.Marshal(AuditEntry{Override: one, Before: &l})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -77,12 +77,12 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 	s, _ := open(t, path)
 	total := 0
 	for host, stamps := range answered {
-		last := s.all[Key{Service: "s", Endpoint: host}].Stamp.String()
+		last := s.records[Key{Service: "s", Endpoint: host}].Stamp.String()
 		if most := slices.Max(stamps); last < most {
 			t.Errorf("%s is at %s, but %s was answered", host, last, most)
 		}
 		for _, text := range stamps {
-			if stamp, err := replica.ParseStamp(text); err != nil || !s.knows(stamp) {
+			if stamp, err := replica.ParseStamp(text); err != nil || !s.isAudited(stamp) {
 				t.Errorf("%s was answered, and the audit does not know it", text)
 			}
 		}

@@ -10,60 +10,60 @@ type Kind int
 
 // The kinds of overrides, and the fields of Override that each one uses.
 const (
-	OfEndpoint  Kind = iota // One endpoint of a service: State, Weight and Tags.
-	OfList                  // A service's manual list: Mode and Endpoints.
-	OfSettings              // A whole service: ServiceSettings.
-	OfSplit                 // A traffic split between groups of a service's endpoints: Split.
-	OfSelection             // Matching endpoints of all services: State, which must be Drain.
-	OfRoute                 // A route: To.
+	KindEndpoint  Kind = iota // One endpoint of a service: State, Weight and Tags.
+	KindList                  // A service's manual list: Mode and Endpoints.
+	KindSettings              // A whole service: ServiceSettings.
+	KindSplit                 // A traffic split between groups of a service's endpoints: Split.
+	KindSelection             // Matching endpoints of all services: State, which must be Drain.
+	KindRoute                 // A route: To.
 
 	// The remaining kinds are internal records that are stored and replicated like overrides. They are written as
 	// tombstones, so they are never active.
 
-	OfCourse // A ramp was paused or continued: Control.
-	OfBack   // A ramp was rolled back: Control.
-	OfClaim  // The service that holds a contested route: To.
+	KindCourse   // A ramp was paused or continued: Control.
+	KindRollback // A ramp was rolled back: Control.
+	KindClaim    // The service that holds a contested route: To.
 )
 
 // Special values of Key.Endpoint, which select the corresponding Kind.
 const (
-	Settings = "settings"
-	Split    = "split"
-	Course   = "course"
-	Back     = "back"
-	Claim    = "claim"
+	SettingsKey = "settings"
+	SplitKey    = "split"
+	CourseKey   = "course"
+	RollbackKey = "back"
+	ClaimKey    = "claim"
 )
 
 // Kind returns the kind of the override with this key.
 func (k Key) Kind() Kind {
 	switch {
-	case k.Route != "" && k.Endpoint == Claim:
-		return OfClaim
+	case k.Route != "" && k.Endpoint == ClaimKey:
+		return KindClaim
 	case k.Route != "":
-		return OfRoute
+		return KindRoute
 	case k.Endpoint == "":
-		return OfList
+		return KindList
 	case k.Service == "":
-		return OfSelection
-	case k.Endpoint == Settings:
-		return OfSettings
-	case k.Endpoint == Split:
-		return OfSplit
-	case k.Endpoint == Course:
-		return OfCourse
-	case k.Endpoint == Back:
-		return OfBack
+		return KindSelection
+	case k.Endpoint == SettingsKey:
+		return KindSettings
+	case k.Endpoint == SplitKey:
+		return KindSplit
+	case k.Endpoint == CourseKey:
+		return KindCourse
+	case k.Endpoint == RollbackKey:
+		return KindRollback
 	default:
-		return OfEndpoint
+		return KindEndpoint
 	}
 }
 
 // fieldGroups says which groups of an Override's fields are set. Each kind uses one group.
-type fields struct{ host, list, settings, split, services bool }
+type fieldGroups struct{ endpoint, list, settings, split, services bool }
 
-func (o Override) fields() fields {
-	return fields{
-		host:     o.State != "" || o.Weight != 0 || len(o.Tags) > 0,
+func (o Override) usedFields() fieldGroups {
+	return fieldGroups{
+		endpoint: o.State != "" || o.Weight != 0 || len(o.Tags) > 0,
 		list:     o.Mode != "" || len(o.Endpoints) > 0,
 		settings: o.ServiceSettings != ServiceSettings{},
 		split:    o.Split != nil,
@@ -73,30 +73,30 @@ func (o Override) fields() fields {
 
 // check validates the fields that kind k uses, and that all other fields are empty.
 func (k Kind) check(o Override) error {
-	has, err := o.fields(), error(nil)
+	has, err := o.usedFields(), error(nil)
 	switch k {
-	case OfEndpoint:
-		has.host, err = false, o.checkHost()
-	case OfSelection:
-		has.host, err = false, o.checkSelection()
-	case OfList:
+	case KindEndpoint:
+		has.endpoint, err = false, o.checkEndpoint()
+	case KindSelection:
+		has.endpoint, err = false, o.checkSelection()
+	case KindList:
 		has.list, err = false, o.checkList()
-	case OfSettings:
+	case KindSettings:
 		has.settings, err = false, o.ServiceSettings.check()
-	case OfSplit:
+	case KindSplit:
 		has.split, err = false, o.checkSplit()
-	case OfRoute:
+	case KindRoute:
 		has.services, err = false, o.checkRoute()
 	default:
 		return errors.New("it is never in force: only a tombstone can have this key")
 	}
 	switch {
-	case has.host:
+	case has.endpoint:
 		return errors.New("state, load_balancing_weight and tags can be set for a host, not for a service as a whole, its list or a route")
 	case has.list:
 		return errors.New("mode and hosts can be set for a list alone")
 	case has.settings:
-		return fmt.Errorf("%s can be set for a service as a whole, not for a host, a list or a route", settingsBy("and"))
+		return fmt.Errorf("%s can be set for a service as a whole, not for a host, a list or a route", joinSettingNames("and"))
 	case has.split:
 		return errors.New("shares can be set for the split of a service alone")
 	case has.services:

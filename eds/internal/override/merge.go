@@ -13,17 +13,17 @@ import (
 // After replica.ErrUnwritten the overrides are still active in memory, because the server that the operator used has
 // already confirmed them.
 func (s *Store) Merge(others []Override) ([]Override, error) {
-	var news []Override
-	var refused []error
-	_, err := s.enqueue(&write{heard: true, err: errAbandoned, apply: func(b *batch) error {
-		news, refused = nil, nil // This function runs again if the disk write fails.
+	var accepted []Override
+	var rejected []error
+	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
+		accepted, rejected = nil, nil // This function runs again if the disk write fails.
 		for _, o := range others {
 			won, err := b.merge(o)
 			if err != nil {
-				refused = append(refused, fmt.Errorf("%s: %w", o.Key.Name(), err))
+				rejected = append(rejected, fmt.Errorf("%s: %w", o.Key.Name(), err))
 			}
 			if won {
-				news = append(news, b.get(o.Key).Override)
+				accepted = append(accepted, b.get(o.Key).Override)
 			}
 		}
 		return nil
@@ -31,7 +31,7 @@ func (s *Store) Merge(others []Override) ([]Override, error) {
 	if err != nil && !errors.Is(err, replica.ErrUnwritten) {
 		return nil, err
 	}
-	return news, errors.Join(err, joinFew(refused))
+	return accepted, errors.Join(err, joinLimited(rejected))
 }
 
 // merge stores o if its stamp is higher than that of the current override for its key.
@@ -39,37 +39,37 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
 	}
-	if o.Stamp.IsTooFarAhead(b.now) && b.store.sameTime(replica.MaxAhead) {
+	if o.Stamp.IsTooFarAhead(b.now) && b.store.clocksAgree(replica.MaxAhead) {
 		return false, replica.ErrAhead
 	}
-	o = o.begin(b.now)
-	was := b.get(o.Key)
-	switch c := o.Stamp.Compare(was.Stamp); {
-	case c == 0, o.forgotten(b.now) && (c < 0 || !was.inForce):
+	o = o.startClocks(b.now)
+	prev := b.get(o.Key)
+	switch c := o.Stamp.Compare(prev.Stamp); {
+	case c == 0, o.isPastRetention(b.now) && (c < 0 || !prev.active):
 		return false, nil
 	case c < 0:
-		b.overtake(o, was)
+		b.auditOvertaken(o, prev)
 		return false, nil
 	}
-	switch unknown, inForce := was.Stamp.IsZero(), o.InForce(b.now); {
-	case unknown && !inForce && b.tooOld(o):
+	switch unknown, active := prev.Stamp.IsZero(), o.IsActive(b.now); {
+	case unknown && !active && b.shouldDrop(o):
 		return false, nil
-	case unknown && inForce && b.ended(o):
-		err := b.end(o)
+	case unknown && active && b.mayBeEvicted(o):
+		err := b.revokeStale(o)
 		return err == nil, err
 	}
-	if err := b.room(o, b.store.most); err != nil {
+	if err := b.makeRoom(o, b.store.maxActive); err != nil {
 		return false, err
 	}
 	b.clock.Observe(o.Stamp)
-	b.take(o, false)
+	b.apply(o, false)
 	return true, nil
 }
 
 // auditOvertaken records that o arrived after a later override, unless o is already in the audit log. A tombstone that
 // loses to another tombstone is skipped, because several servers revoke the overrides of a member that leaves.
-func (b *batch) overtake(o Override, by record) {
-	if o.Revoked && by.Revoked || b.store.knows(o.Stamp) {
+func (b *batch) auditOvertaken(o Override, by record) {
+	if o.Revoked && by.Revoked || b.store.isAudited(o.Stamp) {
 		return
 	}
 	for _, e := range b.audit {
@@ -77,21 +77,21 @@ func (b *batch) overtake(o Override, by record) {
 			return
 		}
 	}
-	b.note(Overtaken, record{Override: o}, by)
+	b.addAudit(Overtaken, record{Override: o}, by)
 }
 
-const fewErrors = 3
+const maxJoinedErrors = 3
 
 // joinLimited joins the first few errors and counts the rest, of which there may be thousands.
-func joinFew(errs []error) error {
-	if n := len(errs); n > fewErrors {
-		errs = append(errs[:fewErrors:fewErrors], fmt.Errorf("and %d more", n-fewErrors))
+func joinLimited(errs []error) error {
+	if n := len(errs); n > maxJoinedErrors {
+		errs = append(errs[:maxJoinedErrors:maxJoinedErrors], fmt.Errorf("and %d more", n-maxJoinedErrors))
 	}
 	return errors.Join(errs...)
 }
 
 // Version implements antientropy.Record.
-func (o Override) Version() (id string, made replica.Stamp) { return o.ID, o.Stamp }
+func (o Override) Version() (id string, result replica.Stamp) { return o.ID, o.Stamp }
 
 // Length implements antientropy.Record.
 func (o Override) Length() int {
@@ -102,7 +102,7 @@ func (o Override) Length() int {
 func Encode(list []Override) ([]byte, error) {
 	sent := make([]Override, len(list))
 	for i, o := range list {
-		sent[i] = o.portable()
+		sent[i] = o.withPortableReason()
 	}
 	return json.Marshal(sent)
 }
@@ -114,16 +114,16 @@ func Decode(b []byte) ([]Override, error) {
 	if err := json.Unmarshal(b, &sent); err != nil {
 		return nil, fmt.Errorf("overrides of another server: %w", err)
 	}
-	list, refused := make([]Override, 0, len(sent)), []error(nil)
+	list, rejected := make([]Override, 0, len(sent)), []error(nil)
 	for i, b := range sent {
 		o, err := decode(b)
 		if err != nil {
-			refused = append(refused, fmt.Errorf("override %d of another server: %w", i, err))
+			rejected = append(rejected, fmt.Errorf("override %d of another server: %w", i, err))
 			continue
 		}
 		list = append(list, o)
 	}
-	return list, joinFew(refused)
+	return list, joinLimited(rejected)
 }
 
 func decode(b []byte) (o Override, err error) {
@@ -133,6 +133,6 @@ func decode(b []byte) (o Override, err error) {
 	if o.Stamp.Wall <= 0 {
 		return o, errors.New("it has no stamp")
 	}
-	o = o.exact()
+	o = o.withExactReason()
 	return o, o.Check()
 }

@@ -37,10 +37,10 @@ const (
 
 // The limits of an override.
 const (
-	MaxEndpoints = 10_000 // Endpoints in a manual list.
-	MaxTargets   = 100    // Services that share a route.
-	MaxReason    = 1000
-	MaxFor       = 366 * 24 * time.Hour // Applies to For, and to the time from Since to Until.
+	MaxEndpoints   = 10_000 // Endpoints in a manual list.
+	MaxTargets     = 100    // Services that share a route.
+	MaxReasonBytes = 1000
+	MaxDuration    = 366 * 24 * time.Hour // Applies to For, and to the time from Since to Until.
 )
 
 // Key identifies the target of an override: an endpoint, a service's manual list, settings or split, matching endpoints
@@ -59,7 +59,7 @@ func (k Key) Compare(other Key) int {
 
 // encode returns a string that is unique to k. Routes cannot collide with services, because no service has an empty
 // name.
-func (k Key) text() string {
+func (k Key) encode() string {
 	if k.Route != "" {
 		return "\x00" + k.Endpoint + "\x00" + k.Route
 	}
@@ -68,20 +68,20 @@ func (k Key) text() string {
 
 // ID returns the override's ID for use in URLs. It has 16 hexadecimal digits and is the same on every server.
 func (k Key) ID() string {
-	sum := sha256.Sum256([]byte(k.text()))
+	sum := sha256.Sum256([]byte(k.encode()))
 	return replica.FormatID(binary.BigEndian.Uint64(sum[:]))
 }
 
 // Name describes k for use in messages.
 func (k Key) Name() string {
 	switch k.Kind() {
-	case OfRoute, OfClaim:
+	case KindRoute, KindClaim:
 		return "route " + k.Route
-	case OfSelection:
+	case KindSelection:
 		return "endpoints with " + k.Selection().String()
-	case OfList:
+	case KindList:
 		return fmt.Sprintf("list of service %q", k.Service)
-	case OfEndpoint:
+	case KindEndpoint:
 		return fmt.Sprintf("host %s of service %q", k.Endpoint, k.Service)
 	default:
 		return fmt.Sprintf("%s of service %q", k.Endpoint, k.Service)
@@ -91,11 +91,11 @@ func (k Key) Name() string {
 // Attr returns k as a log attribute.
 func (k Key) Attr() slog.Attr {
 	switch k.Kind() {
-	case OfRoute, OfClaim:
+	case KindRoute, KindClaim:
 		return slog.String("route", k.Route)
-	case OfSelection:
+	case KindSelection:
 		return slog.String("endpoints", k.Selection().String())
-	case OfList:
+	case KindList:
 		return slog.String("service", k.Service)
 	default:
 		return slog.GroupAttrs("", slog.String("service", k.Service), slog.String("endpoint", k.Endpoint))
@@ -104,7 +104,7 @@ func (k Key) Attr() slog.Attr {
 
 // NeedsExtendedFormat implements antientropy.Record. The earliest EDS servers know only lists and endpoint overrides,
 // and reject a whole message that contains any other kind.
-func (k Key) Later() bool { return k.Kind() != OfEndpoint && k.Kind() != OfList }
+func (k Key) Later() bool { return k.Kind() != KindEndpoint && k.Kind() != KindList }
 
 // Override is an operator's instruction that takes precedence over what rollcall observes. Its Kind determines which
 // fields are used. Do not modify Endpoints, Tags, To or Split once the override is in a Store.
@@ -130,27 +130,27 @@ type Override struct {
 
 	Split   *split.Split `json:"Split,omitempty"`   // For KindSplit.
 	Step    int          `json:"-"`                 // The step that the split's ramp has reached at this server.
-	Control *Control     `json:"Control,omitempty"` // For KindCourse and KindRollback.
+	Control *RampControl `json:"Control,omitempty"` // For KindCourse and KindRollback.
 
 	// Who declared the override in a file. Kept when another actor changes or revokes it.
-	Owner  string    `json:"Owner,omitempty"`
-	Actor  string    `json:"Actor,omitempty"`
-	Reason string    `json:"Reason,omitempty"`
-	Exact  string    `json:"Exact,omitempty"` // Only on the wire and on disk. See withPortableReason.
-	Since  time.Time `json:"Since"`           // Creation time in UTC. The Store fills it in if it is zero.
-	Until  time.Time `json:"Until,omitzero"`  // Expiry by the wall clock, or zero for none.
+	Owner       string    `json:"Owner,omitempty"`
+	Actor       string    `json:"Actor,omitempty"`
+	Reason      string    `json:"Reason,omitempty"`
+	ExactReason string    `json:"Exact,omitempty"` // Only on the wire and on disk. See withPortableReason.
+	Since       time.Time `json:"Since"`           // Creation time in UTC. The Store fills it in if it is zero.
+	Until       time.Time `json:"Until,omitzero"`  // Expiry by the wall clock, or zero for none.
 
 	// For is the override's duration, if one was given. Each server measures it on its monotonic clock. Older servers
 	// that do not know For use Until.
 	For time.Duration `json:"For,omitempty"`
 	// The rest of For when the message was sent. Negative if it had elapsed.
-	Left time.Duration `json:"Left,omitempty"`
+	Remaining time.Duration `json:"Left,omitempty"`
 
 	// Age is how long a ramp had been running when the message was sent.
 	Age time.Duration `json:"Age,omitempty"`
 
-	end   time.Time // The end of For on the monotonic clock. See startClocks.
-	began time.Time // When the ramp was created, on the monotonic clock.
+	deadline  time.Time // The end of For on the monotonic clock. See startClocks.
+	rampStart time.Time // When the ramp was created, on the monotonic clock.
 }
 
 // Endpoint is an endpoint in a manual list.
@@ -166,7 +166,7 @@ type Target struct {
 }
 
 // TargetWeights returns the targets' weights by service, or nil if there are no targets.
-func Shares(to []Target) map[string]uint32 {
+func TargetWeights(to []Target) map[string]uint32 {
 	if len(to) == 0 {
 		return nil
 	}
@@ -178,22 +178,22 @@ func Shares(to []Target) map[string]uint32 {
 }
 
 // IsDeclared reports whether o is as its owner declared it, meaning that no other actor has changed it since.
-func (o Override) Declared() bool { return o.Owner != "" && o.Owner == o.Actor && !o.Revoked }
+func (o Override) IsDeclared() bool { return o.Owner != "" && o.Owner == o.Actor && !o.Revoked }
 
 // ETag returns the strong ETag of o.
-func (o Override) Tag() string { return o.Stamp.String() }
+func (o Override) ETag() string { return o.Stamp.String() }
 
 // HasEffect reports whether o sets an endpoint's state, weight or tags, a service setting, or a split.
-func (o Override) Sets() bool {
-	has := o.fields()
-	return has.host || has.settings || has.split
+func (o Override) HasEffect() bool {
+	has := o.usedFields()
+	return has.endpoint || has.settings || has.split
 }
 
 // IsActive reports whether o is neither revoked nor expired at now.
-func (o Override) InForce(now time.Time) bool {
+func (o Override) IsActive(now time.Time) bool {
 	end := o.Until
-	if !o.end.IsZero() {
-		end = o.end
+	if !o.deadline.IsZero() {
+		end = o.deadline
 	}
 	return !o.Revoked && (end.IsZero() || now.Before(end))
 }

@@ -28,7 +28,7 @@ func TestLateRevocationIsInTheAudit(t *testing.T) {
 	if e := entries[0]; e.Action != Overtaken || !e.Override.Revoked || e.Override.Actor != "bob" || e.Before == nil || e.Before.State != Drain {
 		t.Errorf("the newest entry is %+v", e)
 	}
-	if list, _ := s.InForce(); len(list) != 1 || list[0].State != Drain {
+	if list, _ := s.Active(); len(list) != 1 || list[0].State != Drain {
 		t.Errorf("in force: %+v", list)
 	}
 }

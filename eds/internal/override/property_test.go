@@ -136,7 +136,7 @@ func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 				}
 			}
 			checkSums(rt, s, clock.at)
-			if first != nil && (first.Digest() != s.Digest() || first.ServiceTag("a") != s.ServiceTag("a")) {
+			if first != nil && (first.Digest() != s.Digest() || first.ServiceETag("a") != s.ServiceETag("a")) {
 				rt.Fatal("what two servers hold is the same, their sums are not")
 			}
 			if news, err := s.Merge(all); err != nil || len(news) > 0 {
@@ -152,19 +152,19 @@ func checkSums(t *rapid.T, s *Store, now time.Time) {
 	var digest replica.Digest
 	etags := make(map[string]etag)
 	var force []Override
-	for _, r := range s.all {
+	for _, r := range s.records {
 		digest[bucketOf(r.Key)] ^= r.hash()
-		if r.InForce(now) != r.inForce {
-			t.Fatalf("%s is in force: %t", r.Name(), r.inForce)
+		if r.IsActive(now) != r.active {
+			t.Fatalf("%s is in force: %t", r.Name(), r.active)
 		}
-		if r.inForce {
+		if r.active {
 			force = append(force, r.Override)
 			etags[r.Service] = etags[r.Service].toggle(r)
 		}
 	}
 	slices.SortFunc(force, func(a, b Override) int { return a.Compare(b.Key) })
-	got, _ := s.InForce()
-	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.force || len(force)+len(got) > 0 && !reflect.DeepEqual(got, force) {
+	got, _ := s.Active()
+	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.activeCount || len(force)+len(got) > 0 && !reflect.DeepEqual(got, force) {
 		t.Fatalf("in force are %+v\nwant %+v", got, force)
 	}
 }
@@ -188,7 +188,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 				s, k := pick(), rapid.SampledFrom(someKeys).Draw(rt, "key")
 				before := s.clock.Last
 				o, _, err := s.Edit(Edit{Key: k, Change: func(was Override, exists bool) (Override, error) {
-					if known := held(s)[k]; exists != (!known.Stamp.IsZero() && known.InForce(clock.at)) {
+					if known := held(s)[k]; exists != (!known.Stamp.IsZero() && known.IsActive(clock.at)) {
 						rt.Fatalf("%+v is there: %t", known, exists)
 					}
 					was.Mode, was.State, was.Since = Pin, "", time.Time{}
@@ -207,7 +207,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 			"revoke": func(rt *rapid.T) {
 				s, k := pick(), rapid.SampledFrom(someKeys).Draw(rt, "key")
 				known := held(s)[k]
-				there := !known.Stamp.IsZero() && known.InForce(clock.at)
+				there := !known.Stamp.IsZero() && known.IsActive(clock.at)
 				if _, _, err := s.Revoke(k, "", "", nil); (err == nil) != there {
 					rt.Fatalf("revoked %+v: %v", known, err)
 				}

@@ -15,15 +15,15 @@ import (
 
 // RampControl is the content of a course or rollback record. It applies to one ramp only, because a later split of the
 // same service has a different stamp.
-type Control struct {
-	Of     replica.Stamp `json:"Of"`     // The stamp of the split that the record applies to.
-	Course split.Course  `json:"Course"` // Zero for a rollback.
+type RampControl struct {
+	SplitStamp replica.Stamp `json:"Of"`     // The stamp of the split that the record applies to.
+	Course     split.Course  `json:"Course"` // Zero for a rollback.
 }
 
-func (o Override) ramps() bool { return o.Split != nil && o.Split.Ramp != nil }
+func (o Override) hasRamp() bool { return o.Split != nil && o.Split.Ramp != nil }
 
 // CurrentSplit returns the split with the shares of the step that this server has reached, or nil if o has no split.
-func (o Override) Shares() *split.Split {
+func (o Override) CurrentSplit() *split.Split {
 	if o.Split == nil {
 		return nil
 	}
@@ -33,22 +33,22 @@ func (o Override) Shares() *split.Split {
 // Ramp is an active split with a ramp, together with its control records.
 type Ramp struct {
 	Override
-	Position split.Position // This server's progress.
-	Course   split.Course
-	Elapsed  time.Duration // Time since the ramp was created, on the monotonic clock.
-	Back     *Override     // The rollback record with its actor and reason, or nil.
-	Changed  *Override     // The latest course record, or nil.
+	Position     split.Position // This server's progress.
+	Course       split.Course
+	Elapsed      time.Duration // Time since the ramp was created, on the monotonic clock.
+	Rollback     *Override     // The rollback record with its actor and reason, or nil.
+	CourseChange *Override     // The latest course record, or nil.
 }
 
 // Ramp returns a service's active ramp, if it has one.
 func (s *Store) Ramp(service string) (Ramp, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r := s.all[Key{Service: service, Endpoint: Split}]
-	if !r.inForce || !r.ramps() {
+	r := s.records[Key{Service: service, Endpoint: SplitKey}]
+	if !r.active || !r.hasRamp() {
 		return Ramp{}, false
 	}
-	return s.ramp(r, func(k Key) record { return s.all[k] }, s.now()), true
+	return s.buildRamp(r, func(k Key) record { return s.records[k] }, s.now()), true
 }
 
 // Ramps returns all active ramps.
@@ -57,18 +57,18 @@ func (s *Store) Ramps() []Ramp {
 	defer s.mu.RUnlock()
 	var list []Ramp
 	for k := range s.ramps {
-		list = append(list, s.ramp(s.all[k], func(k Key) record { return s.all[k] }, s.now()))
+		list = append(list, s.buildRamp(s.records[k], func(k Key) record { return s.records[k] }, s.now()))
 	}
 	return list
 }
 
-func (s *Store) ramp(r record, get func(Key) record, now time.Time) Ramp {
-	ramp := Ramp{Override: r.Override, Position: r.Position, Elapsed: now.Sub(r.began)}
-	if c := get(Key{Service: r.Service, Endpoint: Course}); c.Control != nil && c.Control.Of == r.Stamp {
-		ramp.Changed, ramp.Course = &c.Override, c.Control.Course
+func (s *Store) buildRamp(r record, get func(Key) record, now time.Time) Ramp {
+	ramp := Ramp{Override: r.Override, Position: r.Position, Elapsed: now.Sub(r.rampStart)}
+	if c := get(Key{Service: r.Service, Endpoint: CourseKey}); c.Control != nil && c.Control.SplitStamp == r.Stamp {
+		ramp.CourseChange, ramp.Course = &c.Override, c.Control.Course
 	}
-	if c := get(Key{Service: r.Service, Endpoint: Back}); c.Control != nil && c.Control.Of == r.Stamp {
-		ramp.Back = &c.Override
+	if c := get(Key{Service: r.Service, Endpoint: RollbackKey}); c.Control != nil && c.Control.SplitStamp == r.Stamp {
+		ramp.Rollback = &c.Override
 	}
 	return ramp
 }
@@ -76,10 +76,10 @@ func (s *Store) ramp(r record, get func(Key) record, now time.Time) Ramp {
 // SavePosition stores this server's progress in a ramp, unless the course has changed meanwhile. The position is not
 // replicated. It takes effect even after replica.ErrUnwritten, because a full disk must not keep traffic on a failing
 // version.
-func (s *Store) Reached(of Ramp, p split.Position) error {
-	_, err := s.enqueue(&write{heard: true, err: errAbandoned, apply: func(b *batch) error {
-		if now, ok := b.rampOf(of.Stamp, of.Service); ok && now.Course == p.Course && (now.Back == nil || p.Step == split.Back) {
-			b.move(now, p)
+func (s *Store) SavePosition(ramp Ramp, p split.Position) error {
+	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
+		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course && (current.Rollback == nil || p.Step == split.Back) {
+			b.setPosition(current, p)
 		}
 		return nil
 	}})
@@ -88,19 +88,19 @@ func (s *Store) Reached(of Ramp, p split.Position) error {
 
 // ControlRamp changes a ramp's course on all servers, or rolls the ramp back permanently. As with SavePosition, the
 // change takes effect even after replica.ErrUnwritten.
-func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) error {
-	k := Key{Service: of.Service, Endpoint: Course}
-	if back {
-		k.Endpoint, c = Back, split.Course{}
+func (s *Store) ControlRamp(ramp Ramp, rollBack bool, c split.Course, actor, reason string) error {
+	k := Key{Service: ramp.Service, Endpoint: CourseKey}
+	if rollBack {
+		k.Endpoint, c = RollbackKey, split.Course{}
 	}
-	_, err := s.enqueue(&write{heard: true, err: errAbandoned, apply: func(b *batch) error {
-		switch now, ok := b.rampOf(of.Stamp, of.Service); {
+	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
+		switch current, ok := b.rampOf(ramp.Stamp, ramp.Service); {
 		case !ok:
-			return fmt.Errorf("the ramp of service %q: %w", of.Service, ErrStale)
-		case back && now.Back != nil:
+			return fmt.Errorf("the ramp of service %q: %w", ramp.Service, ErrStale)
+		case rollBack && current.Rollback != nil:
 			return nil // Another server has already rolled it back.
 		}
-		_, err := b.create(Override{Key: k, Revoked: true, Control: &Control{Of: of.Stamp, Course: c}, Actor: actor, Reason: reason})
+		_, err := b.create(Override{Key: k, Revoked: true, Control: &RampControl{SplitStamp: ramp.Stamp, Course: c}, Actor: actor, Reason: reason})
 		return err
 	}})
 	return err
@@ -108,24 +108,24 @@ func (s *Store) Steer(of Ramp, back bool, c split.Course, actor, reason string) 
 
 // rampOf returns the service's active ramp, if its split has the given stamp.
 func (b *batch) rampOf(split replica.Stamp, service string) (Ramp, bool) {
-	r := b.get(Key{Service: service, Endpoint: Split})
-	if !r.inForce || !r.ramps() || r.Stamp != split {
+	r := b.get(Key{Service: service, Endpoint: SplitKey})
+	if !r.active || !r.hasRamp() || r.Stamp != split {
 		return Ramp{}, false
 	}
-	return b.store.ramp(r, b.get, b.now), true
+	return b.store.buildRamp(r, b.get, b.now), true
 }
 
 // applyControl moves this server's position as soon as a control record is stored. It ignores other overrides.
-func (b *batch) follow(by Override) {
-	if by.Control == nil {
+func (b *batch) applyControl(control Override) {
+	if control.Control == nil {
 		return
 	}
-	if ramp, ok := b.rampOf(by.Control.Of, by.Service); ok {
-		b.move(ramp, ramp.start(ramp.Course.Step))
+	if ramp, ok := b.rampOf(control.Control.SplitStamp, control.Service); ok {
+		b.setPosition(ramp, ramp.positionAt(ramp.Course.Step))
 	}
 }
 
-func (b *batch) move(ramp Ramp, to split.Position) {
+func (b *batch) setPosition(ramp Ramp, to split.Position) {
 	r := b.get(ramp.Key)
 	if r.Position.Step == to.Step && r.Position.Course == to.Course {
 		return
@@ -135,30 +135,30 @@ func (b *batch) move(ramp Ramp, to split.Position) {
 }
 
 // positionAt returns the position at the start of a step, or the rolled-back position if r was rolled back.
-func (r Ramp) start(step int) split.Position {
-	if r.Back != nil {
+func (r Ramp) positionAt(step int) split.Position {
+	if r.Rollback != nil {
 		step = split.Back
 	}
 	return split.Position{Step: step, Course: r.Course}
 }
 
 // initialPosition returns the position at which this server joins the ramp o.
-func (b *batch) position(o Override) split.Position {
-	if !o.ramps() {
+func (b *batch) initialPosition(o Override) split.Position {
+	if !o.hasRamp() {
 		return split.Position{}
 	}
-	ramp := b.store.ramp(record{Override: o}, b.get, b.now)
+	ramp := b.store.buildRamp(record{Override: o}, b.get, b.now)
 	step, _ := o.Split.Ramp.Due(ramp.Course, ramp.Elapsed)
-	return ramp.start(step)
+	return ramp.positionAt(step)
 }
 
 // controlAction returns the audit action for a control record, or "" for any other override.
-func (o Override) steered() Action {
+func (o Override) controlAction() Action {
 	switch {
 	case o.Control == nil:
 		return ""
-	case o.Kind() == OfBack:
-		return RampBack
+	case o.Kind() == KindRollback:
+		return RampRolledBack
 	case o.Control.Course.Paused:
 		return RampPaused
 	default:
@@ -168,26 +168,26 @@ func (o Override) steered() Action {
 
 // NeedsRefresh reports whether r's control records should be written again before they are purged. Without them, a
 // server that joined later would follow the original schedule.
-func (r Ramp) Aged(now time.Time) bool {
-	return r.Back != nil && r.Back.Aged(now) || r.Changed != nil && r.Changed.Aged(now)
+func (r Ramp) NeedsRefresh(now time.Time) bool {
+	return r.Rollback != nil && r.Rollback.NeedsRefresh(now) || r.CourseChange != nil && r.CourseChange.NeedsRefresh(now)
 }
 
 // RefreshRamp writes r's course record again. A ramp that will take no more steps on its own is instead replaced by a
 // plain split with its current shares.
-func (s *Store) Record(r Ramp) error {
-	if last := len(r.Split.Ramp.Steps) - 1; r.Back == nil && !r.Course.Paused && r.Position.Step < last {
-		return s.Steer(r, false, r.Course, r.Changed.Actor, r.Changed.Reason)
+func (s *Store) RefreshRamp(r Ramp) error {
+	if last := len(r.Split.Ramp.Steps) - 1; r.Rollback == nil && !r.Course.Paused && r.Position.Step < last {
+		return s.ControlRamp(r, false, r.Course, r.CourseChange.Actor, r.CourseChange.Reason)
 	}
-	by := r.Changed
-	if r.Back != nil {
-		by = r.Back
+	by := r.CourseChange
+	if r.Rollback != nil {
+		by = r.Rollback
 	}
-	_, _, err := s.Edit(Edit{Key: r.Key, Actor: by.Actor, Reason: by.Reason, Change: func(was Override, exists bool) (Override, error) {
-		if !exists || was.Stamp != r.Stamp {
-			return was, ErrUnchanged
+	_, _, err := s.Edit(Edit{Key: r.Key, Actor: by.Actor, Reason: by.Reason, Change: func(prev Override, exists bool) (Override, error) {
+		if !exists || prev.Stamp != r.Stamp {
+			return prev, ErrUnchanged
 		}
-		o := was.Keep(was, s.now())
-		o.Split = was.Split.At(r.Position.Step)
+		o := prev.WithExpiryOf(prev, s.now())
+		o.Split = prev.Split.At(r.Position.Step)
 		o.Split.Ramp, o.Since = nil, time.Time{}
 		return o, nil
 	}})

@@ -11,7 +11,7 @@ import (
 
 // climbing is a ramp of 5 % for a minute, 25 % for a minute, and then all.
 func climbing() Override {
-	return Override{Key: Key{Service: "web", Endpoint: Split}, Split: &split.Split{
+	return Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}},
 		Ramp: &split.Ramp{Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}},
 	}}
@@ -62,8 +62,8 @@ func TestAServerThatReceivesARampBeginsWhereItIs(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		exchange(t, a, b)
 		r := rampOf(t, b)
-		if r.Position.Step != 1 || r.Elapsed != 90*time.Second || r.Shares().Groups[0].Share != 25_000 {
-			t.Errorf("after 90 s it begins at step %d, %s, with %s", r.Position.Step, r.Elapsed, r.Shares())
+		if r.Position.Step != 1 || r.Elapsed != 90*time.Second || r.CurrentSplit().Groups[0].Share != 25_000 {
+			t.Errorf("after 90 s it begins at step %d, %s, with %s", r.Position.Step, r.Elapsed, r.CurrentSplit())
 		}
 		if at := rampOf(t, a).Position.Step; at != 0 {
 			t.Errorf("the other one is at step %d although nothing has taken it there", at)
@@ -76,11 +76,11 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		s, db := open(t, path)
 		set(t, s, climbing())
-		_, before := s.InForce()
-		if err := s.Reached(rampOf(t, s), split.Position{Step: 1}); err != nil {
+		_, before := s.Active()
+		if err := s.SavePosition(rampOf(t, s), split.Position{Step: 1}); err != nil {
 			t.Fatal(err)
 		}
-		list, revision := s.InForce()
+		list, revision := s.Active()
 		if revision == before || list[0].Step != 1 {
 			t.Errorf("in force is step %d at revision %d, %d before", list[0].Step, revision, before)
 		}
@@ -90,15 +90,15 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 		if r := rampOf(t, s); r.Position.Step != 1 || r.Elapsed != time.Minute {
 			t.Errorf("after a restart it is at step %d after %s", r.Position.Step, r.Elapsed)
 		}
-		if err := s.Steer(rampOf(t, s), true, split.Course{}, "ann", "errors"); err != nil {
+		if err := s.ControlRamp(rampOf(t, s), true, split.Course{}, "ann", "errors"); err != nil {
 			t.Fatal(err)
 		}
 		_ = db.Close()
 		s, _ = open(t, path)
-		if r := rampOf(t, s); r.Back == nil || r.Back.Reason != "errors" || r.Position.Step != split.Back {
-			t.Errorf("after a restart the rollback is %+v", r.Back)
+		if r := rampOf(t, s); r.Rollback == nil || r.Rollback.Reason != "errors" || r.Position.Step != split.Back {
+			t.Errorf("after a restart the rollback is %+v", r.Rollback)
 		}
-		if entries, err := s.Audit(time.Time{}, 10, ""); err != nil || entries[0].Action != RampBack || entries[0].Override.Actor != "ann" {
+		if entries, err := s.Audit(time.Time{}, 10, ""); err != nil || entries[0].Action != RampRolledBack || entries[0].Override.Actor != "ann" {
 			t.Errorf("the audit has %+v, %v", entries, err)
 		}
 	})
@@ -115,16 +115,16 @@ func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
 			course split.Course
 			share  split.Share
 		}{{false, split.Course{Step: 1, At: time.Second}, 25_000}, {true, split.Course{}, 0}} {
-			if err := a.Steer(rampOf(t, a), tt.back, tt.course, "ann", ""); err != nil {
+			if err := a.ControlRamp(rampOf(t, a), tt.back, tt.course, "ann", ""); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.Reached(late, late.Position); err != nil { // by what was known before
+			if err := a.SavePosition(late, late.Position); err != nil { // by what was known before
 				t.Fatal(err)
 			}
 			exchange(t, a, b)
 			for _, s := range []*Store{a, b} {
-				if list, _ := s.InForce(); list[0].Shares().Groups[0].Share != tt.share {
-					t.Errorf("the share is %s, want %s", list[0].Shares().Groups[0].Share, tt.share)
+				if list, _ := s.Active(); list[0].CurrentSplit().Groups[0].Share != tt.share {
+					t.Errorf("the share is %s, want %s", list[0].CurrentSplit().Groups[0].Share, tt.share)
 				}
 			}
 		}
@@ -137,22 +137,22 @@ func TestARollbackComesBeforeALaterPause(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, climbing())
 		exchange(t, a, b)
-		if err := a.Steer(rampOf(t, a), true, split.Course{}, "ann", ""); err != nil {
+		if err := a.ControlRamp(rampOf(t, a), true, split.Course{}, "ann", ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		if err := b.Steer(rampOf(t, b), false, split.Course{Step: 1, At: time.Second}, "bob", ""); err != nil {
+		if err := b.ControlRamp(rampOf(t, b), false, split.Course{Step: 1, At: time.Second}, "bob", ""); err != nil {
 			t.Fatal(err)
 		}
 		exchange(t, a, b)
 		for _, s := range []*Store{a, b} {
-			if r := rampOf(t, s); r.Back == nil || r.Changed == nil || r.Course.Step != 1 {
+			if r := rampOf(t, s); r.Rollback == nil || r.CourseChange == nil || r.Course.Step != 1 {
 				t.Errorf("%+v", r)
 			}
 		}
 		set(t, b, climbing()) // another ramp is not concerned
 		exchange(t, a, b)
-		if r := rampOf(t, a); r.Back != nil || r.Changed != nil || r.Position.Step != 0 {
+		if r := rampOf(t, a); r.Rollback != nil || r.CourseChange != nil || r.Position.Step != 0 {
 			t.Errorf("the next ramp begins with %+v", r)
 		}
 	})

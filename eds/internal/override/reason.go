@@ -11,8 +11,8 @@ import (
 )
 
 func checkReason(reason string) error {
-	if len(reason) > MaxReason {
-		return fmt.Errorf("reason is %d bytes: want at most %d", len(reason), MaxReason)
+	if len(reason) > MaxReasonBytes {
+		return fmt.Errorf("reason is %d bytes: want at most %d", len(reason), MaxReasonBytes)
 	}
 	if !utf8.ValidString(reason) {
 		return errors.New("reason is not UTF-8")
@@ -27,7 +27,7 @@ func checkReason(reason string) error {
 
 // withPortableReason prepares o for the wire and the disk. Earlier versions reject a reason that contains zero-width
 // joiners, so those are stripped from Reason and the original goes into ExactReason.
-func (o Override) portable() Override {
+func (o Override) withPortableReason() Override {
 	plain := strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
 			return -1
@@ -35,15 +35,15 @@ func (o Override) portable() Override {
 		return r
 	}, o.Reason)
 	if plain != o.Reason {
-		o.Reason, o.Exact = plain, o.Reason
+		o.Reason, o.ExactReason = plain, o.Reason
 	}
 	return o
 }
 
 // withExactReason is the inverse of withPortableReason.
-func (o Override) exact() Override {
-	if o.Exact != "" {
-		o.Reason, o.Exact = o.Exact, ""
+func (o Override) withExactReason() Override {
+	if o.ExactReason != "" {
+		o.Reason, o.ExactReason = o.ExactReason, ""
 	}
 	return o
 }

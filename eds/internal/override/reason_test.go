@@ -22,7 +22,7 @@ func TestReasonsWithJoinersReachEarlierVersionsAndComeBackWhole(t *testing.T) {
 	if strings.ContainsFunc(earlier, func(r rune) bool { return !unicode.IsPrint(r) }) || strings.Count(string(sent), `"Exact"`) != 1 {
 		t.Errorf("an earlier version reads %s", sent)
 	}
-	if got, _ := Decode(sent); len(got) != 1 || got[0].Reason != persian || got[0].Exact != "" {
+	if got, _ := Decode(sent); len(got) != 1 || got[0].Reason != persian || got[0].ExactReason != "" {
 		t.Errorf("it is read as %+v", got)
 	}
 }
@@ -40,7 +40,7 @@ func TestReasonsWithJoinersAreStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ = open(t, path)
-	if got, _ := s.InForce(); len(got) != 1 || got[0].Reason != emoji || got[0].Exact != "" {
+	if got, _ := s.Active(); len(got) != 1 || got[0].Reason != emoji || got[0].ExactReason != "" {
 		t.Errorf("after a restart there is %+v", got)
 	}
 	o.Reason = "a\u202eb"

@@ -19,22 +19,22 @@ func (s *Store) Restamp() {
 	ahead := s.clock.Last.IsTooFarAhead(s.now())
 	s.mu.RUnlock()
 	if ahead {
-		s.expireAll()
+		s.expireAndLog()
 	}
 }
 
 // restamp corrects the stamps that are too far in the future, if the servers' clocks agree.
 func (b *batch) restamp() {
 	s := b.store
-	if !b.clock.Last.IsTooFarAhead(b.now) || !s.sameTime(replica.MaxAhead) {
+	if !b.clock.Last.IsTooFarAhead(b.now) || !s.clocksAgree(replica.MaxAhead) {
 		return
 	}
 	b.clock.Last = replica.Stamp{}
-	for k := range s.all {
+	for k := range s.records {
 		r := b.get(k)
 		if r.Stamp.IsTooFarAhead(b.now) {
-			r = r.back(b.now)
-			b.put(put{record: r, fresh: true})
+			r = r.withCorrectedStamp(b.now)
+			b.put(put{record: r, local: true})
 			b.restamped++
 		}
 		b.clock.Observe(r.Stamp)
@@ -43,7 +43,7 @@ func (b *batch) restamp() {
 
 // correctStamp moves s back by whole days until it is less than a day ahead, which keeps it later than all stamps from
 // correct clocks. Every server computes the same result for s, and two stamps keep their order.
-func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
+func correctStamp(s replica.Stamp, now time.Time) replica.Stamp {
 	if s.IsTooFarAhead(now) {
 		s.Wall -= (s.Wall - now.UnixMilli()) / day.Milliseconds() * day.Milliseconds()
 	}
@@ -51,16 +51,16 @@ func stampBack(s replica.Stamp, now time.Time) replica.Stamp {
 }
 
 // withCorrectedStamp returns r with a corrected stamp, and with its times moved as if it had been created at now.
-func (r record) back(now time.Time) record {
-	r.Stamp = stampBack(r.Stamp, now)
+func (r record) withCorrectedStamp(now time.Time) record {
+	r.Stamp = correctStamp(r.Stamp, now)
 	if r.Control != nil {
-		r.Control = &Control{Of: stampBack(r.Control.Of, now), Course: r.Control.Course}
+		r.Control = &RampControl{SplitStamp: correctStamp(r.Control.SplitStamp, now), Course: r.Control.Course}
 	}
-	if since := Moment(now); r.Since.After(since) {
-		if !r.Until.IsZero() && (r.For > 0 || r.Until.Sub(since) > MaxFor) {
+	if since := WallTime(now); r.Since.After(since) {
+		if !r.Until.IsZero() && (r.For > 0 || r.Until.Sub(since) > MaxDuration) {
 			r.Until = since.Add(r.Until.Sub(r.Since))
 		}
 		r.Since = since
 	}
-	return r.seal(r.inForce)
+	return r.withDerivedFields(r.active)
 }

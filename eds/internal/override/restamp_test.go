@@ -18,7 +18,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, db := open(t, filepath.Join(t.TempDir(), "db"))
 				m, agree := newMachine(0), atomic.Bool{}
-				opts := Options{Now: m.now, SameTime: func(time.Duration) bool { return agree.Load() }}
+				opts := Options{Now: m.now, ClocksAgree: func(time.Duration) bool { return agree.Load() }}
 				restarted := func() *Store {
 					s, err := NewStore(db, opts)
 					if err != nil {
@@ -34,7 +34,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 				m.set(ahead)
 				drainFor(t, s, time.Hour)
 				set(t, s, climbing())
-				if err := s.Steer(rampOf(t, s), false, split.Course{Paused: true}, "ann", ""); err != nil {
+				if err := s.ControlRamp(rampOf(t, s), false, split.Course{Paused: true}, "ann", ""); err != nil {
 					t.Fatal(err)
 				}
 				if _, _, err := s.Revoke(ended, "ann", "", nil); err != nil {
@@ -52,11 +52,11 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 				}
 				exchange(t, s, other)
 				for _, s := range []*Store{s, restarted(), other} {
-					list, _ := s.InForce()
+					list, _ := s.Active()
 					if len(list) != 2 || list[0].Key != drained || !rampOf(t, s).Course.Paused {
 						t.Fatalf("in force are %+v", list)
 					}
-					if list[0].Since.After(m.now()) || list[0].EndsAt(m.now()).Sub(m.now()) > time.Hour+closeEnough {
+					if list[0].Since.After(m.now()) || list[0].EndsAt(m.now()).Sub(m.now()) > time.Hour+expiryTolerance {
 						t.Errorf("at %s an hour's drain says since %s until %s", m.now(), list[0].Since, list[0].EndsAt(m.now()))
 					}
 				}
@@ -79,9 +79,9 @@ func TestOverridesThatEndedByAWrongClockAreInForceAgain(t *testing.T) {
 		drain(t, s, drained, 50*time.Minute)
 		inForce := func(when string, want int) {
 			t.Helper()
-			time.Sleep(lookEvery)
+			time.Sleep(wallClockPollInterval)
 			synctest.Wait()
-			if list, _ := s.InForce(); len(list) != want {
+			if list, _ := s.Active(); len(list) != want {
 				t.Errorf("%s %d are in force, want %d", when, len(list), want)
 			}
 		}

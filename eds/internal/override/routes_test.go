@@ -13,7 +13,7 @@ import (
 
 var (
 	shop     = Key{Route: "shop.example.org/api"}
-	settings = Key{Service: "web", Endpoint: Settings}
+	settings = Key{Service: "web", Endpoint: SettingsKey}
 	halves   = &split.Split{Tag: "version", Groups: []split.Group{{Value: "1", Share: split.Whole / 2}, {Rest: true, Share: split.Whole / 2}}}
 )
 
@@ -50,9 +50,9 @@ func TestRoutesAndSettingsAreChecked(t *testing.T) {
 		"no setting":        {Override{Key: settings}, "nothing is set"},
 		"another protocol":  {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1 or h2`},
 		"another policy":    {Override{Key: settings, ServiceSettings: ServiceSettings{Policy: "best"}}, `lb_policy is "best"`},
-		"a split":           {Override{Key: Key{Service: "web", Endpoint: Split}, Split: halves}, ""},
-		"an empty split":    {Override{Key: Key{Service: "web", Endpoint: Split}}, "want shares"},
-		"half a split":      {Override{Key: Key{Service: "web", Endpoint: Split}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
+		"a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
+		"an empty split":    {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},
+		"half a split":      {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
 		"a split of a list": {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "for the split of a service alone"},
 		"a settings' state": {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, State: Drain}, "for a host, not for a service as a whole"},
 		"a host's protocol": {Override{Key: drained, State: Drain, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, "service as a whole"},
@@ -72,12 +72,12 @@ func TestRoutesAndSettingsOutliveARestart(t *testing.T) {
 	route := set(t, s, Override{Key: shop, To: []Target{{"a", 95}, {"b", 5}}})
 	h2 := set(t, s, Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}})
 	set(t, s, list("web", Merge, "10.0.0.1:80"))
-	digest, tag := s.Digest(), s.ServiceTag("web")
+	digest, tag := s.Digest(), s.ServiceETag("web")
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
 	s, _ = open(t, path)
-	if s.Digest() != digest || s.ServiceTag("web") != tag {
+	if s.Digest() != digest || s.ServiceETag("web") != tag {
 		t.Error("another digest or ETag after the restart")
 	}
 	if got, ok := s.Get(shop.ID()); !ok || len(got.To) != 2 || got.To[0].Weight != 95 || got.Stamp != route.Stamp {
@@ -86,14 +86,14 @@ func TestRoutesAndSettingsOutliveARestart(t *testing.T) {
 	if got, ok := s.Get(settings.ID()); !ok || got.Protocol != HTTP2 || got.Stamp != h2.Stamp {
 		t.Errorf("the settings are %+v", got)
 	}
-	if all, _ := s.InForce(); len(all) != 3 || all[0].Key != shop || all[2].Key != settings {
+	if all, _ := s.Active(); len(all) != 3 || all[0].Key != shop || all[2].Key != settings {
 		t.Errorf("in force is %+v", all)
 	}
 }
 
 func TestRoutesLeaveRoomForOverridesOfEndpoints(t *testing.T) {
 	_, db := open(t, filepath.Join(t.TempDir(), "db"))
-	s, err := NewStore(db, Options{MaxInForce: 10})
+	s, err := NewStore(db, Options{MaxActive: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestOverrideThatEndedWhileTheServerWasDownIsNotInForceAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all, _ := s.InForce(); len(all) != 0 {
+	if all, _ := s.Active(); len(all) != 0 {
 		t.Errorf("in force is %+v", all)
 	}
 	if entries, err := s.Audit(time.Time{}, 2, ""); err != nil || len(entries) != 2 || entries[0].Action != Expired || entries[1].Action != Expired {
@@ -141,7 +141,7 @@ func TestRouteEndsInTime(t *testing.T) {
 		if err := s.Expire(); err != nil {
 			t.Fatal(err)
 		}
-		if all, _ := s.InForce(); len(all) != 0 {
+		if all, _ := s.Active(); len(all) != 0 {
 			t.Errorf("in force is %+v", all)
 		}
 	})

@@ -38,7 +38,7 @@ func (s Selection) Key() Key {
 
 // Selection returns the conditions that k encodes, or nil if k is of another kind.
 func (k Key) Selection() Selection {
-	if k.Kind() != OfSelection {
+	if k.Kind() != KindSelection {
 		return nil
 	}
 	values, err := url.ParseQuery(k.Endpoint)
@@ -104,7 +104,7 @@ func (o Override) checkSelection() error {
 }
 
 // Matches reports whether e meets all conditions.
-func (s Selection) Has(e *fleet.Endpoint) bool {
+func (s Selection) Matches(e *fleet.Endpoint) bool {
 	for name, value := range s {
 		if ValueOf(name, e) != value {
 			return false
@@ -148,16 +148,16 @@ func (s Selection) names() []string {
 }
 
 // checkSelectionLimit returns ErrFull if o would exceed MaxSelections.
-func (b *batch) roomToSelect(o Override) error {
-	if o.Kind() != OfSelection || o.Revoked || b.get(o.Key).inForce {
+func (b *batch) checkSelectionLimit(o Override) error {
+	if o.Kind() != KindSelection || o.Revoked || b.get(o.Key).active {
 		return nil
 	}
 	n := 0
-	for _, other := range b.inForce() {
+	for _, other := range b.activeOverrides() {
 		if other.Service != "" {
 			break
 		}
-		if other.Kind() == OfSelection {
+		if other.Kind() == KindSelection {
 			n++
 		}
 	}

@@ -51,7 +51,7 @@ func TestSelectionHasEndpointsThatMeetAllConditions(t *testing.T) {
 		"zone=a": true, "zone=b": false, "region=eu&zone=a": true, "region=us&zone=a": false, "ip=10.0.0.1": true, "ip=10.0.0.2": false,
 		"tag.version=2": true, "tag.version=1": false, "tag.stage=prod": false, "tag.canary=true": true, "tag.version=2&zone=b": false,
 	} {
-		if got := (Key{Endpoint: text}).Selection().Has(e); got != want {
+		if got := (Key{Endpoint: text}).Selection().Matches(e); got != want {
 			t.Errorf("%s: %v", text, got)
 		}
 	}

@@ -45,10 +45,10 @@ const (
 // ApertureSize returns the minimum number of endpoints that each client receives, or 0 if it receives all of them. The
 // server's default does not apply to hashing policies, because those send a key to the same endpoint only if all
 // clients have the same endpoints.
-func (s ServiceSettings) PartSize(endpoints, ofServer int) int {
+func (s ServiceSettings) ApertureSize(endpoints, serverDefault int) int {
 	size := s.Aperture
 	if size == 0 && s.Policy != "ring_hash" && s.Policy != "maglev" {
-		size = ofServer
+		size = serverDefault
 	}
 	if size == ApertureOff || size >= endpoints {
 		return 0
@@ -141,13 +141,13 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 }
 
 // CopyTo copies the settings into an API response.
-func (s ServiceSettings) Show(in *client.Override) {
+func (s ServiceSettings) CopyTo(in *client.Override) {
 	j := s.JSON()
 	in.Protocol, in.Policy, in.Near, in.Warmup, in.Aperture = j.Protocol, j.Policy, j.Near, j.Warmup, string(j.Aperture)
 }
 
 // Diff returns the settings that differ between s and to.
-func (s ServiceSettings) Change(to ServiceSettings) SettingsChange {
+func (s ServiceSettings) Diff(to ServiceSettings) SettingsChange {
 	before, after := s.JSON(), to.JSON()
 	return SettingsChange{
 		Protocol: changed(before.Protocol, after.Protocol),
@@ -159,18 +159,18 @@ func (s ServiceSettings) Change(to ServiceSettings) SettingsChange {
 }
 
 // Describe lists the settings that are set, for display.
-func (s ServiceSettings) Words() string {
-	said := []string{s.Protocol, s.Policy}
+func (s ServiceSettings) Describe() string {
+	parts := []string{s.Protocol, s.Policy}
 	if s.Near != "" {
-		said = append(said, "near "+string(s.Near))
+		parts = append(parts, "near "+string(s.Near))
 	}
 	if s.Warmup != 0 {
-		said = append(said, "warmup "+s.Warmup.String())
+		parts = append(parts, "warmup "+s.Warmup.String())
 	}
 	if s.Aperture != 0 {
-		said = append(said, "aperture "+string(s.JSON().Aperture))
+		parts = append(parts, "aperture "+string(s.JSON().Aperture))
 	}
-	return strings.Join(slices.DeleteFunc(said, func(s string) bool { return s == "" }), ", ")
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
 }
 
 func changed[T comparable](before, after T) *client.BeforeAfter[T] {
@@ -182,12 +182,12 @@ func changed[T comparable](before, after T) *client.BeforeAfter[T] {
 
 // Attr returns the settings as log attributes.
 func (s ServiceSettings) Attr() slog.Attr {
-	return slog.GroupAttrs("", logged("protocol", s.Protocol), logged("lb_policy", s.Policy), logged("near", s.Near), logged("warmup", s.Warmup),
-		logged("aperture", string(s.JSON().Aperture)))
+	return slog.GroupAttrs("", optionalAttr("protocol", s.Protocol), optionalAttr("lb_policy", s.Policy), optionalAttr("near", s.Near), optionalAttr("warmup", s.Warmup),
+		optionalAttr("aperture", string(s.JSON().Aperture)))
 }
 
 // optionalAttr returns a log attribute, or an empty one, which handlers skip, if value is zero.
-func logged[T comparable](name string, value T) slog.Attr {
+func optionalAttr[T comparable](name string, value T) slog.Attr {
 	if value == *new(T) {
 		return slog.Attr{}
 	}
@@ -197,7 +197,7 @@ func logged[T comparable](name string, value T) slog.Attr {
 func (s ServiceSettings) check() error {
 	switch {
 	case s == ServiceSettings{}:
-		return fmt.Errorf("nothing is set: want %s", settingsBy("or"))
+		return fmt.Errorf("nothing is set: want %s", joinSettingNames("or"))
 	case s.Protocol != "" && s.Protocol != HTTP1 && s.Protocol != HTTP2:
 		return fmt.Errorf("protocol is %.100q: want %s or %s", s.Protocol, HTTP1, HTTP2)
 	case s.Policy != "" && !slices.Contains(policies, s.Policy):
@@ -213,7 +213,7 @@ func (s ServiceSettings) check() error {
 }
 
 // joinSettingNames lists the names of all settings, with conjunction before the last one.
-func settingsBy(word string) string {
+func joinSettingNames(conjunction string) string {
 	last := len(SettingNames) - 1
-	return strings.Join(SettingNames[:last], ", ") + " " + word + " " + SettingNames[last]
+	return strings.Join(SettingNames[:last], ", ") + " " + conjunction + " " + SettingNames[last]
 }

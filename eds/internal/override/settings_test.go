@@ -29,10 +29,10 @@ func TestEachSettingIsKnownEverywhere(t *testing.T) {
 			t.Errorf("%s: %+v is read as %+v, %v", name, s, read, err)
 		}
 		var answered client.Override
-		if s.Show(&answered); reflect.DeepEqual(answered, client.Override{}) {
+		if s.CopyTo(&answered); reflect.DeepEqual(answered, client.Override{}) {
 			t.Errorf("%s: the answer about an override does not have it", name)
 		}
-		for what, v := range map[string]any{"a declared file": s.JSON(), "a preview": ServiceSettings{}.Change(s)} {
+		for what, v := range map[string]any{"a declared file": s.JSON(), "a preview": ServiceSettings{}.Diff(s)} {
 			b, err := json.Marshal(v)
 			var fields map[string]any
 			if err := json.Unmarshal(b, &fields); err != nil {
@@ -42,7 +42,7 @@ func TestEachSettingIsKnownEverywhere(t *testing.T) {
 				t.Errorf("%s: %s has %s, %v", name, what, b, err)
 			}
 		}
-		if s.Words() == "" {
+		if s.Describe() == "" {
 			t.Errorf("%s: the overview does not have it", name)
 		}
 		if logged := s.Attr().Value.Group(); len(logged) != len(SettingNames) || logged[i].Key != name {

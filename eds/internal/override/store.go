@@ -28,7 +28,7 @@ import (
 const format = "1"
 
 // DefaultMaxActive is the default limit on active overrides. As many ended ones may be kept in addition.
-const DefaultMaxInForce = 10_000
+const DefaultMaxActive = 10_000
 
 var (
 	bucket     = []byte("overrides") // Keyed by diskKey.
@@ -43,11 +43,11 @@ type Options struct {
 	Now    func() time.Time // Defaults to time.Now.
 	Logger *slog.Logger     // If nil, nothing is logged.
 
-	MaxInForce int // Zero means DefaultMaxActive.
+	MaxActive int // Zero means DefaultMaxActive.
 
 	// ClocksAgree reports whether the other EDS servers respond and their clocks are within the given distance of this
 	// server's. If it is nil, the clocks are assumed to agree.
-	SameTime func(within time.Duration) bool
+	ClocksAgree func(within time.Duration) bool
 
 	Reserved reserved.Names // Service names for which Edit rejects overrides.
 
@@ -68,41 +68,41 @@ func BucketNames() []string {
 // Store is a persistent last-writer-wins map of overrides. It is safe for concurrent use, except that Run and
 // DrainOutbox must each have a single caller. A write returns after bbolt has synced it to disk.
 type Store struct {
-	db       database.Transactor
-	now      func() time.Time
-	logger   *slog.Logger
-	most     int // Limit on active overrides. The limit on all records is twice this.
-	reserved reserved.Names
-	sameTime func(within time.Duration) bool
-	changed  latest.Signal
-	made     latest.Signal
-	sooner   latest.Signal // Signaled when the next expiry moves earlier.
+	db          database.Transactor
+	now         func() time.Time
+	logger      *slog.Logger
+	maxActive   int // Limit on active overrides. The limit on all records is twice this.
+	reserved    reserved.Names
+	clocksAgree func(within time.Duration) bool
+	changed     latest.Signal
+	outboxReady latest.Signal
+	expiryMoved latest.Signal // Signaled when the next expiry moves earlier.
 
 	unreadable func(kind string)
-	skipped    skipped
+	skipped    skippedKeys
 
-	queueing sync.Mutex // Guards queue.
-	queue    []*write
+	queueMu sync.Mutex // Guards queue.
+	queue   []*pendingWrite
 
 	// writeMu is held by the goroutine that commits the queue. It guards the fields below.
-	writing   sync.Mutex
-	clock     replica.Clock // Changing it also requires mu.
-	keptAudit auditSize
-	evicted   replica.Stamp // The highest evicted stamp. See evict.go.
+	writeMu  sync.Mutex
+	clock    replica.Clock // Changing it also requires mu.
+	auditLog auditLog
+	evicted  replica.Stamp // The highest evicted stamp. See evict.go.
 
-	mu       sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
-	all      map[Key]record
-	byID     map[string]Key
-	force    int
-	ramps    map[Key]bool    // The keys of active ramps.
-	etags    map[string]etag // Keyed by service.
-	buckets  replica.Digest
-	stale    map[Key]bool // Keys that have changed since sorted was built.
-	sorted   []Override   // The active overrides. Copy-on-write, because callers keep the slice.
-	claims   []Override   // Cached result of Claims, or nil if it must be rebuilt.
-	expiry   expiry
-	revision uint64
-	fresh    []Override // Local changes that DrainOutbox has not returned yet.
+	mu          sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
+	records     map[Key]record
+	byID        map[string]Key
+	activeCount int
+	ramps       map[Key]bool    // The keys of active ramps.
+	etags       map[string]etag // Keyed by service.
+	digest      replica.Digest
+	stale       map[Key]bool // Keys that have changed since sorted was built.
+	sorted      []Override   // The active overrides. Copy-on-write, because callers keep the slice.
+	claims      []Override   // Cached result of Claims, or nil if it must be rebuilt.
+	expiry      expirySchedule
+	revision    uint64
+	outbox      []Override // Local changes that DrainOutbox has not returned yet.
 
 	overtaken int // See OvertakenCount.
 }
@@ -113,15 +113,15 @@ type record struct {
 	Ended    bool           `json:"Ended,omitempty"`   // The override has expired, and the audit log says so.
 	Position split.Position `json:"Position,omitzero"` // This server's progress in the ramp.
 
-	inForce bool
-	sum     [sha256.Size]byte // Hash of the key and the stamp.
+	active bool
+	sum    [sha256.Size]byte // Hash of the key and the stamp.
 }
 
 // NewStore loads the overrides from db. The caller owns db, and closes it after the last call to the Store.
 func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	s := &Store{
-		db: db, now: opts.Now, logger: opts.Logger, most: cmp.Or(opts.MaxInForce, DefaultMaxInForce), reserved: opts.Reserved, changed: latest.NewSignal(), made: latest.NewSignal(), sooner: latest.NewSignal(), clock: replica.Clock{Server: opts.Server},
-		all: make(map[Key]record), byID: make(map[string]Key), etags: make(map[string]etag), stale: make(map[Key]bool), ramps: make(map[Key]bool),
+		db: db, now: opts.Now, logger: opts.Logger, maxActive: cmp.Or(opts.MaxActive, DefaultMaxActive), reserved: opts.Reserved, changed: latest.NewSignal(), outboxReady: latest.NewSignal(), expiryMoved: latest.NewSignal(), clock: replica.Clock{Server: opts.Server},
+		records: make(map[Key]record), byID: make(map[string]Key), etags: make(map[string]etag), stale: make(map[Key]bool), ramps: make(map[Key]bool),
 	}
 	if s.now == nil {
 		s.now = time.Now
@@ -129,8 +129,8 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	if s.logger == nil {
 		s.logger = slog.New(slog.DiscardHandler)
 	}
-	if s.sameTime = opts.SameTime; s.sameTime == nil {
-		s.sameTime = func(time.Duration) bool { return true }
+	if s.clocksAgree = opts.ClocksAgree; s.clocksAgree == nil {
+		s.clocksAgree = func(time.Duration) bool { return true }
 	}
 	if s.unreadable = opts.Unreadable; s.unreadable == nil {
 		s.unreadable = func(string) {}
@@ -138,7 +138,7 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	if err := db.Update(s.read); err != nil {
 		return nil, fmt.Errorf("read overrides: %w", err)
 	}
-	s.expireAll() // Overrides that expired while the server was down must never become active.
+	s.expireAndLog() // Overrides that expired while the server was down must never become active.
 	return s, nil
 }
 
@@ -155,7 +155,7 @@ func (s *Store) read(tx *bbolt.Tx) error {
 		return err
 	}
 	s.readEvicted(meta)
-	if err := s.keptAudit.read(tx); err != nil {
+	if err := s.auditLog.read(tx); err != nil {
 		return err
 	}
 	b, err := tx.CreateBucketIfNotExists(bucket)
@@ -170,8 +170,8 @@ func (s *Store) read(tx *bbolt.Tx) error {
 			return nil
 		}
 		s.clock.Observe(r.Stamp)
-		r.Override = r.begin(s.now())
-		s.put(r.seal(!r.Ended && !r.Revoked))
+		r.Override = r.startClocks(s.now())
+		s.put(r.withDerivedFields(!r.Ended && !r.Revoked))
 		return nil
 	})
 }
@@ -188,7 +188,7 @@ func readRecord(k, v []byte, self uuid.UUID) (record, error) {
 	if r.Stamp.IsZero() { // The record was written by a version without stamps.
 		r.Stamp = replica.Stamp{Wall: max(r.Since.UnixMilli(), 1), Server: self}
 	}
-	r.Override = r.exact()
+	r.Override = r.withExactReason()
 	return r, r.Check()
 }
 
@@ -206,44 +206,44 @@ func (s *Store) readServer(meta *bbolt.Bucket) error {
 }
 
 // withDerivedFields returns r with its ID, step, hash and active flag filled in.
-func (r record) seal(inForce bool) record {
-	r.ID, r.inForce, r.Step = r.Key.ID(), inForce, r.Position.Step
-	r.sum = sha256.Sum256([]byte(r.text() + "\x00" + r.Stamp.String()))
+func (r record) withDerivedFields(active bool) record {
+	r.ID, r.active, r.Step = r.Key.ID(), active, r.Position.Step
+	r.sum = sha256.Sum256([]byte(r.encode() + "\x00" + r.Stamp.String()))
 	return r
 }
 
 // put replaces the record for r's key. The caller holds mu.
 func (s *Store) put(r record) {
 	s.remove(r.Key)
-	s.all[r.Key], s.byID[r.ID] = r, r.Key
-	if r.inForce && r.ramps() {
+	s.records[r.Key], s.byID[r.ID] = r, r.Key
+	if r.active && r.hasRamp() {
 		s.ramps[r.Key] = true
 	}
 	s.count(r, 1)
-	s.expiry.ended(r)
-	if r.inForce && s.expiry.add(r.Override) {
-		s.sooner.Set()
+	s.expiry.addExpired(r)
+	if r.active && s.expiry.add(r.Override) {
+		s.expiryMoved.Set()
 	}
 }
 
 // remove deletes the record for a key. The caller holds mu.
 func (s *Store) remove(k Key) {
-	if k.Kind() == OfClaim {
+	if k.Kind() == KindClaim {
 		s.claims = nil
 	}
-	if r, ok := s.all[k]; ok {
+	if r, ok := s.records[k]; ok {
 		s.count(r, -1)
-		delete(s.all, k)
+		delete(s.records, k)
 		delete(s.byID, r.ID)
 		delete(s.ramps, k)
 	}
 }
 
 // count adds r to the checksums and counters if delta is 1, and removes it if delta is -1.
-func (s *Store) count(r record, by int) {
-	s.buckets[bucketOf(r.Key)] ^= r.hash()
-	if r.inForce {
-		s.force += by
+func (s *Store) count(r record, delta int) {
+	s.digest[bucketOf(r.Key)] ^= r.hash()
+	if r.active {
+		s.activeCount += delta
 		s.etags[r.Service] = s.etags[r.Service].toggle(r)
 		if s.etags[r.Service] == (etag{}) {
 			delete(s.etags, r.Service)
@@ -253,14 +253,14 @@ func (s *Store) count(r record, by int) {
 }
 
 // MaxActive returns the limit on active overrides.
-func (s *Store) Most() int { return s.most }
+func (s *Store) MaxActive() int { return s.maxActive }
 
 // Active returns the active overrides, sorted by key, and the store's revision. Callers must not modify the result.
-func (s *Store) InForce() ([]Override, uint64) {
+func (s *Store) Active() ([]Override, uint64) {
 	s.mu.RLock()
-	sorted, revision, fresh := s.sorted, s.revision, len(s.stale) == 0
+	sorted, revision, upToDate := s.sorted, s.revision, len(s.stale) == 0
 	s.mu.RUnlock()
-	if fresh {
+	if upToDate {
 		return sorted, revision
 	}
 	s.mu.Lock()
@@ -272,14 +272,14 @@ func (s *Store) InForce() ([]Override, uint64) {
 // sort brings sorted up to date. The caller holds mu.
 func (s *Store) sort() {
 	if len(s.stale) > 0 {
-		s.sorted = merged(s.sorted, maps.Keys(s.stale), func(k Key) record { return s.all[k] })
+		s.sorted = applyChanges(s.sorted, maps.Keys(s.stale), func(k Key) record { return s.records[k] })
 		clear(s.stale)
 	}
 }
 
 // applyChanges returns a copy of sorted in which each changed key has its current override from lookup, or is left out
 // if that is not active.
-func merged(sorted []Override, changed iter.Seq[Key], now func(Key) record) []Override {
+func applyChanges(sorted []Override, changed iter.Seq[Key], lookup func(Key) record) []Override {
 	keys := slices.SortedFunc(changed, Key.Compare)
 	list := make([]Override, 0, len(sorted)+len(keys))
 	for _, k := range keys {
@@ -288,7 +288,7 @@ func merged(sorted []Override, changed iter.Seq[Key], now func(Key) record) []Ov
 		if sorted = sorted[i:]; found {
 			sorted = sorted[1:]
 		}
-		if r := now(k); r.inForce {
+		if r := lookup(k); r.active {
 			list = append(list, r.Override)
 		}
 	}
@@ -300,8 +300,8 @@ func (s *Store) Get(id string) (Override, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	k, ok := s.byID[id]
-	r := s.all[k]
-	return r.Override, ok && r.inForce
+	r := s.records[k]
+	return r.Override, ok && r.active
 }
 
 // StampOf returns the stamp of the latest override with the given ID, active or not, and a revision that includes it.
@@ -309,34 +309,34 @@ func (s *Store) Get(id string) (Override, bool) {
 func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.all[s.byID[id]].Stamp, s.revision
+	return s.records[s.byID[id]].Stamp, s.revision
 }
 
 // Newest returns the latest override for a key, active or not. It returns the zero value if the key is unknown.
 func (s *Store) Newest(k Key) Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.all[k].Override
+	return s.records[k].Override
 }
 
 // Changed is signaled when the result of Active has changed. Signals are coalesced.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 // OutboxReady is signaled after this server has changed an override. Signals are coalesced.
-func (s *Store) Made() <-chan struct{} { return s.made }
+func (s *Store) Made() <-chan struct{} { return s.outboxReady }
 
 // maxOutbox limits the overrides that wait for DrainOutbox. Anti-entropy repairs any that are dropped.
-const maxFresh = 4096
+const maxOutbox = 4096
 
 // DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them. It must
 // have a single caller.
 func (s *Store) TakeMade() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fresh, now := s.fresh, s.now()
-	s.fresh = nil
+	fresh, now := s.outbox, s.now()
+	s.outbox = nil
 	for i := range fresh {
-		fresh[i] = fresh[i].withLeft(now)
+		fresh[i] = fresh[i].withRemaining(now)
 	}
 	return fresh
 }

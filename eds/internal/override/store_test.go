@@ -39,7 +39,7 @@ func newStore(t *testing.T) *Store {
 
 // plain returns what is in force without the fields that the store sets.
 func plain(s *Store) ([]Override, uint64) {
-	list, revision := s.InForce()
+	list, revision := s.Active()
 	list = slices.Clone(list)
 	for i := range list {
 		list[i].ID, list[i].Stamp = "", replica.Stamp{}
@@ -256,7 +256,7 @@ func TestConcurrentWrites(t *testing.T) {
 	}
 	wg.Wait()
 	slices.Sort(revisions)
-	if all, revision := s.InForce(); won != 1 || revision != 9 || len(all) != 9 || len(slices.Compact(revisions)) != 8 {
+	if all, revision := s.Active(); won != 1 || revision != 9 || len(all) != 9 || len(slices.Compact(revisions)) != 8 {
 		t.Errorf("%d won, revision %d, %d lists, revisions %v", won, revision, len(all), revisions)
 	}
 }

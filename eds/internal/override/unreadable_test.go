@@ -36,7 +36,7 @@ func TestUnreadableOverrideIsSkippedAndNamed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if inForce, _ := s.InForce(); len(inForce) != 1 || inForce[0].Service != "good" {
+			if inForce, _ := s.Active(); len(inForce) != 1 || inForce[0].Service != "good" {
 				t.Errorf("in force are %v", inForce)
 			}
 			if counted != UnreadableOverride || !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), "service=web") {
@@ -72,7 +72,7 @@ func TestUnreadableAuditEntriesAreSkippedAndCounted(t *testing.T) {
 	j := newJournal(t)
 	j.write(10, "")
 	for _, n := range []uint64{1, 4, 10} { // the oldest, one between, the newest
-		err := j.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(auditBucket).Put(sequence(n), []byte{0xff}) })
+		err := j.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(auditBucket).Put(sequenceKey(n), []byte{0xff}) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestUnreadableAuditEntriesAreSkippedAndCounted(t *testing.T) {
 	if counted != 5 {
 		t.Errorf("%d were counted", counted)
 	}
-	if err := store.Note(Done{Action: Confirmed, Service: "web"}); err != nil {
+	if err := store.RecordEvent(AuditEvent{Action: Confirmed, Service: "web"}); err != nil {
 		t.Errorf("nothing can be added: %v", err)
 	}
 	if entries, err := store.Audit(time.Time{}, 1, ""); err != nil || len(entries) != 1 || entries[0].Action != Confirmed {

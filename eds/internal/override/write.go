@@ -8,12 +8,12 @@ import (
 )
 
 // pendingWrite is a change that is waiting to be committed.
-type write struct {
-	apply    func(*batch) error // Must leave the batch's puts unchanged if it fails.
-	heard    bool               // Apply in memory even if the disk fails. Set for replicated and ramp changes.
-	err      error
-	revision uint64
-	done     bool
+type pendingWrite struct {
+	apply      func(*batch) error // Must leave the batch's puts unchanged if it fails.
+	bestEffort bool               // Apply in memory even if the disk fails. Set for replicated and ramp changes.
+	err        error
+	revision   uint64
+	done       bool
 }
 
 var errAbandoned = errors.New("the change was abandoned before it was written")
@@ -21,43 +21,43 @@ var errAbandoned = errors.New("the change was abandoned before it was written")
 // write commits a change and returns its revision. Changes that other goroutines have queued meanwhile join the same
 // transaction and share its fsync (group commit).
 func (s *Store) write(apply func(*batch) error) (uint64, error) {
-	return s.enqueue(&write{apply: apply, err: errAbandoned})
+	return s.enqueue(&pendingWrite{apply: apply, err: errAbandoned})
 }
 
-func (s *Store) enqueue(w *write) (uint64, error) {
-	s.queueing.Lock()
+func (s *Store) enqueue(w *pendingWrite) (uint64, error) {
+	s.queueMu.Lock()
 	s.queue = append(s.queue, w)
-	s.queueing.Unlock()
+	s.queueMu.Unlock()
 
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	if !w.done {
-		s.queueing.Lock()
+		s.queueMu.Lock()
 		queue := s.queue
 		s.queue = nil
-		s.queueing.Unlock()
+		s.queueMu.Unlock()
 		s.commit(queue)
 	}
 	return w.revision, w.err
 }
 
 // commit writes the queued changes to disk and then applies them in memory. The caller holds writeMu.
-func (s *Store) commit(queue []*write) {
+func (s *Store) commit(queue []*pendingWrite) {
 	for _, w := range queue {
 		w.done = true
 	}
-	b := s.begin()
+	b := s.newBatch()
 	ends := make([]int, len(queue))
 	for i, w := range queue {
 		w.err = w.apply(b)
 		ends[i] = len(b.puts)
 	}
 	if err := b.save(); err != nil {
-		b = s.begin() // Start over, so that overrides still expire when the disk fails.
+		b = s.newBatch() // Start over, so that overrides still expire when the disk fails.
 		for i, w := range queue {
 			// Replaces any earlier error, which may have depended on a change that was not stored.
 			w.err = fmt.Errorf("store the override: %w", err)
-			if w.heard {
+			if w.bestEffort {
 				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", replica.ErrUnwritten, err))
 			}
 			ends[i] = len(b.puts)
@@ -76,8 +76,8 @@ func (s *Store) commit(queue []*write) {
 }
 
 // newBatch starts a batch, which first expires overrides and corrects stamps.
-func (s *Store) begin() *batch {
-	b := &batch{store: s, now: s.now(), clock: s.clock, at: make(map[Key]int), tags: make(map[string]etag), evicted: s.evicted}
+func (s *Store) newBatch() *batch {
+	b := &batch{store: s, now: s.now(), clock: s.clock, putIndex: make(map[Key]int), etags: make(map[string]etag), evicted: s.evicted}
 	b.expire()
 	b.restamp()
 	return b
@@ -89,27 +89,27 @@ func (s *Store) publish(b *batch) uint64 {
 	defer s.mu.Unlock()
 	first := s.revision
 	s.clock.Last, s.evicted = b.clock.Last, b.evicted
-	s.overtaken += b.overtaken()
+	s.overtaken += b.countOvertaken()
 	for _, p := range b.puts {
-		if p.forget {
+		if p.remove {
 			s.remove(p.Key)
 		} else {
 			s.put(p.record)
 		}
-		if p.Stamp.Server == s.clock.Server && p.fresh {
-			s.fresh = append(s.fresh, p.Override)
+		if p.Stamp.Server == s.clock.Server && p.local {
+			s.outbox = append(s.outbox, p.Override)
 		}
 	}
-	s.fresh = s.fresh[max(0, len(s.fresh)-maxFresh):]
+	s.outbox = s.outbox[max(0, len(s.outbox)-maxOutbox):]
 	if b.rescanned {
-		s.findExpiry()
+		s.rebuildExpiry()
 	}
 	if len(b.puts) > 0 {
 		s.revision += uint64(len(b.puts))
 		s.changed.Set()
 	}
-	if len(s.fresh) > 0 {
-		s.made.Set()
+	if len(s.outbox) > 0 {
+		s.outboxReady.Set()
 	}
 	return first
 }

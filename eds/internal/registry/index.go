@@ -77,8 +77,8 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 func (x *index) updateOverrides(overrides []override.Override) {
 	before := x.overridesByService
 	x.overrides = overrides
-	routes, rest := cutPrefix(overrides, func(o override.Override) bool { return o.Kind() == override.OfRoute })
-	selecting, rest := cutPrefix(rest, func(o override.Override) bool { return o.Kind() == override.OfSelection })
+	routes, rest := cutPrefix(overrides, func(o override.Override) bool { return o.Kind() == override.KindRoute })
+	selecting, rest := cutPrefix(rest, func(o override.Override) bool { return o.Kind() == override.KindSelection })
 	x.updateOperatorRoutes(routes)
 	x.updateSelections(selecting)
 	x.overridesByService = groupByService(rest)
@@ -173,7 +173,7 @@ func (x *index) updateManualLists(in *Input, hist history) {
 	x.manualLists = make(map[*serviceCandidates][]override.Endpoint, len(prev))
 	for i := range in.Overrides {
 		o := &in.Overrides[i]
-		if o.Kind() != override.OfList {
+		if o.Kind() != override.KindList {
 			continue
 		}
 		c := x.getOrCreate(o.Service)

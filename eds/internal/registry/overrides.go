@@ -170,11 +170,11 @@ func (r *serviceOverrides) update(overrides []override.Override) bool {
 // set indexes o under endpoint, which is a member's UUID, an address, override.Settings or override.Split. A nil o
 // removes the entry.
 func (r *serviceOverrides) set(endpoint string, o *override.Override) {
-	if endpoint == override.Settings {
+	if endpoint == override.SettingsKey {
 		r.settings = o
-	} else if endpoint == override.Split {
+	} else if endpoint == override.SplitKey {
 		if r.split = o; o != nil {
-			o.Split = o.Shares()
+			o.Split = o.CurrentSplit()
 		}
 	} else if addr, err := netip.ParseAddrPort(endpoint); err == nil {
 		setOrDelete(r.byAddr, addr, o)
@@ -224,7 +224,7 @@ func parseSelections(overrides []override.Override) []selection {
 // latestMatching returns the latest override that selects h, or nil.
 func latestMatching(selections []selection, h Endpoint) (latest *override.Override) {
 	for _, s := range selections {
-		if s.conditions.Has(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
+		if s.conditions.Matches(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
 			latest = s.Override
 		}
 	}
@@ -253,7 +253,7 @@ func groupByService(all []override.Override) map[string][]override.Override {
 			n++
 		}
 		part := all[:n:n]
-		for len(part) > 0 && part[0].Kind() == override.OfList {
+		for len(part) > 0 && part[0].Kind() == override.KindList {
 			part = part[1:]
 		}
 		if len(part) > 0 {

@@ -152,7 +152,7 @@ func (s *script) rule(state override.State, words []string) {
 // split gives version 2 so many percent of the requests, and the rest the others; or nothing to no
 // group again.
 func (s *script) split(percent string) {
-	k := override.Key{Service: "s", Endpoint: override.Split}
+	k := override.Key{Service: "s", Endpoint: override.SplitKey}
 	if percent == "off" {
 		delete(s.made, k)
 		return
@@ -170,7 +170,7 @@ func (s *script) split(percent string) {
 
 // warmup has new endpoints come to their weight in so long.
 func (s *script) warmup(d string) {
-	k := override.Key{Service: "s", Endpoint: override.Settings}
+	k := override.Key{Service: "s", Endpoint: override.SettingsKey}
 	if d == "off" {
 		delete(s.made, k)
 		return

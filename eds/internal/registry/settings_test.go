@@ -53,7 +53,7 @@ func TestOperatorsRoutesAreInTheTable(t *testing.T) {
 
 func TestOperatorsSettingsAreThoseOfTheService(t *testing.T) {
 	r := New(defaults)
-	key := override.Key{Service: "web", Endpoint: override.Settings}
+	key := override.Key{Service: "web", Endpoint: override.SettingsKey}
 	for i, tt := range []struct {
 		set              override.Override
 		protocol, policy string

@@ -21,7 +21,7 @@ func TestOutageByAnOperatorIsNotBlamedOnWhoLeft(t *testing.T) {
 	key := override.Key{Service: "myservice"}
 	for name, overrides := range map[string][]override.Override{
 		"an empty pin": {{Key: key, Mode: override.Pin, Since: acted}},
-		"a split":      {{Key: override.Key{Service: "myservice", Endpoint: override.Split}, Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}}}, Since: acted}},
+		"a split":      {{Key: override.Key{Service: "myservice", Endpoint: override.SplitKey}, Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}}}, Since: acted}},
 		"overrides for each address": {
 			{Key: override.Key{Service: "myservice", Endpoint: left.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},
 			{Key: override.Key{Service: "myservice", Endpoint: serving.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},

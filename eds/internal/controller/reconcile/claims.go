@@ -68,7 +68,7 @@ func (c *Claims) Run(ctx context.Context) {
 // share records what is new in table, or is known for so long that the store would forget it.
 func (c *Claims) share(table *route.Table) {
 	known := c.overrides.Claims()
-	lasting := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.Aged(time.Now()) })
+	lasting := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
 	services := make(map[string]string)
 	for _, h := range table.Unshared(route.HoldersOf(lasting)) {
 		if len(known)+len(services) < claimsMost {
@@ -78,7 +78,7 @@ func (c *Claims) share(table *route.Table) {
 	if len(services) == 0 {
 		return
 	}
-	if err := c.overrides.Settle(services); err != nil {
+	if err := c.overrides.RecordClaims(services); err != nil {
 		c.logger.Warn("could not store which service has contested routes: check the disk of --data-dir", "routes", len(services), "err", err)
 	}
 }

@@ -50,7 +50,7 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 			}
 			has("h=web")
 		}
-		if err := store.Settle(map[string]string{"h": "api"}); err != nil {
+		if err := store.RecordClaims(map[string]string{"h": "api"}); err != nil {
 			t.Fatal(err)
 		}
 		has("h=api")

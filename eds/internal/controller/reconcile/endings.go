@@ -74,7 +74,7 @@ type ending struct {
 
 // over lists the overrides for processes that have left.
 func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
-	list, _ := e.overrides.InForce()
+	list, _ := e.overrides.Active()
 	if len(list) == 0 {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
 
 // end reports whether the disk may take another one.
 func (e *Endings) end(over ending) bool {
-	_, _, err := e.overrides.Revoke(over.key, override.Itself, over.reason, nil)
+	_, _, err := e.overrides.Revoke(over.key, override.SystemActor, over.reason, nil)
 	switch {
 	case errors.Is(err, override.ErrNotFound): // another server, or an operator, was first
 	case err != nil:

@@ -92,10 +92,10 @@ func (r *Ramps) look(snap *registry.Snapshot) {
 			at = ramp.Position
 		}
 		r.positions[ramp.Stamp] = r.next(snap, ramp, at)
-		if !ramp.Aged(time.Now()) {
+		if !ramp.NeedsRefresh(time.Now()) {
 			continue
 		}
-		if err := r.Overrides.Record(ramp); err != nil {
+		if err := r.Overrides.RefreshRamp(ramp); err != nil {
 			r.again.Warn("the course of a ramp could not be recorded again; trying again", "service", ramp.Service, "err", err)
 		}
 	}
@@ -104,7 +104,7 @@ func (r *Ramps) look(snap *registry.Snapshot) {
 // next takes a step of a ramp, if it is due and nothing is in its way.
 func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Position) split.Position {
 	now := split.Now{
-		Elapsed: ramp.Elapsed, Course: ramp.Course, Back: ramp.Back != nil,
+		Elapsed: ramp.Elapsed, Course: ramp.Course, Back: ramp.Rollback != nil,
 		Acked: func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
 		Met:   func() bool { return !snap.Isolated && r.Met() },
 	}
@@ -113,7 +113,7 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 	}
 	next, order, why := at.Next(ramp.Split.Ramp, now)
 	if next.Step != at.Step || next.Course != at.Course {
-		if err := r.unwritten(ramp, r.Overrides.Reached(ramp, next)); err != nil {
+		if err := r.unwritten(ramp, r.Overrides.SavePosition(ramp, next)); err != nil {
 			r.again.Warn("a step of a ramp could not be stored; trying again", "service", ramp.Service, "err", err)
 			return at
 		}
@@ -122,9 +122,9 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 	var err error
 	switch order {
 	case split.Pause:
-		err = r.Overrides.Steer(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.Itself, why)
+		err = r.Overrides.ControlRamp(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.SystemActor, why)
 	case split.TakeBack:
-		err = r.Overrides.Steer(ramp, true, split.Course{}, override.Itself, why)
+		err = r.Overrides.ControlRamp(ramp, true, split.Course{}, override.SystemActor, why)
 	case split.None:
 		return next
 	}

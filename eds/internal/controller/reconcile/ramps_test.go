@@ -46,7 +46,7 @@ func startRamp(t *testing.T) *ramping {
 	web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
 	web.Endpoints[1].Tags = map[string]string{"version": "2"}
 	r := &ramping{T: t, client: "edge-1", db: db, store: store, snap: registrytest.Settled(web)}
-	_, _, err = store.Edit(override.Edit{Key: override.Key{Service: "web", Endpoint: override.Split}, Change: func(o override.Override, _ bool) (override.Override, error) {
+	_, _, err = store.Edit(override.Edit{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{
 			Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}, AbortOn: split.Aborts(), MaxErrors: split.DefaultMaxErrors,
 		}}
@@ -124,8 +124,8 @@ func TestRampPausesForAllWhereClientsOrServersAreMissing(t *testing.T) {
 				if ramp := r.after(time.Minute+tt.patience-time.Second, 0); ramp.Course.Paused {
 					t.Error("it is paused too early")
 				}
-				if ramp := r.after(2*time.Second, 0); !ramp.Course.Paused || ramp.Changed.Reason == "" {
-					t.Errorf("it is not paused: %+v", ramp.Changed)
+				if ramp := r.after(2*time.Second, 0); !ramp.Course.Paused || ramp.CourseChange.Reason == "" {
+					t.Errorf("it is not paused: %+v", ramp.CourseChange)
 				}
 				r.behind, r.alone = false, false
 				r.after(10*time.Minute, 0)
@@ -144,7 +144,7 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := startRamp(t)
 				ramp := r.after(61*time.Second, 1)
-				if err := r.store.Steer(ramp, tt.back, split.Course{Step: 1, At: ramp.Elapsed, Paused: true}, "ann", "errors"); err != nil {
+				if err := r.store.ControlRamp(ramp, tt.back, split.Course{Step: 1, At: ramp.Elapsed, Paused: true}, "ann", "errors"); err != nil {
 					t.Fatal(err)
 				}
 				for range 40 {
@@ -154,7 +154,7 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				list, _ := r.store.InForce()
+				list, _ := r.store.Active()
 				if s := list[0].Split; s.Ramp != nil || s.Groups[0].Share != tt.want || list[0].Reason != "errors" {
 					t.Errorf("after 40 days it is %s, %+v, for %q", s, s.Ramp, list[0].Reason)
 				}
@@ -195,8 +195,8 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 				r := startRamp(t)
 				r.after(61*time.Second, 1)
 				trouble(r)
-				if ramp := r.after(time.Second, split.Back); ramp.Back == nil || ramp.Back.Reason != name {
-					t.Errorf("it was taken back for %+v", ramp.Back)
+				if ramp := r.after(time.Second, split.Back); ramp.Rollback == nil || ramp.Rollback.Reason != name {
+					t.Errorf("it was taken back for %+v", ramp.Rollback)
 				}
 				r.snap, r.nack, r.failed = registrytest.Settled(registrytest.Service("web", "10.0.0.1:80")), nil, 0
 				r.after(time.Hour, split.Back)
@@ -229,10 +229,10 @@ func TestRampIsTakenBackEvenIfTheDiskFails(t *testing.T) {
 		r.after(61*time.Second, 1)
 		_ = r.db.Close()
 		r.nack = &ledger.NACK{At: time.Now()}
-		if ramp := r.after(time.Second, split.Back); ramp.Back == nil || len(r.store.TakeMade()) == 0 {
-			t.Errorf("the other EDS servers receive nothing of it: %+v", ramp.Back)
+		if ramp := r.after(time.Second, split.Back); ramp.Rollback == nil || len(r.store.TakeMade()) == 0 {
+			t.Errorf("the other EDS servers receive nothing of it: %+v", ramp.Rollback)
 		}
-		if list, _ := r.store.InForce(); list[0].Step != split.Back {
+		if list, _ := r.store.Active(); list[0].Step != split.Back {
 			t.Errorf("%+v is in force", list)
 		}
 	})

@@ -236,7 +236,7 @@ func (s *Observations) rank(m *fleet.Member, e *registry.Endpoint) healthRank {
 
 // hasProtocolOverride reports whether an operator has set the protocol of a service.
 func hasProtocolOverride(overrides []override.Override, service string) bool {
-	key := override.Key{Service: service, Endpoint: override.Settings}
+	key := override.Key{Service: service, Endpoint: override.SettingsKey}
 	i, set := slices.BinarySearchFunc(overrides, key, func(o override.Override, k override.Key) int { return o.Compare(k) })
 	return set && overrides[i].Protocol != ""
 }

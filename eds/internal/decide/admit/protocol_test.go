@@ -105,7 +105,7 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 		if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, tt.refused) {
 			t.Errorf("%s after %q: refused are %v, want %v", tt.members, tt.spoke, got, tt.refused)
 		}
-		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.Settings}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
+		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
 		if got := ResolveProtocols(members, set, seen); !slicediff.Same(got, members) {
 			t.Errorf("%s: refused are %v although an operator has set the protocol", tt.members, refusedOf(got))
 		}
@@ -138,7 +138,7 @@ func TestRefusedForItsProtocolIsCountedAndNewsOnce(t *testing.T) {
 			t.Errorf("turn %d: %s news, refused are %v", turn, news, a.Refused())
 		}
 	}
-	set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.Settings}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1}}}
+	set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1}}}
 	if r := a.Admit(time.Now(), members, set, none); len(refusedOf(r.Members)) != 0 || a.Refused()[Protocol] != 0 {
 		t.Errorf("once an operator has set the protocol, refused are %v", a.Refused())
 	}

@@ -96,7 +96,7 @@ func New(in Input) Plan {
 }
 
 // Has reports whether an override is in the declared state of owner: no other actor has changed it since.
-func Has(owner string, o override.Override) bool { return o.Owner == owner && o.Declared() }
+func Has(owner string, o override.Override) bool { return o.Owner == owner && o.IsDeclared() }
 
 // Of returns the declared state of owner.
 func Of(owner string, inForce []override.Override) []override.Override {
@@ -149,7 +149,7 @@ func alike(a, b override.Override, why bool) bool {
 // effect encodes what o changes, and nothing else of it.
 func effect(o override.Override) []byte {
 	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
-	o.Since, o.Until, o.For, o.Left, o.Age = time.Time{}, time.Time{}, 0, 0, 0
+	o.Since, o.Until, o.For, o.Remaining, o.Age = time.Time{}, time.Time{}, 0, 0, 0
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
 	b, _ := json.Marshal(o) // the store has encoded it before
 	return b
@@ -161,10 +161,10 @@ func (p Plan) Edits(owner string) []override.Edit {
 	for i, s := range p.Steps {
 		was := ""
 		if !s.Before.Stamp.IsZero() && !s.Before.Revoked {
-			was = s.Before.Tag()
+			was = s.Before.ETag()
 		}
 		edits[i] = override.Edit{
-			Key: s.Key(), Actor: owner, Declares: true,
+			Key: s.Key(), Actor: owner, SetOwner: true,
 			IfMatch: func(_, tag string) bool { return tag == was },
 			Change: func(override.Override, bool) (override.Override, error) {
 				s.After.Revoked = s.Action == Revoke
@@ -182,7 +182,7 @@ func Tag(state []override.Override) string {
 	}
 	hash := sha256.New()
 	for _, o := range state {
-		_, _ = io.WriteString(hash, o.ID+o.Tag()) // never fails
+		_, _ = io.WriteString(hash, o.ID+o.ETag()) // never fails
 	}
 	return hex.EncodeToString(hash.Sum(nil)[:16])
 }

@@ -31,7 +31,7 @@ func TestPlan(t *testing.T) {
 	force := func(o *override.Override) { o.State = override.Force }
 	revoke := func(o *override.Override) { o.Revoked, o.State = true, "" }
 	ramp := func(o *override.Override) {
-		o.Key.Endpoint, o.State = override.Split, ""
+		o.Key.Endpoint, o.State = override.SplitKey, ""
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}}, Ramp: &split.Ramp{Steps: []split.Step{{Share: 100}}}}
 	}
 	type want struct{ apply, force, imports string } // "same", "", an action, or "conflict"

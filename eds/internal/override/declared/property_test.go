@@ -19,7 +19,7 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 		n++
 		store := newStore(t, filepath.Join(dir, strconv.Itoa(n)))
 		apply := func(owner string, mode Mode, wanted []override.Override) Plan {
-			inForce, _ := store.InForce()
+			inForce, _ := store.Active()
 			p := New(Input{Owner: owner, Mode: mode, Wanted: wanted, InForce: inForce, Newest: store.Newest})
 			if len(p.Conflicts) > 0 {
 				return p
@@ -33,9 +33,9 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 			"apply": func(t *rapid.T) {
 				owner, wanted := actors.Draw(t, "owner"), file(t)
 				mode := rapid.SampledFrom([]Mode{Apply, Force, Import}).Draw(t, "mode")
-				before, _ := store.InForce()
+				before, _ := store.Active()
 				p := apply(owner, mode, wanted)
-				after, _ := store.InForce()
+				after, _ := store.Active()
 				for _, o := range before {
 					named := slices.ContainsFunc(wanted, func(w override.Override) bool { return w.Key == o.Key })
 					if o.Actor != owner && (mode == Apply || !named) && store.Newest(o.Key).Stamp != o.Stamp {

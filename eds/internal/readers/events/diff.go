@@ -87,7 +87,7 @@ func diffOverrides(was, now []override.Override, at time.Time) []fact {
 	var facts []fact
 	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
 		change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
-		if change == Removed && !a.InForce(at) {
+		if change == Removed && !a.IsActive(at) {
 			change = Expired
 		}
 		if change != "" {

@@ -49,7 +49,7 @@ func overrideFact(change Change, o *override.Override) Override {
 	}
 	return Override{
 		Change: change, ID: o.Key.ID(), Service: o.Service, Host: host, Selector: selector, Mode: o.Mode, State: o.State, Weight: o.Weight,
-		SettingsJSON: o.JSON(), Route: o.Route, Services: override.Shares(o.To), Split: o.Shares(),
+		SettingsJSON: o.JSON(), Route: o.Route, Services: override.TargetWeights(o.To), Split: o.CurrentSplit(),
 		Actor: o.Actor, Reason: o.Reason, Until: o.EndsAt(time.Now()),
 	}
 }

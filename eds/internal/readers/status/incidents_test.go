@@ -343,17 +343,17 @@ func TestCanaryIsTakenBack(t *testing.T) {
 	p := newPool(t)
 	by := &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{}}
 	p.in.Ramps = []override.Ramp{{
-		Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.Split}, Split: by},
-		Back:     &override.Override{Actor: override.Itself, Since: now, Reason: "endpoint 10.0.0.3:81 is dead"},
+		Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: by},
+		Rollback: &override.Override{Actor: override.SystemActor, Since: now, Reason: "endpoint 10.0.0.3:81 is dead"},
 	}}
 	p.expectProblem(time.Minute, "ramp", "web: version=2 no longer gets traffic: its ramp was rolled back 1m0s ago because endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
 	p.setVerdict("web", probe.Dead, 3)
 	p.updateMember(5, func(m *fleet.Member) { m.Liveness = fleet.Dead }) // it is not shown any more
 	p.expectProblem(time.Second, "ramp", "then rollcall split web auto")
 	p.expectProblem(lossProblemPeriod, "")
-	p.in.Ramps[0].Back.Since = p.in.Now
+	p.in.Ramps[0].Rollback.Since = p.in.Now
 	p.expectProblem(time.Second, "ramp")
-	p.in.Ramps[0].Back.Actor = "ann" // who knows of it
+	p.in.Ramps[0].Rollback.Actor = "ann" // who knows of it
 	p.expectProblem(time.Second, "")
 }
 

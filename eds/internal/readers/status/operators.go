@@ -80,7 +80,7 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 		if svc.Last == nil || subscribers[svc.Name].total == 0 {
 			continue
 		}
-		if o := svc.Last.Override; o != nil && o.Kind() == override.OfSelection {
+		if o := svc.Last.Override; o != nil && o.Kind() == override.KindSelection {
 			emptied[o] = append(emptied[o], svc.Name)
 		}
 	}
@@ -114,14 +114,14 @@ func (s *statusBuilder) checkRamps(in Input) {
 	for _, r := range in.Ramps {
 		group := r.Service + ": " + sanitize.Clean(r.Split.Name(0))
 		switch {
-		case r.Back != nil && r.Back.Actor == override.Itself:
+		case r.Rollback != nil && r.Rollback.Actor == override.SystemActor:
 			f := client.Finding{
 				Service: r.Service,
 				Name:    r.Split.Name(0),
-				Since:   r.Back.Since,
+				Since:   r.Rollback.Since,
 				Command: "rollcall hosts " + shellQuote(r.Service),
 			}
-			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s", group, roundDuration(in.Now.Sub(r.Back.Since)), sanitize.Clean(r.Back.Reason))
+			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s", group, roundDuration(in.Now.Sub(r.Rollback.Since)), sanitize.Clean(r.Rollback.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.Of(r.Split.Value(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
@@ -136,12 +136,12 @@ func (s *statusBuilder) checkRamps(in Input) {
 			}
 			notes++
 			s.addNote(notes, KindRampStopped, f)
-		case r.Back == nil && r.Course.Paused && r.Changed != nil && r.Changed.Actor == override.Itself:
+		case r.Rollback == nil && r.Course.Paused && r.CourseChange != nil && r.CourseChange.Actor == override.SystemActor:
 			s.addProblem(KindRampStopped, client.Finding{
 				Service: r.Service,
 				Name:    r.Split.Name(0),
-				Since:   r.Changed.Since,
-				Text:    fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s", group, roundDuration(in.Now.Sub(r.Changed.Since)), sanitize.Clean(r.Changed.Reason)),
+				Since:   r.CourseChange.Since,
+				Text:    fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s", group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
 				Command: "rollcall clients",
 				Then:    "rollcall ramp go " + shellQuote(r.Service),
 			})

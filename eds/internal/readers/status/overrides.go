@@ -17,7 +17,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
 	for _, o := range in.Overrides {
 		switch end := o.EndsAt(in.Now); {
-		case end.IsZero() && o.Declared(): // Overrides declared in a file are meant to be permanent.
+		case end.IsZero() && o.IsDeclared(): // Overrides declared in a file are meant to be permanent.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
 			end := "has no expiry"
@@ -47,9 +47,9 @@ func (s *statusBuilder) checkOverrides(in Input) {
 // overrideTarget returns the route, selector or endpoint that an override applies to.
 func overrideTarget(o override.Override) string {
 	switch o.Kind() {
-	case override.OfRoute:
+	case override.KindRoute:
 		return o.Route
-	case override.OfSelection:
+	case override.KindSelection:
 		return o.Selection().String()
 	default:
 		return o.Endpoint
@@ -58,13 +58,13 @@ func overrideTarget(o override.Override) string {
 
 func describeOverride(o override.Override) string {
 	switch o.Kind() {
-	case override.OfRoute:
+	case override.KindRoute:
 		return o.Key.Name()
-	case override.OfSelection:
+	case override.KindSelection:
 		return fmt.Sprintf("%s of %s", o.State, o.Key.Name())
-	case override.OfList:
+	case override.KindList:
 		return fmt.Sprintf("%s of %s", o.Mode, o.Service)
-	case override.OfEndpoint:
+	case override.KindEndpoint:
 		return fmt.Sprintf("%s of %s %s", cmp.Or(string(o.State), "change"), o.Service, o.Endpoint)
 	default:
 		return fmt.Sprintf("%s of %s", o.Endpoint, o.Service)

@@ -42,7 +42,7 @@ type rig struct {
 	store *regstore.Store
 	disk  database.Transactor
 	dead  atomic.Bool // all ports refuse
-	noted []override.Done
+	noted []override.AuditEvent
 }
 
 // play runs a test in virtual time with an Agent that runs.
@@ -58,7 +58,7 @@ func play(t *testing.T, f func(r *rig)) {
 		follower := lifecycle.New(lifecycle.Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
 			PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
-			Audit:           func(d override.Done) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
+			Audit:           func(d override.AuditEvent) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
 		})
 		refuses := func(service string, by fleet.Registered) string {
 			if service == "keyed" && !by.Named {
@@ -369,7 +369,7 @@ func TestARegistrationBelongsToItsToken(t *testing.T) {
 				t.Errorf("%s, %s: status %d, want %d", tt.id.Name, tt.path, got, tt.want)
 			}
 		}
-		if want := (override.Done{Action: override.Deregistered, Service: "web", Host: "10.0.0.7:80", Actor: "olaf", Reason: "it was registered by alice, and renewed at 2000-01-01T00:00:00Z"}); !slices.Equal(r.noted, []override.Done{want}) {
+		if want := (override.AuditEvent{Action: override.Deregistered, Service: "web", Host: "10.0.0.7:80", Actor: "olaf", Reason: "it was registered by alice, and renewed at 2000-01-01T00:00:00Z"}); !slices.Equal(r.noted, []override.AuditEvent{want}) {
 			t.Errorf("in the audit is %+v, want %+v", r.noted, want)
 		}
 	})

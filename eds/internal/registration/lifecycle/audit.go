@@ -17,14 +17,14 @@ var errAuditQueueFull = errors.New("too many entries wait for the disk")
 
 // auditEntry is an entry that is waiting to be written to the audit log.
 type auditEntry struct {
-	override.Done
+	override.AuditEvent
 	done chan struct{} // Closed once the write has succeeded or failed.
 }
 
 // audit queues an audit log entry and waits briefly for it to be written. The wait is limited because the caller may
 // hold a lock that blocks other registrations.
-func (t *Tracker) audit(d override.Done) {
-	e := auditEntry{Done: d, done: make(chan struct{})}
+func (t *Tracker) audit(d override.AuditEvent) {
+	e := auditEntry{AuditEvent: d, done: make(chan struct{})}
 	select {
 	case t.auditQueue <- e:
 	default:
@@ -55,11 +55,11 @@ func (t *Tracker) writeAudit(e auditEntry) {
 	defer close(e.done)
 	t.auditStarted.Store(new(time.Now()))
 	defer t.auditStarted.Store(nil)
-	if err := t.Audit(e.Done); err != nil {
-		t.logAuditFailure(e.Done, err)
+	if err := t.Audit(e.AuditEvent); err != nil {
+		t.logAuditFailure(e.AuditEvent, err)
 	}
 }
 
-func (t *Tracker) logAuditFailure(d override.Done, err error) {
+func (t *Tracker) logAuditFailure(d override.AuditEvent, err error) {
 	t.Logger.Error("could not record a deregistration in the audit log: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
 }

@@ -13,9 +13,9 @@ import (
 
 func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 	play(t, func(r *rig) {
-		disk, noted := make(chan struct{}), make(chan override.Done, 3)
+		disk, noted := make(chan struct{}), make(chan override.AuditEvent, 3)
 		r.Logger = slog.New(slog.DiscardHandler)
-		r.Audit = func(d override.Done) error {
+		r.Audit = func(d override.AuditEvent) error {
 			select {
 			case <-disk:
 			case <-time.After(time.Hour):

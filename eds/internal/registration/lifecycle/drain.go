@@ -35,7 +35,7 @@ func (t *Tracker) Deregister(service string, addr netip.AddrPort, by sender.Regi
 	if !prev.LastRequest.IsZero() {
 		reason += ", and renewed at " + prev.LastRequest.Format(time.RFC3339)
 	}
-	t.audit(override.Done{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason})
+	t.audit(override.AuditEvent{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason})
 	return endpoint, true, nil
 }
 

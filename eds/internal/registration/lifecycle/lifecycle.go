@@ -66,7 +66,7 @@ type Options struct {
 	LocalAddr netip.Addr // This server's gossip IP address.
 	// Queries the drain status at the other EDS servers.
 	PeerDrainStatus func(ctx context.Context, endpoint probe.Key) DrainStatus
-	Audit           func(override.Done) error // Writes an entry to the audit log.
+	Audit           func(override.AuditEvent) error // Writes an entry to the audit log.
 	// How long an endpoint may be unreachable before its registration ends.
 	LostAfter time.Duration
 	Logger    *slog.Logger

@@ -75,7 +75,7 @@ func play(t *testing.T, n int, f func(*world)) {
 
 func (w *world) add(db *bbolt.DB) *server {
 	s := &server{member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive}}
-	store, err := override.NewStore(db, override.Options{Now: s.now, SameTime: func(within time.Duration) bool { return w.sameTime(s, within) }})
+	store, err := override.NewStore(db, override.Options{Now: s.now, ClocksAgree: func(within time.Duration) bool { return w.sameTime(s, within) }})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func (w *world) agree(n int, limit time.Duration) time.Duration {
 		for _, s := range w.servers {
 			same = same && s.Digest() == w.servers[0].Digest()
 		}
-		list, _ := w.servers[0].InForce()
+		list, _ := w.servers[0].Active()
 		if same && len(list) == n {
 			return time.Since(start)
 		}
@@ -207,7 +207,7 @@ func (s *server) set(t *testing.T) {
 			o.State = override.Drain
 			return o, nil
 		}},
-		{Key: override.Key{Service: "s", Endpoint: override.Settings}, Change: func(o override.Override, _ bool) (override.Override, error) {
+		{Key: override.Key{Service: "s", Endpoint: override.SettingsKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.Protocol = override.HTTP2
 			return o, nil
 		}},
@@ -247,7 +247,7 @@ func TestLaterOfTwoRoutesIsInForceEverywhere(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		was := ""
 		for i, s := range w.servers {
-			list, _ := s.InForce()
+			list, _ := s.Active()
 			entries, err := s.Audit(time.Time{}, 10, "")
 			if err != nil || len(list) != 1 || len(entries) != 2 {
 				t.Fatalf("in force are %+v, the audit has %+v, %v", list, entries, err)
@@ -272,7 +272,7 @@ func TestEarlierServersReceiveAllOverridesThatTheyKnow(t *testing.T) {
 		w.servers[0].override(t, "s", 1) // and what is new
 		w.servers[0].set(t)
 		time.Sleep(time.Minute)
-		got, _ := w.servers[1].InForce()
+		got, _ := w.servers[1].Active()
 		if len(got) != 2 || got[0].State != override.Drain || got[1].State != override.Drain {
 			t.Errorf("the earlier server has %+v", got)
 		}
@@ -322,7 +322,7 @@ func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
 			first.override(t, first.member.ID.String(), 1)
 			a.sharer.SetMembers(members)
 			b.sharer.SetMembers(members)
-			list, _ := first.InForce()
+			list, _ := first.Active()
 			w.agree(len(list), 2*time.Second)
 		}
 	})
@@ -371,7 +371,7 @@ func TestUnresponsiveServerDelaysNoOther(t *testing.T) {
 		for i := range 5 {
 			w.servers[0].override(t, fmt.Sprint(i), 1)
 			time.Sleep(5 * time.Millisecond)
-			if list, _ := w.servers[1].InForce(); len(list) != i+1 {
+			if list, _ := w.servers[1].Active(); len(list) != i+1 {
 				t.Errorf("after 5 ms the other has %d, want %d", len(list), i+1)
 			}
 		}

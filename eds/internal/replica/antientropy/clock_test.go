@@ -34,7 +34,7 @@ func (w *world) has(when string, want map[string]string) {
 	w.t.Helper()
 	for i, s := range w.servers {
 		got := make(map[string]string)
-		list, _ := s.InForce()
+		list, _ := s.Active()
 		for _, o := range list {
 			got[o.Endpoint] = o.Reason
 		}
@@ -75,7 +75,7 @@ func TestWrongClockLosesNoOverride(t *testing.T) {
 						s.drain(t, known, said)
 						s.drain(t, fmt.Sprintf("10.0.1.%d:80", i), said)
 						time.Sleep(time.Second)
-						list, _ := s.InForce()
+						list, _ := s.Active()
 						for _, o := range list {
 							if off := time.Until(time.UnixMilli(o.Stamp.Wall)); ahead > 0 && off > 24*time.Hour {
 								t.Errorf("%s is stamped %s ahead", o.Name(), off)

@@ -22,7 +22,7 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		earlier, later := w.servers[0], w.servers[1]
-		made, _ := earlier.InForce()
+		made, _ := earlier.Active()
 		in := differingBuckets([2]replica.Digest{earlier.Digest(), later.Digest()})
 		held := later.Held(in.has)
 		overrides, err := encodeChunks(held, override.Encode)
@@ -35,7 +35,7 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 			earlier.sharer.Receive(&later.member, b)
 		}
 		earlier.sharer.processInbox(time.Now())
-		if now, _ := earlier.InForce(); len(now) != 1 || now[0].Stamp != held[0].Stamp {
+		if now, _ := earlier.Active(); len(now) != 1 || now[0].Stamp != held[0].Stamp {
 			t.Fatalf("it holds %+v", now)
 		}
 		told := slices.ContainsFunc(p.queue, func(b []byte) bool {
@@ -61,7 +61,7 @@ func TestOvertakenOverrideIsReportedWhicheverServerAsks(t *testing.T) {
 			w.meet(true)
 			w.agree(1, time.Second)
 			time.Sleep(time.Second)
-			if n := later.Overtaken(); n != 1 {
+			if n := later.OvertakenCount(); n != 1 {
 				t.Errorf("the server with the later override, number %d, knows of %d that had no effect", 1-first, n)
 			}
 		})

@@ -32,7 +32,7 @@ func TestServerThatComparesAgainIsBehindUntilItHasWhatItMissed(t *testing.T) {
 			for since := time.Now(); s.sharer.IsBehind() && time.Since(since) < 10*time.Second; {
 				time.Sleep(10 * time.Millisecond)
 			}
-			if list, _ := s.InForce(); s.sharer.IsBehind() || len(list) != 1 {
+			if list, _ := s.Active(); s.sharer.IsBehind() || len(list) != 1 {
 				w.t.Errorf("server %d has %d overrides, behind: %t", missed, len(list), s.sharer.IsBehind())
 			}
 		})

@@ -202,7 +202,7 @@ func TestPartsFollowTheNumberOfClientsAndTheOperator(t *testing.T) {
 		for settings, want := range map[override.ServiceSettings]int{{Aperture: override.ApertureOff}: 100, {Aperture: 70}: 70, {Policy: "maglev"}: 100, {}: 57} {
 			all.ServiceSettings = settings
 			s.change(all)
-			have(fmt.Sprintf("with %q", settings.Words()), want)
+			have(fmt.Sprintf("with %q", settings.Describe()), want)
 		}
 	})
 }

@@ -151,7 +151,7 @@ func (p *Publisher) applyService(service registry.Service, now time.Time, depart
 // settings returns the assignment settings for a service.
 func (p *Publisher) settings(service registry.Service) assignment.Settings {
 	s := assignment.Settings{Near: service.Near, Keys: p.keys, Dropped: service.Dropped(), Unreached: assignment.UnreachedOf(service)}
-	if size := service.PartSize(len(service.Endpoints), p.Aperture); size > 0 {
+	if size := service.ApertureSize(len(service.Endpoints), p.Aperture); size > 0 {
 		s.Aperture = &assignment.Aperture{Size: size, Tags: p.tags}
 		if service.Split != nil {
 			s.Aperture.Split = service.Split.Override.Split

@@ -45,7 +45,7 @@ func (m *machine) now() time.Time {
 func drainFor(t *testing.T, s *Store, d time.Duration) Override {
 	t.Helper()
 	made, _, err := s.Edit(Edit{Key: drained, Change: func(was Override, _ bool) (Override, error) {
-		was.State, was.Until, was.For = Drain, Moment(s.now()).Add(d), d
+		was.State, was.Until, was.For = Drain, WallTime(s.now()).Add(d), d
 		return was, nil
 	}})
 	if err != nil {
@@ -69,15 +69,15 @@ func TestDurationEndsOnTimeWhateverTheWallClockDoes(t *testing.T) {
 				made := drainFor(t, s, time.Minute)
 				m.set(tt.after)
 				time.Sleep(59 * time.Second)
-				if list, _ := s.InForce(); len(list) != 1 {
+				if list, _ := s.Active(); len(list) != 1 {
 					t.Fatal("it ended early")
 				}
-				if off := made.EndsAt(m.now()).Sub(m.now()); off < 0 || off > closeEnough {
+				if off := made.EndsAt(m.now()).Sub(m.now()); off < 0 || off > expiryTolerance {
 					t.Errorf("it ends in a second and says in %s", off)
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
-				if list, _ := s.InForce(); len(list) != 0 {
+				if list, _ := s.Active(); len(list) != 0 {
 					t.Error("it is still in force")
 				}
 			})
@@ -92,9 +92,9 @@ func TestMomentIsKeptByTheWallClockWithin30Seconds(t *testing.T) {
 		drain(t, s, drained, 50*time.Minute)
 		time.Sleep(time.Second)
 		m.set(time.Hour)
-		time.Sleep(lookEvery)
+		time.Sleep(wallClockPollInterval)
 		synctest.Wait()
-		if list, _ := s.InForce(); len(list) != 0 {
+		if list, _ := s.Active(); len(list) != 0 {
 			t.Error("it is still in force")
 		}
 	})
@@ -118,14 +118,14 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 				}
 				time.Sleep(59*time.Second - tt.heardAfter)
 				for _, s := range []*Store{one, other} {
-					if list, _ := s.InForce(); len(list) != 1 {
+					if list, _ := s.Active(); len(list) != 1 {
 						t.Error("it ended early")
 					}
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
 				for _, s := range []*Store{one, other} {
-					if list, _ := s.InForce(); len(list) != 0 {
+					if list, _ := s.Active(); len(list) != 0 {
 						t.Error("it is still in force")
 					}
 				}
@@ -133,7 +133,7 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 				if _, err := late.Merge(overTheWire(t, one)); err != nil {
 					t.Fatal(err)
 				}
-				if list, _ := late.InForce(); len(list) != 0 {
+				if list, _ := late.Active(); len(list) != 0 {
 					t.Error("a server that hears of it when it is over takes it for new")
 				}
 			})
@@ -150,14 +150,14 @@ func TestDurationIsReadableByOlderServersAndTheirEndsHere(t *testing.T) {
 		if !sent[0].Until.Equal(made.Until) {
 			t.Errorf("an older server is told %s", sent[0].Until)
 		}
-		sent[0].For, sent[0].Left = 0, 0 // as it sends it on
+		sent[0].For, sent[0].Remaining = 0, 0 // as it sends it on
 		other := running(t, newMachine(0))
 		if _, err := other.Merge(sent); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if list, _ := other.InForce(); len(list) != 0 {
+		if list, _ := other.Active(); len(list) != 0 {
 			t.Error("it is still in force")
 		}
 	})
@@ -186,7 +186,7 @@ func TestAfterARestartTheWallClockCountsAndNeverMoreThanTheDuration(t *testing.T
 				if err := s.Expire(); err != nil {
 					t.Fatal(err)
 				}
-				list, _ := s.InForce()
+				list, _ := s.Active()
 				if tt.want == 0 {
 					if len(list) != 0 {
 						t.Error("it is in force")
@@ -196,7 +196,7 @@ func TestAfterARestartTheWallClockCountsAndNeverMoreThanTheDuration(t *testing.T
 				if len(list) != 1 {
 					t.Fatal("it is not in force")
 				}
-				if left := list[0].end.Sub(m.now()); (left - tt.want).Abs() > time.Second {
+				if left := list[0].deadline.Sub(m.now()); (left - tt.want).Abs() > time.Second {
 					t.Errorf("%s are left, want %s", left, tt.want)
 				}
 			})
@@ -227,7 +227,7 @@ func TestStampsOfAClockThatWasAheadCanBeOverruled(t *testing.T) {
 			if _, err := peer.Merge(overTheWire(t, s)); err != nil {
 				t.Error(err)
 			}
-			if list, _ := peer.InForce(); len(list) != 0 {
+			if list, _ := peer.Active(); len(list) != 0 {
 				t.Errorf("%s ahead: the revocation %s does not win", ahead, revoked.Stamp)
 			}
 			drain(t, s, drained, 0)

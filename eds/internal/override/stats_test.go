@@ -15,15 +15,15 @@ func TestOverridesWithoutEffectAreCounted(t *testing.T) {
 	if _, err := s.Merge([]Override{later}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Merge([]Override{lost}); err != nil || s.Overtaken() != 0 {
-		t.Errorf("%d overtaken by one of the same server, %v", s.Overtaken(), err)
+	if _, err := s.Merge([]Override{lost}); err != nil || s.OvertakenCount() != 0 {
+		t.Errorf("%d overtaken by one of the same server, %v", s.OvertakenCount(), err)
 	}
 	clock.at = clock.at.Add(time.Second)
 	lost = drain(t, other, drained, 0)
 	clock.at = clock.at.Add(time.Second)
 	drain(t, s, drained, 0)
-	if _, err := s.Merge([]Override{lost}); err != nil || s.Overtaken() != 1 {
-		t.Errorf("%d overtaken, %v, want 1", s.Overtaken(), err)
+	if _, err := s.Merge([]Override{lost}); err != nil || s.OvertakenCount() != 1 {
+		t.Errorf("%d overtaken, %v, want 1", s.OvertakenCount(), err)
 	}
 }
 
@@ -33,21 +33,21 @@ func TestAgeOfOverridesThatNeedAnEnd(t *testing.T) {
 	s.now = clock.now
 	set := func(k Key, o Override) {
 		t.Helper()
-		if _, _, err := s.Edit(Edit{Key: k, Actor: o.Owner, Declares: o.Owner != "", Change: func(Override, bool) (Override, error) { return o, nil }}); err != nil {
+		if _, _, err := s.Edit(Edit{Key: k, Actor: o.Owner, SetOwner: o.Owner != "", Change: func(Override, bool) (Override, error) { return o, nil }}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	set(Key{Service: "web"}, Override{Mode: Merge, Endpoints: []Endpoint{}})
-	set(Key{Service: "web", Endpoint: Settings}, Override{ServiceSettings: ServiceSettings{Protocol: HTTP2}})
+	set(Key{Service: "web", Endpoint: SettingsKey}, Override{ServiceSettings: ServiceSettings{Protocol: HTTP2}})
 	set(Key{Service: "web", Endpoint: "10.0.0.9:80"}, Override{State: Drain, Until: epoch.Add(24 * time.Hour)})
 	set(Key{Service: "web", Endpoint: "10.0.0.8:80"}, Override{State: Drain, Owner: "ci"})
 	clock.at = epoch.Add(time.Hour)
-	if age := s.WithoutEnd(); age != 0 {
+	if age := s.OldestPermanentAge(); age != 0 {
 		t.Errorf("%s, want none", age)
 	}
 	set(drained, Override{State: Drain})
 	clock.at = epoch.Add(3 * time.Hour)
-	if age := s.WithoutEnd(); age != 2*time.Hour {
+	if age := s.OldestPermanentAge(); age != 2*time.Hour {
 		t.Errorf("%s, want 2h", age)
 	}
 }

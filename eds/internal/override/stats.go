@@ -4,7 +4,7 @@ import "time"
 
 // OvertakenCount returns how many overrides from other servers have arrived after a later one for the same key, since
 // this server started. The audit log lists them.
-func (s *Store) Overtaken() int {
+func (s *Store) OvertakenCount() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.overtaken
@@ -12,7 +12,7 @@ func (s *Store) Overtaken() int {
 
 // countOvertaken counts the overtaken overrides in the batch. It ignores those that lost to an override from the same
 // server, because the author of the later one knew about the earlier one.
-func (b *batch) overtaken() (n int) {
+func (b *batch) countOvertaken() (n int) {
 	for _, e := range b.audit {
 		if e.Action == Overtaken && e.Override.Stamp.Server != e.Before.Stamp.Server {
 			n++
@@ -23,10 +23,10 @@ func (b *batch) overtaken() (n int) {
 
 // OldestPermanentAge returns the age of the oldest active override that has no expiry, or 0 if there is none. Merged
 // lists, settings, routes and declared overrides are ignored, because they are configuration and are meant to last.
-func (s *Store) WithoutEnd() (age time.Duration) {
-	list, _ := s.InForce()
+func (s *Store) OldestPermanentAge() (age time.Duration) {
+	list, _ := s.Active()
 	for _, o := range list {
-		if o.Until.IsZero() && o.Mode != Merge && o.Kind() != OfSettings && o.Kind() != OfRoute && !o.Declared() {
+		if o.Until.IsZero() && o.Mode != Merge && o.Kind() != KindSettings && o.Kind() != KindRoute && !o.IsDeclared() {
 			age = max(age, s.now().Sub(o.Since))
 		}
 	}
