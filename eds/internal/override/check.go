@@ -33,7 +33,7 @@ func (o Override) checkControl() error {
 	}
 	kind, course := o.Kind(), o.Control.Course
 	if !o.Revoked || kind != KindCourse && kind != KindRollback || course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
-		return errors.New("the course of a ramp is not one")
+		return errors.New("the ramp's control record is invalid")
 	}
 	return nil
 }

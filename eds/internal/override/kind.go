@@ -88,19 +88,19 @@ func (k Kind) check(o Override) error {
 	case KindRoute:
 		has.services, err = false, o.checkRoute()
 	default:
-		return errors.New("it is never in force: only a tombstone can have this key")
+		return errors.New("only a tombstone can have this key")
 	}
 	switch {
 	case has.endpoint:
 		return errors.New("state, load_balancing_weight and tags can be set for a host, not for a service as a whole, its list or a route")
 	case has.list:
-		return errors.New("mode and hosts can be set for a list alone")
+		return errors.New("mode and hosts can be set only for a list")
 	case has.settings:
 		return fmt.Errorf("%s can be set for a service as a whole, not for a host, a list or a route", joinSettingNames("and"))
 	case has.split:
-		return errors.New("shares can be set for the split of a service alone")
+		return errors.New("shares can be set only for the split of a service")
 	case has.services:
-		return errors.New("services can be set for a route alone")
+		return errors.New("services can be set only for a route")
 	}
 	return err
 }
