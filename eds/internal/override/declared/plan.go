@@ -1,6 +1,6 @@
-// Package declared compares the overrides that an owner declares in a file with those that exist,
-// and plans what has to change: only what the owner has, and nothing that another actor did later.
-// It is pure.
+// Package declared reconciles the overrides that an owner declares in a file with those that exist. The HTTP API uses
+// it to plan the changes. By default a plan touches only the owner's overrides, and does not undo later changes by
+// other actors. The package is pure: it has no clock and no I/O.
 package declared
 
 import (
@@ -26,36 +26,36 @@ const (
 	Create Action = "create"
 	Change Action = "change"
 	Revoke Action = "revoke"
-	Take   Action = "take" // the override stays as it is, and the owner has it
+	Take   Action = "take" // The override keeps its effect, and the owner takes ownership of it.
 )
 
-// Mode is what becomes of overrides that others have.
+// Mode says how a plan treats overrides that belong to other actors.
 type Mode int
 
-// The modes.
+// The modes of a plan.
 const (
-	Apply  Mode = iota // those that differ from the file are conflicts
-	Force              // the owner takes all that the file names, and changes those that differ
-	Import             // the owner takes those that are as in the file; nothing else changes
+	Apply  Mode = iota // Those that differ from the file are conflicts.
+	Force              // The owner adopts every override in the file, and changes those that differ.
+	Import             // The owner adopts those that match the file, and nothing else changes.
 )
 
-// Input is what a Plan is made of.
+// Input is the desired and the current state that a Plan is computed from.
 type Input struct {
 	Owner   string
 	Mode    Mode
-	Wanted  []override.Override                    // sorted by key
-	InForce []override.Override                    // sorted by key
-	Newest  func(k override.Key) override.Override // in force or not; for keys that are not in force
+	Wanted  []override.Override                    // The overrides in the file, sorted by key.
+	InForce []override.Override                    // The active overrides, sorted by key.
+	Newest  func(k override.Key) override.Override // Looks up the last override for a key that is not active.
 }
 
-// Step is a change of one override.
+// Step is a change to one override.
 type Step struct {
 	Action Action
-	Before override.Override // zero with Create, unless another actor has revoked it
-	After  override.Override // zero with Revoke
+	Before override.Override // Zero for Create, unless another actor revoked the override.
+	After  override.Override // Zero for Revoke.
 }
 
-// Key is what s changes.
+// Key returns the key of the override that s changes.
 func (s Step) Key() override.Key {
 	if s.Action == Revoke {
 		return s.Before.Key
@@ -63,16 +63,16 @@ func (s Step) Key() override.Key {
 	return s.After.Key
 }
 
-// Plan is what has to change.
+// Plan lists the changes that make the overrides match the file.
 type Plan struct {
 	Steps     []Step
-	Conflicts []Step // what another actor changed or revoked, and the file has otherwise
-	Left      []Step // with Import, what is not as in the file
-	Same      int    // overrides that are as in the file
-	Owned     int    // overrides that the owner has
+	Conflicts []Step // Steps that would undo another actor's change or revocation.
+	Left      []Step // Steps that Import mode leaves out.
+	Same      int    // Number of overrides that already match the file.
+	Owned     int    // Number of overrides that the owner has now.
 }
 
-// New plans what makes the owner's overrides those of the file.
+// New computes the plan that makes the owner's overrides match the file.
 func New(in Input) Plan {
 	var p Plan
 	byKey := func(a, b *override.Override) int { return a.Compare(b.Key) }
@@ -95,10 +95,10 @@ func New(in Input) Plan {
 	return p
 }
 
-// Has reports whether an override is in the declared state of owner: no other actor has changed it since.
+// IsOwnedBy reports whether owner declared o and no other actor has changed it since.
 func Has(owner string, o override.Override) bool { return o.Owner == owner && o.IsDeclared() }
 
-// Of returns the declared state of owner.
+// OwnedBy returns the active overrides for which IsOwnedBy is true.
 func Of(owner string, inForce []override.Override) []override.Override {
 	return slices.DeleteFunc(slices.Clone(inForce), func(o override.Override) bool { return !Has(owner, o) })
 }
@@ -116,7 +116,7 @@ func (p *Plan) compare(in Input, is, wanted override.Override) {
 	switch {
 	case !alike(is, wanted, own):
 		p.add(in, Step{Action: Change, Before: is, After: wanted}, !own)
-	case Has(in.Owner, is) || !own && in.Mode == Apply || ramps(is): // a ramp that is written again begins again
+	case Has(in.Owner, is) || !own && in.Mode == Apply || ramps(is): // Rewriting a ramp would restart it.
 		p.Same++
 	default:
 		wanted.Since = is.Since
@@ -124,7 +124,7 @@ func (p *Plan) compare(in Input, is, wanted override.Override) {
 	}
 }
 
-// add adds a step that changes how something is served.
+// add files a step that affects traffic under Steps, Conflicts or Skipped, depending on the mode.
 func (p *Plan) add(in Input, s Step, conflict bool) {
 	switch {
 	case in.Mode == Import:
@@ -138,7 +138,7 @@ func (p *Plan) add(in Input, s Step, conflict bool) {
 
 func ramps(o override.Override) bool { return o.Split != nil && o.Split.Ramp != nil }
 
-// alike reports whether a and b have the same effect until the same time, and with why for the same reason.
+// isEquivalent reports whether a and b have the same effect and expiry and, if compareReason is set, the same reason.
 func alike(a, b override.Override, why bool) bool {
 	if why && !ramps(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason) || !a.Until.Equal(b.Until) {
 		return false
@@ -146,16 +146,17 @@ func alike(a, b override.Override, why bool) bool {
 	return bytes.Equal(effect(a), effect(b))
 }
 
-// effect encodes what o changes, and nothing else of it.
+// encodeEffect encodes o without its metadata and times, for comparison.
 func effect(o override.Override) []byte {
 	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
 	o.Since, o.Until, o.For, o.Remaining, o.Age = time.Time{}, time.Time{}, 0, 0, 0
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
-	b, _ := json.Marshal(o) // the store has encoded it before
+	b, _ := json.Marshal(o) // This cannot fail, because the store has encoded o before.
 	return b
 }
 
-// Edits are the changes of the store that make p.
+// Edits converts the plan to edits for override.Store. Each one fails if its override has changed since the plan was
+// made.
 func (p Plan) Edits(owner string) []override.Edit {
 	edits := make([]override.Edit, len(p.Steps))
 	for i, s := range p.Steps {
@@ -175,14 +176,14 @@ func (p Plan) Edits(owner string) []override.Edit {
 	return edits
 }
 
-// Tag returns the strong ETag of a declared state; "" where it is empty.
+// ETag returns a strong ETag for a set of declared overrides, or "" if it is empty.
 func Tag(state []override.Override) string {
 	if len(state) == 0 {
 		return ""
 	}
 	hash := sha256.New()
 	for _, o := range state {
-		_, _ = io.WriteString(hash, o.ID+o.ETag()) // never fails
+		_, _ = io.WriteString(hash, o.ID+o.ETag()) // Writing to a hash never fails.
 	}
 	return hex.EncodeToString(hash.Sum(nil)[:16])
 }
