@@ -39,8 +39,8 @@ func (a *apiHandler) getDeclared(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list, _ := a.Overrides.Active()
-	state := declared.Of(owner, list)
-	setETag(w, declared.Tag(state))
+	state := declared.OwnedBy(owner, list)
+	setETag(w, declared.ETag(state))
 	return writeJSON(w, http.StatusOK, viewState(state))
 }
 
@@ -177,8 +177,8 @@ func readMode(query url.Values) (declared.Mode, error) {
 // applyDeclared plans the changes, commits them and writes the response. It returns errConcurrentChange if the caller
 // should retry.
 func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d declaration) error {
-	d.InForce, _ = a.Overrides.Active()
-	tag := declared.Tag(declared.Of(d.Owner, d.InForce))
+	d.Active, _ = a.Overrides.Active()
+	tag := declared.ETag(declared.OwnedBy(d.Owner, d.Active))
 	if !d.opts.match.allows(cmp.Or(tag, noOverrideETag), true) {
 		return fmt.Errorf("the declared state of %s: %w", d.Owner, override.ErrStale)
 	}
@@ -191,10 +191,10 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		Owner:     d.Owner,
 		Steps:     viewSteps(plan.Steps),
 		Conflicts: viewSteps(plan.Conflicts),
-		Same:      plan.Same,
+		Same:      plan.Unchanged,
 		Owned:     plan.Owned,
 		Expired:   d.expired,
-		Warnings:  slices.Concat(skippedImportWarnings(plan.Left), unknownNameWarnings(before, d.Wanted)),
+		Warnings:  slices.Concat(skippedImportWarnings(plan.Skipped), unknownNameWarnings(before, d.Wanted)),
 	}
 	setETag(w, tag) // This ETag remains if the request is a dry run.
 	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error { return a.checkDeclared(r, d, v, active) })
@@ -205,19 +205,19 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		return err
 	}
 	if revision > 0 {
-		a.Logger.Info("declared state applied", "actor", d.Owner, "changes", len(written), "unchanged", plan.Same)
+		a.Logger.Info("declared state applied", "actor", d.Owner, "changes", len(written), "unchanged", plan.Unchanged)
 		a.awaitVisible(r, revision)
 	}
 	acked := a.waitAcked(w, r, d.opts, declaredWrites(d, plan, written, before)...)
 	list, _ := a.Overrides.Active()
-	setETag(w, declared.Tag(declared.Of(d.Owner, list)))
+	setETag(w, declared.ETag(declared.OwnedBy(d.Owner, list)))
 	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: v}, acked})
 }
 
 // checkDeclared is the equivalent of checkWrite for a declared state. It also verifies that the overrides that are
 // about to become active match the declaration.
 func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan, active []override.Override) error {
-	d.InForce = active
+	d.Active = active
 	if again := declared.New(d.Input); len(again.Steps) > 0 {
 		return errConcurrentChange
 	}

@@ -35,7 +35,7 @@ func FuzzDeclaredState(f *testing.F) {
 		for i := range wanted {
 			wanted[i].Owner, wanted[i].Actor = "ci", "ci"
 		}
-		if p := declared.New(declared.Input{Owner: "ci", Wanted: again, InForce: wanted}); len(p.Steps) > 0 {
+		if p := declared.New(declared.Input{Owner: "ci", Wanted: again, Active: wanted}); len(p.Steps) > 0 {
 			t.Errorf("%s is answered as %s, which differs: %+v", document, b, p.Steps)
 		}
 	})

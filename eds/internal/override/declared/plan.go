@@ -26,7 +26,7 @@ const (
 	Create Action = "create"
 	Change Action = "change"
 	Revoke Action = "revoke"
-	Take   Action = "take" // The override keeps its effect, and the owner takes ownership of it.
+	Adopt  Action = "take" // The override keeps its effect, and the owner takes ownership of it.
 )
 
 // Mode says how a plan treats overrides that belong to other actors.
@@ -41,11 +41,11 @@ const (
 
 // Input is the desired and the current state that a Plan is computed from.
 type Input struct {
-	Owner   string
-	Mode    Mode
-	Wanted  []override.Override                    // The overrides in the file, sorted by key.
-	InForce []override.Override                    // The active overrides, sorted by key.
-	Newest  func(k override.Key) override.Override // Looks up the last override for a key that is not active.
+	Owner  string
+	Mode   Mode
+	Wanted []override.Override                    // The overrides in the file, sorted by key.
+	Active []override.Override                    // The active overrides, sorted by key.
+	Newest func(k override.Key) override.Override // Looks up the last override for a key that is not active.
 }
 
 // Step is a change to one override.
@@ -67,8 +67,8 @@ func (s Step) Key() override.Key {
 type Plan struct {
 	Steps     []Step
 	Conflicts []Step // Steps that would undo another actor's change or revocation.
-	Left      []Step // Steps that Import mode leaves out.
-	Same      int    // Number of overrides that already match the file.
+	Skipped   []Step // Steps that Import mode leaves out.
+	Unchanged int    // Number of overrides that already match the file.
 	Owned     int    // Number of overrides that the owner has now.
 }
 
@@ -76,31 +76,31 @@ type Plan struct {
 func New(in Input) Plan {
 	var p Plan
 	byKey := func(a, b *override.Override) int { return a.Compare(b.Key) }
-	slicediff.Sorted(in.InForce, in.Wanted, byKey, func(is, wanted *override.Override) {
-		mine := is != nil && Has(in.Owner, *is)
-		if mine {
+	slicediff.Sorted(in.Active, in.Wanted, byKey, func(current, wanted *override.Override) {
+		owned := current != nil && IsOwnedBy(in.Owner, *current)
+		if owned {
 			p.Owned++
 		}
 		switch {
 		case wanted == nil:
-			if mine && in.Mode != Import {
-				p.Steps = append(p.Steps, Step{Action: Revoke, Before: *is})
+			if owned && in.Mode != Import {
+				p.Steps = append(p.Steps, Step{Action: Revoke, Before: *current})
 			}
-		case is == nil:
+		case current == nil:
 			p.create(in, *wanted)
 		default:
-			p.compare(in, *is, *wanted)
+			p.compare(in, *current, *wanted)
 		}
 	})
 	return p
 }
 
 // IsOwnedBy reports whether owner declared o and no other actor has changed it since.
-func Has(owner string, o override.Override) bool { return o.Owner == owner && o.IsDeclared() }
+func IsOwnedBy(owner string, o override.Override) bool { return o.Owner == owner && o.IsDeclared() }
 
 // OwnedBy returns the active overrides for which IsOwnedBy is true.
-func Of(owner string, inForce []override.Override) []override.Override {
-	return slices.DeleteFunc(slices.Clone(inForce), func(o override.Override) bool { return !Has(owner, o) })
+func OwnedBy(owner string, active []override.Override) []override.Override {
+	return slices.DeleteFunc(slices.Clone(active), func(o override.Override) bool { return !IsOwnedBy(owner, o) })
 }
 
 func (p *Plan) create(in Input, wanted override.Override) {
@@ -111,16 +111,16 @@ func (p *Plan) create(in Input, wanted override.Override) {
 	p.add(in, s, s.Before.Revoked)
 }
 
-func (p *Plan) compare(in Input, is, wanted override.Override) {
-	own := is.Actor == in.Owner
+func (p *Plan) compare(in Input, current, wanted override.Override) {
+	lastChangedByOwner := current.Actor == in.Owner
 	switch {
-	case !alike(is, wanted, own):
-		p.add(in, Step{Action: Change, Before: is, After: wanted}, !own)
-	case Has(in.Owner, is) || !own && in.Mode == Apply || ramps(is): // Rewriting a ramp would restart it.
-		p.Same++
+	case !isEquivalent(current, wanted, lastChangedByOwner):
+		p.add(in, Step{Action: Change, Before: current, After: wanted}, !lastChangedByOwner)
+	case IsOwnedBy(in.Owner, current) || !lastChangedByOwner && in.Mode == Apply || hasRamp(current): // Rewriting a ramp would restart it.
+		p.Unchanged++
 	default:
-		wanted.Since = is.Since
-		p.Steps = append(p.Steps, Step{Action: Take, Before: is, After: wanted})
+		wanted.Since = current.Since
+		p.Steps = append(p.Steps, Step{Action: Adopt, Before: current, After: wanted})
 	}
 }
 
@@ -128,7 +128,7 @@ func (p *Plan) compare(in Input, is, wanted override.Override) {
 func (p *Plan) add(in Input, s Step, conflict bool) {
 	switch {
 	case in.Mode == Import:
-		p.Left = append(p.Left, s)
+		p.Skipped = append(p.Skipped, s)
 	case conflict && in.Mode == Apply:
 		p.Conflicts = append(p.Conflicts, s)
 	default:
@@ -136,18 +136,18 @@ func (p *Plan) add(in Input, s Step, conflict bool) {
 	}
 }
 
-func ramps(o override.Override) bool { return o.Split != nil && o.Split.Ramp != nil }
+func hasRamp(o override.Override) bool { return o.Split != nil && o.Split.Ramp != nil }
 
 // isEquivalent reports whether a and b have the same effect and expiry and, if compareReason is set, the same reason.
-func alike(a, b override.Override, why bool) bool {
-	if why && !ramps(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason) || !a.Until.Equal(b.Until) {
+func isEquivalent(a, b override.Override, compareReason bool) bool {
+	if compareReason && !hasRamp(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason) || !a.Until.Equal(b.Until) {
 		return false
 	}
-	return bytes.Equal(effect(a), effect(b))
+	return bytes.Equal(encodeEffect(a), encodeEffect(b))
 }
 
 // encodeEffect encodes o without its metadata and times, for comparison.
-func effect(o override.Override) []byte {
+func encodeEffect(o override.Override) []byte {
 	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
 	o.Since, o.Until, o.For, o.Remaining, o.Age = time.Time{}, time.Time{}, 0, 0, 0
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
@@ -160,13 +160,13 @@ func effect(o override.Override) []byte {
 func (p Plan) Edits(owner string) []override.Edit {
 	edits := make([]override.Edit, len(p.Steps))
 	for i, s := range p.Steps {
-		was := ""
+		prevTag := ""
 		if !s.Before.Stamp.IsZero() && !s.Before.Revoked {
-			was = s.Before.ETag()
+			prevTag = s.Before.ETag()
 		}
 		edits[i] = override.Edit{
 			Key: s.Key(), Actor: owner, SetOwner: true,
-			IfMatch: func(_, tag string) bool { return tag == was },
+			IfMatch: func(_, tag string) bool { return tag == prevTag },
 			Change: func(override.Override, bool) (override.Override, error) {
 				s.After.Revoked = s.Action == Revoke
 				return s.After, nil
@@ -177,7 +177,7 @@ func (p Plan) Edits(owner string) []override.Edit {
 }
 
 // ETag returns a strong ETag for a set of declared overrides, or "" if it is empty.
-func Tag(state []override.Override) string {
+func ETag(state []override.Override) string {
 	if len(state) == 0 {
 		return ""
 	}

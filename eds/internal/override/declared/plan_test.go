@@ -68,7 +68,7 @@ func TestPlan(t *testing.T) {
 			if tt.is != nil && tt.is.Revoked {
 				in.Newest = func(override.Key) override.Override { return *tt.is }
 			} else if tt.is != nil {
-				in.InForce = []override.Override{*tt.is}
+				in.Active = []override.Override{*tt.is}
 			}
 			if got := outcome(New(in)); got != want {
 				t.Errorf("%s, mode %d: %q, want %q", name, mode, got, want)
@@ -84,9 +84,9 @@ func outcome(p Plan) string {
 		return string(p.Steps[0].Action)
 	case len(p.Conflicts) == 1:
 		return "conflict"
-	case p.Same == 1:
+	case p.Unchanged == 1:
 		return "same"
-	case !reflect.DeepEqual(p, Plan{Owned: p.Owned, Left: p.Left}):
+	case !reflect.DeepEqual(p, Plan{Owned: p.Owned, Skipped: p.Skipped}):
 		return fmt.Sprintf("%+v", p)
 	}
 	return ""
@@ -96,12 +96,12 @@ func TestTagIsThatOfTheWholeState(t *testing.T) {
 	a, b := drain("ci", "ci"), with(drain("ci", "ci"), func(o *override.Override) { o.Endpoint, o.ID = "10.0.0.8:8081", "b" })
 	tags := make(map[string]bool)
 	for _, state := range [][]override.Override{nil, {a}, {b}, {a, b}, {with(a, func(o *override.Override) { o.Stamp.Wall++ })}} {
-		tags[Tag(state)] = true
+		tags[ETag(state)] = true
 	}
 	if len(tags) != 5 || !tags[""] {
 		t.Errorf("the tags are %v", tags)
 	}
-	if first, again := Tag([]override.Override{a}), Tag([]override.Override{a}); first != again {
+	if first, again := ETag([]override.Override{a}), ETag([]override.Override{a}); first != again {
 		t.Error("the same state has two tags")
 	}
 }

@@ -20,7 +20,7 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 		store := newStore(t, filepath.Join(dir, strconv.Itoa(n)))
 		apply := func(owner string, mode Mode, wanted []override.Override) Plan {
 			inForce, _ := store.Active()
-			p := New(Input{Owner: owner, Mode: mode, Wanted: wanted, InForce: inForce, Newest: store.Newest})
+			p := New(Input{Owner: owner, Mode: mode, Wanted: wanted, Active: inForce, Newest: store.Newest})
 			if len(p.Conflicts) > 0 {
 				return p
 			}
@@ -54,7 +54,7 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 				if mode == Import {
 					return
 				}
-				for _, o := range Of(owner, after) {
+				for _, o := range OwnedBy(owner, after) {
 					if !slices.ContainsFunc(wanted, func(w override.Override) bool { return w.Key == o.Key && w.State == o.State }) {
 						t.Fatalf("%s of %s is in force, and not in the file", o.State, o.Name())
 					}
