@@ -10,25 +10,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// claim is a route that a service asks for.
+// claim is a service's request to receive the traffic of a route.
 type claim struct {
 	fleet.Route
 	*Service
 	source Source
 
-	// What it counts besides Service.Alive, in this order.
+	// These fields and Service.Alive determine the claim's priority. See compare.
 	signed bool
-	held   bool // it has the route, as the EDS servers share it
-	had    bool // it had the route in the last table
-	named  int  // 2: the service is named like the host; 1: but for upper case; 0: no
+	held   bool // The replicated records list the service as the route's holder.
+	had    bool // The service had the route in the previous table.
+	named  int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
 
-	refused string // why it is not followed; "": it is
-	rival   string // the service that has the route then, if any
+	refused string // Why the claim is rejected, or "" if it is accepted.
+	rival   string // The service that won the route instead, if any.
 }
 
-// compare puts the claim first that comes first: before others that of an incumbent. Of two
-// incumbents one of which has a part of the other's route, that one was first, since it would not have
-// it otherwise. The rest of the order only matters where no server knows who had the route first.
+// compare orders claims by priority: signed claims first, then those of live services, then those of incumbents.
+// Between two incumbents the longer prefix goes first. It must be the older claim, or it would have been rejected. The
+// remaining criteria matter only when no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
 	incumbents := cmpx.TrueFirst(c.incumbent(), o.incumbent())
 	if incumbents == 0 && c.incumbent() {
@@ -42,7 +42,7 @@ func (c *claim) compare(o *claim) int {
 
 func (c *claim) incumbent() bool { return c.held || c.had }
 
-// claims returns what services claim, in the order in which it counts.
+// claims returns the claims of all services, in order of priority.
 func (in *Input) claims() []*claim {
 	held := make(map[Holder]bool, len(in.Holders))
 	for _, h := range in.Holders {
@@ -76,8 +76,8 @@ func (in *Input) claims() []*claim {
 	return all
 }
 
-// ownRoute returns the route of a service's name, and how much it is like it: 2, 1 if the name has
-// upper case, 0 if no client can send the name as Host.
+// nameRoute returns the route that a service gets for its own name, and how well the two match: 2 for exactly, 1 if the
+// name has upper-case letters, and 0 if the name is not a valid host name.
 func ownRoute(service string) (fleet.Route, int) {
 	r := fleet.Route{Host: strings.ToLower(service), Prefix: "/"}
 	switch {
@@ -90,7 +90,7 @@ func ownRoute(service string) (fleet.Route, int) {
 	}
 }
 
-// nearest returns what m has for r, or else for the longest prefix of it.
+// longestPrefixMatch returns the value in m for r, or else for the closest parent of r.
 func nearest[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
 	for {
 		if found, ok = m[r]; ok || r.Prefix == "/" {
@@ -100,7 +100,7 @@ func nearest[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
 	}
 }
 
-// parent returns the route that has r, which is not all of its host: shop/a for shop/a/b.
+// parent returns r without its last path segment, such as shop/a for shop/a/b. r must have a path.
 func parent(r fleet.Route) fleet.Route {
 	return fleet.Route{Host: r.Host, Prefix: r.Prefix[:max(1, strings.LastIndexByte(r.Prefix, '/'))]}
 }

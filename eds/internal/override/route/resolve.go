@@ -11,27 +11,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Service is what Resolve knows of a service.
+// Service describes a service to Resolve.
 type Service struct {
 	Name   string
-	Alive  bool          // it has members, or an endpoint in service
-	Routes []fleet.Route // that its members claim beside its name; sorted, each once
+	Alive  bool          // The service has members, or an endpoint in service.
+	Routes []fleet.Route // The routes that its members claim in addition to its name, sorted and unique.
 }
 
-// Input is what Resolve decides from.
+// Input is everything that Resolve depends on.
 type Input struct {
 	Now      time.Time
-	Services []Service // sorted by name
-	Operator []Rule    // what operators set; each route once
-	Rights   *Rights   // nil: a service may claim whatever it likes
-	Holders  []Holder  // as the EDS servers share them; each route once
-	Before   *Table    // the last table; nil for none
+	Services []Service // Sorted by name.
+	Operator []Rule    // The operators' rules, at most one per route.
+	Rights   *Rights   // Nil allows every claim.
+	Holders  []Holder  // The replicated holders, at most one per route.
+	Before   *Table    // The previous table, or nil.
 }
 
-// Resolve makes the table: Before itself if nothing changes. An operator's rule comes first, then
-// signed claims, also while their services have no members: callers must not end up elsewhere. Of each
-// kind the claims of services that have members come first, and of these that of the service that has
-// the route. A claim for what another service has, in whole or in part, is not followed.
+// Resolve computes the routing table. It returns in.Previous itself if nothing has changed.
+//
+// Operators' rules take precedence. Signed claims come next, even while their service has no members, so that its
+// callers never end up at another service. Within signed and unsigned claims, services with members come first, and
+// among those the current holder of the route. A claim is rejected if another service has the route or one of its
+// parents.
 func Resolve(in Input) *Table {
 	t := &Table{Rules: slices.Clone(in.Operator), has: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))
@@ -43,7 +45,8 @@ func Resolve(in Input) *Table {
 	for _, c := range claims {
 		by, ruled := nearest(operator, c.Route)
 		switch {
-		case ruled && (by.Route == c.Route || by.leadsTo(c.Name)): // the operator has settled it
+		case ruled && (by.Route == c.Route || by.leadsTo(c.Name)):
+			// The operator's rule replaces the claim, which is not a conflict.
 		case ruled:
 			t.conflict(c, by.To[0].Service, fmt.Sprintf("an operator's route leads %s to %s", by.Route, by.To[0].Service))
 		case c.refused != "":
@@ -59,8 +62,8 @@ func Resolve(in Input) *Table {
 	return t
 }
 
-// accept goes through claims in their order, and refuses those that come too late. It notes who has
-// the routes that would have another service but for the order, and those that had.
+// accept processes claims in order of priority, and rejects those that lose to an earlier one. It records in t.Holders
+// who holds each route that is or was contested.
 func (t *Table) accept(claims []*claim, shared []Holder) {
 	accepted, contested, routes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
 	for _, h := range shared {
@@ -88,7 +91,7 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 	for r, c := range accepted {
 		if r.Prefix != "/" {
 			above, taken := nearest(accepted, parent(r))
-			contested[r] = contested[r] || taken && above.Name != c.Name // above came later
+			contested[r] = contested[r] || taken && above.Name != c.Name // The parent was claimed later.
 		}
 		if contested[r] {
 			t.Holders = append(t.Holders, Holder{r, c.Name})
@@ -96,7 +99,7 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 	}
 }
 
-// conflict notes that c is not followed. A service without members misses nothing.
+// addConflict records that c was rejected. Services without members are skipped, because they lose no traffic.
 func (t *Table) conflict(c *claim, has, reason string) {
 	if c.Alive && len(t.Conflicts) < MaxConflicts {
 		t.Conflicts = append(t.Conflicts, Conflict{Route: c.Route, Service: c.Name, Has: has, Reason: reason})
@@ -116,7 +119,7 @@ func (r *Rule) leadsTo(service string) bool {
 	return slices.ContainsFunc(r.To, func(t Target) bool { return t.Service == service })
 }
 
-// since returns since when the service of c has its route.
+// heldSince returns the time since which the service of c has had the route.
 func (in *Input) since(c *claim) time.Time {
 	if in.Before != nil {
 		i, ok := slices.BinarySearchFunc(in.Before.Rules, c.Route, func(r Rule, route fleet.Route) int { return r.Compare(route) })

@@ -10,17 +10,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// Rights says which routes services may claim. Nil allows all. It is immutable.
+// Permissions says which routes services may claim. A nil value allows every claim. It is immutable.
 type Rights struct {
-	Local   bool                      // without Hosts every claim counts: all members are on this machine
-	HasKeys func(service string) bool // the members of a service have signed with its key
-	Hosts   *HostPolicy               // nil: there is none
+	// All members are on this machine, so every claim is allowed unless Hosts is set.
+	Local   bool
+	HasKeys func(service string) bool // Reports whether the service's members must sign with a service key.
+	Hosts   *HostPolicy               // Nil if there is no route policy.
 }
 
-// signed reports whether the members of a service have proven that they are of it.
+// isSigned reports whether a service's members have proved with a key that they belong to it.
 func (r *Rights) signed(service string) bool { return r != nil && r.HasKeys(service) }
 
-// source returns why a service may claim a host, or else why not.
+// source returns the grounds on which a service may claim a host, or else the reason why it may not.
 func (r *Rights) source(service, host string) (source Source, refused string) {
 	own, named := ownRoute(service)
 	isOwn := named > 0 && own.Host == host
@@ -40,14 +41,14 @@ func (r *Rights) source(service, host string) (source Source, refused string) {
 }
 
 // HostPolicy lists the hosts that services may claim. It is immutable.
-type HostPolicy struct{ hosts map[string][]string } // by service
+type HostPolicy struct{ hosts map[string][]string } // Host patterns by service.
 
-// all stands for every service, and for every host.
+// wildcard matches every service or every host.
 const all = "*"
 
-// ParseHostPolicy reads a policy, in YAML or JSON: for each service a list of hosts. "*.example.org"
-// stands for all names below example.org, "*" for all hosts, and as a service for all services.
-// With a reload.Incomplete error the policy can be used: of several documents, for example, the first counts.
+// ParseHostPolicy parses a YAML or JSON map from services to lists of hosts. The host "*.example.org" matches all names
+// below example.org, and "*" matches any host or any service. The policy is still usable if the error is a
+// reload.Incomplete, for example when the file has several documents and only the first was read.
 func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 	lists, err := yamlfile.Lists(file, "hosts, such as shop: [shop.example.org]")
 	if !reload.Usable(err) {
@@ -61,7 +62,7 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 				return nil, yamlfile.ErrorAt(l.Name, "%w", err)
 			}
 		}
-		p.hosts[service] = nil // also an empty list is an entry
+		p.hosts[service] = nil // An empty list still counts as an entry.
 		for _, host := range l.Texts {
 			if name := strings.TrimPrefix(host.Value, "*."); host.Value != all && !fleet.IsHostName(name) {
 				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org or *.example.org", service, host.Value)
@@ -72,7 +73,8 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 	return p, err
 }
 
-// Entries are the services of a policy, and each with its hosts.
+// Entries returns one string for each service and one for each pair of service and host, so that policies can be
+// compared.
 func (p *HostPolicy) Entries() (all []string) {
 	for service, hosts := range p.hosts {
 		all = append(all, service)

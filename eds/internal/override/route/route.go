@@ -1,11 +1,13 @@
-// Package route decides which service answers which host and path: from the names of services,
-// what their members claim, and what operators set, to a Table that every EDS server makes alike.
-// It is pure: no clock, no goroutine, no I/O.
+// Package route decides which service receives the requests for each host and path. The registry calls Resolve with the
+// services' names, the routes that their members claim and the operators' rules. Every EDS server computes the same
+// Table from them. The package is pure: it has no clock, goroutines or I/O.
 //
-// A service whose name is no host name, such as a:b, has routes for what it claims alone. Of two services whose names differ in
-// case alone, the first one keeps the host. The host of its name is always that of a service with a key. A claim of a part of
-// what another service has is a conflict unless it was there first; then it stays, and is followed again after its service was
-// without members.
+// Some special cases:
+//   - A service whose name is not a valid host name, such as a:b, gets only the routes that it claims.
+//   - If two services' names differ only in case, the first one keeps the host.
+//   - A service with a key always gets the host that matches its name.
+//   - Claiming a path below another service's route is a conflict, unless the path was claimed first. In that case the
+//     claim stays valid, even after its service has had no members for a while.
 package route
 
 import (
@@ -16,78 +18,78 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The limits of claims. Those above them are refused.
+// Limits on claims. Claims beyond them are rejected.
 const (
-	MaxOfService = 100    // routes of one service beside its name
-	MaxRoutes    = 10_000 // of all services
-	MaxConflicts = 1_000  // that are named
+	MaxOfService = 100    // Not counting the service's own name.
+	MaxRoutes    = 10_000 // For all services together.
+	MaxConflicts = 1_000  // Conflicts that a Table lists.
 )
 
-// Source says why a rule is in force.
+// Source says on what grounds a rule exists.
 type Source string
 
 // The sources of a rule.
 const (
 	Operator Source = "operator"
-	Signed   Source = "signed" // the members of the service prove with its key that they are of it
-	Policy   Source = "policy" // --route-policy allows the claim
-	Member   Source = "member" // unsigned, which counts while all members are on one machine
-	Name     Source = "name"   // the host is the service's own name
+	Signed   Source = "signed" // The service's members have signed with its key.
+	Policy   Source = "policy" // The --route-policy file allows the claim.
+	Member   Source = "member" // An unsigned claim, which is allowed while all members are on one machine.
+	Name     Source = "name"   // The host is the service's own name.
 )
 
 // Target is a service that receives requests, and its share of them.
 type Target = override.Target
 
-// Rule says who answers a route.
+// Rule says which services receive the requests of a route.
 type Rule struct {
 	fleet.Route
-	To       []Target // at least one; sorted by service
+	To       []Target // Sorted by service, and never empty.
 	Source   Source
-	Since    time.Time          // of an operator's rule: when it was made; else since when this server knows it
-	Override *override.Override // with Operator; else nil
+	Since    time.Time          // When the operator created the rule, or when this server first saw the claim.
+	Override *override.Override // Nil unless Source is Operator.
 }
 
-// OfOperator returns the rule of an operator's override for a route.
+// OperatorRule converts a route override to a Rule.
 func OfOperator(o *override.Override) Rule {
-	r, _ := fleet.ParseRoute(o.Route) // override.Check has read it
+	r, _ := fleet.ParseRoute(o.Route) // Override.Check has validated the route.
 	return Rule{Route: r, To: o.To, Source: Operator, Since: o.Since, Override: o}
 }
 
-// Conflict is a claim that is not followed.
+// Conflict is a claim that was rejected.
 type Conflict struct {
 	fleet.Route
-	Service string // that claims the route
-	Has     string // the service that has the host or the path; "": the claim is not allowed
+	Service string // The service that claims the route.
+	Has     string // The service that has the host or path, or "" if the claim is not allowed at all.
 	Reason  string
 }
 
-// Holder is the service that has a contested route. EDS servers share what they know of holders,
-// so that one that has just started agrees with the others.
+// Holder is the service that has a contested route. EDS servers replicate the holders, so that a newly started server
+// agrees with the others.
 type Holder struct {
 	fleet.Route
 	Service string
 }
 
-// HoldersOf returns the holders that an override.Store has as claims.
+// HoldersOf converts the result of override.Store.Claims to holders.
 func HoldersOf(claims []override.Override) []Holder {
 	holders := make([]Holder, len(claims))
 	for i, o := range claims {
-		r, _ := fleet.ParseRoute(o.Route) // override.Check has read it
+		r, _ := fleet.ParseRoute(o.Route) // Override.Check has validated the route.
 		holders[i] = Holder{r, o.To[0].Service}
 	}
 	return holders
 }
 
-// Table is who answers what. It is immutable, and the same pointer while nothing changes.
+// Table is the routing table. It is immutable, and Resolve returns the same pointer until something changes.
 type Table struct {
-	Rules     []Rule     // by host, then the longest prefix first; each route once
-	Conflicts []Conflict // by route, then service
-	Holders   []Holder   // by route
+	Rules     []Rule     // One per route, sorted by host and then longest prefix first.
+	Conflicts []Conflict // Sorted by route and then by service.
+	Holders   []Holder   // Sorted by route.
 
-	has map[fleet.Route]string // the service whose claim came first, also below an operator's rule
+	has map[fleet.Route]string // The service whose claim won, even where an operator's rule replaces it.
 }
 
-// Unshared returns the holders in t that shared, which the EDS servers have, lacks or has otherwise.
+// UnrecordedHolders returns the holders in t that are missing from shared, the replicated holders, or differ from them.
 func (t *Table) Unshared(shared []Holder) []Holder {
 	has := make(map[Holder]bool, len(shared))
 	for _, h := range shared {
