@@ -61,7 +61,7 @@ func (a *apiHandler) listRoutes(w http.ResponseWriter, r *http.Request) error {
 	table := routeTable(snap)
 	conflicts := make([]client.RouteConflict, len(table.Conflicts))
 	for i, c := range table.Conflicts {
-		conflicts[i] = client.RouteConflict{Host: c.Host, Prefix: c.Prefix, Service: c.Service, Has: c.Has, Reason: c.Reason}
+		conflicts[i] = client.RouteConflict{Host: c.Host, Prefix: c.Prefix, Service: c.Service, Has: c.HeldBy, Reason: c.Reason}
 	}
 	return writeJSON(w, http.StatusOK, map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
 }
@@ -124,7 +124,7 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	}
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
 	setETag(w, written[0].ETag())
-	return writeJSON(w, http.StatusOK, waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OfOperator(&written[0]))[0], acked})
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OperatorRule(&written[0]))[0], acked})
 }
 
 func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {

@@ -101,7 +101,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 		n.before = now
 		return n.log.String()
 	}
-	c := route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/api"}, Service: "cart", Has: "shop", Reason: "shop has h already"}
+	c := route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/api"}, Service: "cart", HeldBy: "shop", Reason: "shop has h already"}
 	want := `level=WARN msg="route claim rejected" route=h/api service=cart reason="shop has h already" settle="rollcall route set h/api SERVICE"` + "\n"
 	if log := decided(c); log != want {
 		t.Errorf("the log has %s, want %s", log, want)

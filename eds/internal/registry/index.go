@@ -124,7 +124,7 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 	x.operatorRoutes, x.routesStale = make([]route.Rule, len(overrides)), true
 	for i := range overrides {
 		// Copy the override, because a pointer into the slice would keep the whole slice alive.
-		x.operatorRoutes[i] = route.OfOperator(new(overrides[i]))
+		x.operatorRoutes[i] = route.OperatorRule(new(overrides[i]))
 	}
 }
 

@@ -57,7 +57,7 @@ type Input struct {
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 
 	// Which service may claim which route. The pointer changes whenever the content does.
-	Rights *route.Rights
+	Rights *route.Permissions
 	Claims []override.Override // The holders of contested routes. See override.Store.Claims.
 }
 
@@ -83,7 +83,7 @@ type Registry struct {
 	index  index                    // The candidates from which last was built.
 	states map[string]*serviceState // Guard, damping and outlier state by service. Services without any are absent.
 
-	rights  *route.Rights       // Input.Rights when the routes were last resolved.
+	rights  *route.Permissions  // Input.Rights when the routes were last resolved.
 	claims  []override.Override // Input.Claims when the routes were last resolved.
 	holders []route.Holder      // The parsed form of claims.
 	// The first route table, which was resolved from the members remembered from before a restart.

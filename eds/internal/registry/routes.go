@@ -27,7 +27,7 @@ type claimants struct{ alive, all int }
 
 // maxRouteClaims limits how many routes are counted for a service. It is above route.Resolve's own limit, so that
 // Resolve can report the excess.
-const maxRouteClaims = 2 * route.MaxOfService
+const maxRouteClaims = 2 * route.MaxRoutesPerService
 
 // count adds a member to the counts if n is 1, and removes it if n is -1.
 func (r *routeCounts) count(cand *candidate, n int) {
@@ -106,7 +106,7 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	if !r.last.Settled { // The order in which members are discovered at startup must not decide who gets a route.
 		before = r.initialRoutes
 	}
-	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operatorRoutes, Rights: in.Rights, Holders: r.holders, Before: before})
+	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operatorRoutes, Permissions: in.Rights, Holders: r.holders, Previous: before})
 	if r.initialRoutes == nil {
 		r.initialRoutes = table
 	}

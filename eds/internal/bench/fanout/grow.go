@@ -45,7 +45,7 @@ func withRoutes(services []registry.Service, before *route.Table) *registry.Snap
 	for i := range services {
 		named[i] = route.Service{Name: services[i].Name, Alive: true}
 	}
-	return &registry.Snapshot{Settled: true, Services: services, Routes: route.Resolve(route.Input{Now: time.Now(), Services: named, Before: before})}
+	return &registry.Snapshot{Settled: true, Services: services, Routes: route.Resolve(route.Input{Now: time.Now(), Services: named, Previous: before})}
 }
 
 // mux is go-control-plane's server with a LinearCache for clusters and one for endpoints.

@@ -70,7 +70,7 @@ func (c *Claims) share(table *route.Table) {
 	known := c.overrides.Claims()
 	lasting := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
 	services := make(map[string]string)
-	for _, h := range table.Unshared(route.HoldersOf(lasting)) {
+	for _, h := range table.UnrecordedHolders(route.HoldersOf(lasting)) {
 		if len(known)+len(services) < claimsMost {
 			services[h.Route.String()] = h.Service
 		}

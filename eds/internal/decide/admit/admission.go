@@ -50,7 +50,7 @@ type Admission struct {
 
 	// The following fields are owned by the goroutine that calls Admit.
 	gate           *gate
-	rights         *route.Rights
+	rights         *route.Permissions
 	rightsKeys     *keyfile.Services // The service keys from which rights was built.
 	protocols      protocolResolver
 	logWindowStart time.Time // Start of the minute for which logged counts warnings.

@@ -120,8 +120,8 @@ type Result struct {
 	h2 int // Number of members that use HTTP/2.
 
 	// The remaining fields are set by Admission, not by the gate.
-	Rights   *route.Rights   // Which routes each service may claim.
-	Proposed []*fleet.Member // Members before protocol conflicts were resolved.
+	Rights   *route.Permissions // Which routes each service may claim.
+	Proposed []*fleet.Member    // Members before protocol conflicts were resolved.
 }
 
 // Admit replaces each member that may not have an endpoint with a copy whose Quarantine field gives the reason. It

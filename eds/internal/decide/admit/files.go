@@ -62,10 +62,10 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 }
 
 // currentRights returns which routes services may claim. It returns a new pointer after either file has changed.
-func (a *Admission) currentRights() *route.Rights {
+func (a *Admission) currentRights() *route.Permissions {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
 	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
-		a.rightsKeys, a.rights = keys, &route.Rights{Local: a.gate.opts.OnLoopback, Hosts: hosts, HasKeys: func(service string) bool {
+		a.rightsKeys, a.rights = keys, &route.Permissions{Local: a.gate.opts.OnLoopback, Hosts: hosts, HasKeys: func(service string) bool {
 			signed, _ := keys.KeysFor(service)
 			return len(signed) > 0
 		}}

@@ -21,7 +21,7 @@ import (
 func mayClaim(a *Admission) bool {
 	rights := a.Admit(time.Now(), nil, nil, Observations{Snapshot: &registry.Snapshot{}}).Rights
 	shop := route.Service{Name: "shop", Alive: true, Routes: []fleet.Route{{Host: "example.org", Prefix: "/"}}}
-	return len(route.Resolve(route.Input{Services: []route.Service{shop}, Rights: rights}).Conflicts) == 0
+	return len(route.Resolve(route.Input{Services: []route.Service{shop}, Permissions: rights}).Conflicts) == 0
 }
 
 func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {

@@ -17,30 +17,30 @@ type claim struct {
 	source Source
 
 	// These fields and Service.Alive determine the claim's priority. See compare.
-	signed bool
-	held   bool // The replicated records list the service as the route's holder.
-	had    bool // The service had the route in the previous table.
-	named  int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
+	signed         bool
+	recordedHolder bool // The replicated records list the service as the route's holder.
+	previousHolder bool // The service had the route in the previous table.
+	nameMatch      int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
 
-	refused string // Why the claim is rejected, or "" if it is accepted.
-	rival   string // The service that won the route instead, if any.
+	rejection string // Why the claim is rejected, or "" if it is accepted.
+	rival     string // The service that won the route instead, if any.
 }
 
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents.
 // Between two incumbents the longer prefix goes first. It must be the older claim, or it would have been rejected. The
 // remaining criteria matter only when no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
-	incumbents := cmpx.TrueFirst(c.incumbent(), o.incumbent())
-	if incumbents == 0 && c.incumbent() {
-		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.TrueFirst(c.held, o.held))
+	incumbents := cmpx.TrueFirst(c.isIncumbent(), o.isIncumbent())
+	if incumbents == 0 && c.isIncumbent() {
+		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.TrueFirst(c.recordedHolder, o.recordedHolder))
 	}
 	return cmp.Or(
 		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents,
-		-cmp.Compare(c.named, o.named), strings.Compare(c.Name, o.Name), strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
+		-cmp.Compare(c.nameMatch, o.nameMatch), strings.Compare(c.Name, o.Name), strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
 }
 
-func (c *claim) incumbent() bool { return c.held || c.had }
+func (c *claim) isIncumbent() bool { return c.recordedHolder || c.previousHolder }
 
 // claims returns the claims of all services, in order of priority.
 func (in *Input) claims() []*claim {
@@ -50,26 +50,26 @@ func (in *Input) claims() []*claim {
 	}
 	all := make([]*claim, 0, len(in.Services))
 	add := func(c claim) {
-		c.signed, c.held = in.Rights.signed(c.Name), held[Holder{c.Route, c.Name}]
-		c.had = in.Before != nil && in.Before.has[c.Route] == c.Name
+		c.signed, c.recordedHolder = in.Permissions.isSigned(c.Name), held[Holder{c.Route, c.Name}]
+		c.previousHolder = in.Previous != nil && in.Previous.winners[c.Route] == c.Name
 		all = append(all, &c)
 	}
 	for i := range in.Services {
 		s := &in.Services[i]
-		own, named := ownRoute(s.Name)
-		if named > 0 {
-			source, refused := in.Rights.source(s.Name, own.Host)
-			add(claim{Route: own, Service: s, source: source, named: named, refused: refused})
+		own, nameMatch := nameRoute(s.Name)
+		if nameMatch > 0 {
+			source, rejection := in.Permissions.source(s.Name, own.Host)
+			add(claim{Route: own, Service: s, source: source, nameMatch: nameMatch, rejection: rejection})
 		}
 		for n, r := range s.Routes {
-			if named > 0 && r == own {
+			if nameMatch > 0 && r == own {
 				continue
 			}
-			source, refused := in.Rights.source(s.Name, r.Host)
-			if n >= MaxOfService && refused == "" {
-				refused = fmt.Sprintf("its members claim %d routes, and at most %d are allowed", len(s.Routes), MaxOfService)
+			source, rejection := in.Permissions.source(s.Name, r.Host)
+			if n >= MaxRoutesPerService && rejection == "" {
+				rejection = fmt.Sprintf("its members claim %d routes, and at most %d are allowed", len(s.Routes), MaxRoutesPerService)
 			}
-			add(claim{Route: r, Service: s, source: source, refused: refused})
+			add(claim{Route: r, Service: s, source: source, rejection: rejection})
 		}
 	}
 	slices.SortFunc(all, (*claim).compare)
@@ -78,7 +78,7 @@ func (in *Input) claims() []*claim {
 
 // nameRoute returns the route that a service gets for its own name, and how well the two match: 2 for exactly, 1 if the
 // name has upper-case letters, and 0 if the name is not a valid host name.
-func ownRoute(service string) (fleet.Route, int) {
+func nameRoute(service string) (fleet.Route, int) {
 	r := fleet.Route{Host: strings.ToLower(service), Prefix: "/"}
 	switch {
 	case !fleet.IsHostName(service):
@@ -91,7 +91,7 @@ func ownRoute(service string) (fleet.Route, int) {
 }
 
 // longestPrefixMatch returns the value in m for r, or else for the closest parent of r.
-func nearest[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
+func longestPrefixMatch[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
 	for {
 		if found, ok = m[r]; ok || r.Prefix == "/" {
 			return found, ok

@@ -25,7 +25,7 @@ type server struct {
 }
 
 func (s *server) input(settled bool) Input {
-	in := Input{Before: s.table}
+	in := Input{Previous: s.table}
 	for _, name := range slices.Sorted(maps.Keys(s.services)) {
 		service := s.services[name]
 		service.Alive = service.Alive || !settled
@@ -41,7 +41,7 @@ func (s *server) input(settled bool) Input {
 func (s *server) decide(clock *int) {
 	in := s.input(true)
 	s.table = Resolve(in)
-	for _, h := range s.table.Unshared(in.Holders) {
+	for _, h := range s.table.UnrecordedHolders(in.Holders) {
 		*clock++
 		s.holders[h.Route] = shared{h, *clock}
 	}

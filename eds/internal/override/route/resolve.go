@@ -20,12 +20,12 @@ type Service struct {
 
 // Input is everything that Resolve depends on.
 type Input struct {
-	Now      time.Time
-	Services []Service // Sorted by name.
-	Operator []Rule    // The operators' rules, at most one per route.
-	Rights   *Rights   // Nil allows every claim.
-	Holders  []Holder  // The replicated holders, at most one per route.
-	Before   *Table    // The previous table, or nil.
+	Now         time.Time
+	Services    []Service    // Sorted by name.
+	Operator    []Rule       // The operators' rules, at most one per route.
+	Permissions *Permissions // Nil allows every claim.
+	Holders     []Holder     // The replicated holders, at most one per route.
+	Previous    *Table       // The previous table, or nil.
 }
 
 // Resolve computes the routing table. It returns in.Previous itself if nothing has changed.
@@ -35,7 +35,7 @@ type Input struct {
 // among those the current holder of the route. A claim is rejected if another service has the route or one of its
 // parents.
 func Resolve(in Input) *Table {
-	t := &Table{Rules: slices.Clone(in.Operator), has: make(map[fleet.Route]string)}
+	t := &Table{Rules: slices.Clone(in.Operator), winners: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))
 	for i := range in.Operator {
 		operator[in.Operator[i].Route] = &in.Operator[i]
@@ -43,21 +43,21 @@ func Resolve(in Input) *Table {
 	claims := in.claims()
 	t.accept(claims, in.Holders)
 	for _, c := range claims {
-		by, ruled := nearest(operator, c.Route)
+		rule, hasRule := longestPrefixMatch(operator, c.Route)
 		switch {
-		case ruled && (by.Route == c.Route || by.leadsTo(c.Name)):
+		case hasRule && (rule.Route == c.Route || rule.leadsTo(c.Name)):
 			// The operator's rule replaces the claim, which is not a conflict.
-		case ruled:
-			t.conflict(c, by.To[0].Service, fmt.Sprintf("an operator's route leads %s to %s", by.Route, by.To[0].Service))
-		case c.refused != "":
-			t.conflict(c, c.rival, c.refused)
+		case hasRule:
+			t.addConflict(c, rule.To[0].Service, fmt.Sprintf("an operator's route leads %s to %s", rule.Route, rule.To[0].Service))
+		case c.rejection != "":
+			t.addConflict(c, c.rival, c.rejection)
 		default:
-			t.Rules = append(t.Rules, Rule{Route: c.Route, To: []Target{{Service: c.Name, Weight: 1}}, Source: c.source, Since: in.since(c)})
+			t.Rules = append(t.Rules, Rule{Route: c.Route, To: []Target{{Service: c.Name, Weight: 1}}, Source: c.source, Since: in.heldSince(c)})
 		}
 	}
 	t.sort()
-	if reflect.DeepEqual(t, in.Before) {
-		return in.Before
+	if reflect.DeepEqual(t, in.Previous) {
+		return in.Previous
 	}
 	return t
 }
@@ -70,27 +70,27 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 		contested[h.Route] = true
 	}
 	for _, c := range claims {
-		has, taken := nearest(accepted, c.Route)
+		winner, taken := longestPrefixMatch(accepted, c.Route)
 		switch {
-		case c.refused != "":
-		case taken && has.Name != c.Name:
-			contested[has.Route] = true
-			c.rival, c.refused = has.Name, fmt.Sprintf("%s has %s already", has.Name, has.Route)
-			if has.signed && !c.signed {
-				c.refused = fmt.Sprintf("%s has %s, and a key in --service-keys", has.Name, has.Route)
+		case c.rejection != "":
+		case taken && winner.Name != c.Name:
+			contested[winner.Route] = true
+			c.rival, c.rejection = winner.Name, fmt.Sprintf("%s has %s already", winner.Name, winner.Route)
+			if winner.signed && !c.signed {
+				c.rejection = fmt.Sprintf("%s has %s, and a key in --service-keys", winner.Name, winner.Route)
 			}
 		case c.source != Name && routes == MaxRoutes:
-			c.refused = fmt.Sprintf("services have %d routes beside their names, and no more are allowed", routes)
+			c.rejection = fmt.Sprintf("services have %d routes beside their names, and no more are allowed", routes)
 		default:
 			if c.source != Name {
 				routes++
 			}
-			accepted[c.Route], t.has[c.Route] = c, c.Name
+			accepted[c.Route], t.winners[c.Route] = c, c.Name
 		}
 	}
 	for r, c := range accepted {
 		if r.Prefix != "/" {
-			above, taken := nearest(accepted, parent(r))
+			above, taken := longestPrefixMatch(accepted, parent(r))
 			contested[r] = contested[r] || taken && above.Name != c.Name // The parent was claimed later.
 		}
 		if contested[r] {
@@ -100,9 +100,9 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 }
 
 // addConflict records that c was rejected. Services without members are skipped, because they lose no traffic.
-func (t *Table) conflict(c *claim, has, reason string) {
+func (t *Table) addConflict(c *claim, heldBy, reason string) {
 	if c.Alive && len(t.Conflicts) < MaxConflicts {
-		t.Conflicts = append(t.Conflicts, Conflict{Route: c.Route, Service: c.Name, Has: has, Reason: reason})
+		t.Conflicts = append(t.Conflicts, Conflict{Route: c.Route, Service: c.Name, HeldBy: heldBy, Reason: reason})
 	}
 }
 
@@ -120,11 +120,11 @@ func (r *Rule) leadsTo(service string) bool {
 }
 
 // heldSince returns the time since which the service of c has had the route.
-func (in *Input) since(c *claim) time.Time {
-	if in.Before != nil {
-		i, ok := slices.BinarySearchFunc(in.Before.Rules, c.Route, func(r Rule, route fleet.Route) int { return r.Compare(route) })
-		if ok && in.Before.Rules[i].Override == nil && in.Before.Rules[i].leadsTo(c.Name) {
-			return in.Before.Rules[i].Since
+func (in *Input) heldSince(c *claim) time.Time {
+	if in.Previous != nil {
+		i, ok := slices.BinarySearchFunc(in.Previous.Rules, c.Route, func(r Rule, route fleet.Route) int { return r.Compare(route) })
+		if ok && in.Previous.Rules[i].Override == nil && in.Previous.Rules[i].leadsTo(c.Name) {
+			return in.Previous.Rules[i].Since
 		}
 	}
 	return in.Now

@@ -20,9 +20,9 @@ import (
 
 // Limits on claims. Claims beyond them are rejected.
 const (
-	MaxOfService = 100    // Not counting the service's own name.
-	MaxRoutes    = 10_000 // For all services together.
-	MaxConflicts = 1_000  // Conflicts that a Table lists.
+	MaxRoutesPerService = 100    // Not counting the service's own name.
+	MaxRoutes           = 10_000 // For all services together.
+	MaxConflicts        = 1_000  // Conflicts that a Table lists.
 )
 
 // Source says on what grounds a rule exists.
@@ -50,7 +50,7 @@ type Rule struct {
 }
 
 // OperatorRule converts a route override to a Rule.
-func OfOperator(o *override.Override) Rule {
+func OperatorRule(o *override.Override) Rule {
 	r, _ := fleet.ParseRoute(o.Route) // Override.Check has validated the route.
 	return Rule{Route: r, To: o.To, Source: Operator, Since: o.Since, Override: o}
 }
@@ -59,7 +59,7 @@ func OfOperator(o *override.Override) Rule {
 type Conflict struct {
 	fleet.Route
 	Service string // The service that claims the route.
-	Has     string // The service that has the host or path, or "" if the claim is not allowed at all.
+	HeldBy  string // The service that has the host or path, or "" if the claim is not allowed at all.
 	Reason  string
 }
 
@@ -86,11 +86,11 @@ type Table struct {
 	Conflicts []Conflict // Sorted by route and then by service.
 	Holders   []Holder   // Sorted by route.
 
-	has map[fleet.Route]string // The service whose claim won, even where an operator's rule replaces it.
+	winners map[fleet.Route]string // The service whose claim won, even where an operator's rule replaces it.
 }
 
 // UnrecordedHolders returns the holders in t that are missing from shared, the replicated holders, or differ from them.
-func (t *Table) Unshared(shared []Holder) []Holder {
+func (t *Table) UnrecordedHolders(shared []Holder) []Holder {
 	has := make(map[Holder]bool, len(shared))
 	for _, h := range shared {
 		has[h] = true

@@ -86,7 +86,7 @@ func TestClaimOfWhatAnotherServiceHasIsAConflict(t *testing.T) {
 		{"cart h/apis", "h/apis -> cart,h/api -> shop", ""},
 		{"cart h", "h/api -> shop,h -> cart", ""}, // the longest prefix wins
 	} {
-		table := Resolve(Input{Services: services("shop h/api", tc.claims), Before: first})
+		table := Resolve(Input{Services: services("shop h/api", tc.claims), Previous: first})
 		if got := strings.Join(rules(table), ","); got != tc.rule {
 			t.Errorf("%s: %s, want %s", tc.claims, got, tc.rule)
 		}
@@ -101,55 +101,55 @@ func TestServiceWithoutMembersYields(t *testing.T) {
 	table := Resolve(Input{Services: both, Holders: []Holder{{at("h"), "a"}}})
 	expect(t, "while a has members", rules(table), "h -> a")
 	both[0].Alive = false
-	table = Resolve(Input{Services: both, Before: table, Holders: []Holder{{at("h"), "a"}}})
+	table = Resolve(Input{Services: both, Previous: table, Holders: []Holder{{at("h"), "a"}}})
 	expect(t, "once a has none", rules(table), "h -> b")
 	expect(t, "conflicts", conflicts(table))
-	if list := table.Unshared([]Holder{{at("h"), "a"}}); len(list) != 1 || list[0].Service != "b" {
+	if list := table.UnrecordedHolders([]Holder{{at("h"), "a"}}); len(list) != 1 || list[0].Service != "b" {
 		t.Errorf("%v is to be shared, want that b has it", list)
 	}
 	both[1].Alive = false
-	expect(t, "once none has any", rules(Resolve(Input{Services: both, Before: table})), "h -> b")
+	expect(t, "once none has any", rules(Resolve(Input{Services: both, Previous: table})), "h -> b")
 }
 
 // Otherwise the service would have the route back at once, from one that has had it since.
 func TestServiceThatNoLongerClaimsARouteHasLostIt(t *testing.T) {
 	shared := []Holder{{at("h"), "a"}}
 	before := Resolve(Input{Services: services("a h", "b h"), Holders: shared})
-	table := Resolve(Input{Services: services("a", "b h"), Holders: shared, Before: before})
-	shared = table.Unshared(shared)
+	table := Resolve(Input{Services: services("a", "b h"), Holders: shared, Previous: before})
+	shared = table.UnrecordedHolders(shared)
 	if len(shared) != 1 || shared[0] != (Holder{at("h"), "b"}) {
 		t.Fatalf("%v is to be shared, want that b has it", shared)
 	}
-	expect(t, "once a claims it again", rules(Resolve(Input{Services: services("a h", "b h"), Holders: shared, Before: table})), "h -> b")
+	expect(t, "once a claims it again", rules(Resolve(Input{Services: services("a h", "b h"), Holders: shared, Previous: table})), "h -> b")
 }
 
 // A claim below another's is followed if it came first. That must not depend on names, nor on when the
 // EDS servers have noted it.
 func TestWhatIsBelowAHostStaysWithItsService(t *testing.T) {
 	below, both := services("z h/x"), services("z h/x", "b h")
-	table := Resolve(Input{Services: both, Before: Resolve(Input{Services: below})})
+	table := Resolve(Input{Services: both, Previous: Resolve(Input{Services: below})})
 	for what, shared := range map[string][]Holder{
 		"nothing is shared": nil, "all is shared": {{at("h"), "b"}, {at("h/x"), "z"}}, "a part is shared": {{at("h"), "b"}}, "the other part is": {{at("h/x"), "z"}},
 	} {
-		expect(t, what, rules(Resolve(Input{Services: append(both, services("zz")...), Before: table, Holders: shared})), "h/x -> z", "h -> b")
+		expect(t, what, rules(Resolve(Input{Services: append(both, services("zz")...), Previous: table, Holders: shared})), "h/x -> z", "h -> b")
 	}
 	both[1].Alive = false
-	gone := Resolve(Input{Services: both, Before: table, Holders: table.Holders})
+	gone := Resolve(Input{Services: both, Previous: table, Holders: table.Holders})
 	both[1].Alive = true
-	expect(t, "once z is back", rules(Resolve(Input{Services: both, Before: gone, Holders: table.Holders})), "h/x -> z", "h -> b")
+	expect(t, "once z is back", rules(Resolve(Input{Services: both, Previous: gone, Holders: table.Holders})), "h/x -> z", "h -> b")
 }
 
 func TestSignedClaimComesBeforeTheIncumbent(t *testing.T) {
-	rights := &Rights{Local: true, HasKeys: func(service string) bool { return service == "signed" }}
-	before := Resolve(Input{Services: services("a h"), Rights: rights})
-	table := Resolve(Input{Services: services("a h", "signed h"), Rights: rights, Before: before})
+	rights := &Permissions{Local: true, HasKeys: func(service string) bool { return service == "signed" }}
+	before := Resolve(Input{Services: services("a h"), Permissions: rights})
+	table := Resolve(Input{Services: services("a h", "signed h"), Permissions: rights, Previous: before})
 	expect(t, "rules", rules(table), "h -> signed")
 	expect(t, "conflicts", conflicts(table), "h of a: signed has h, and a key in --service-keys")
 }
 
 // Requests for a service that only its key's holders may serve must not go to others while it is away.
 func TestServiceWithAKeyKeepsItsHostsWithoutMembers(t *testing.T) {
-	in := Input{Services: services("a h", "Shop", "x shop/pay", "shop h"), Rights: &Rights{Local: true, HasKeys: func(s string) bool { return s == "shop" }}}
+	in := Input{Services: services("a h", "Shop", "x shop/pay", "shop h"), Permissions: &Permissions{Local: true, HasKeys: func(s string) bool { return s == "shop" }}}
 	in.Services[2].Alive = false
 	table := Resolve(in)
 	expect(t, "rules", rules(table), "h -> shop")
@@ -168,11 +168,11 @@ func TestOperatorsRouteComesFirst(t *testing.T) {
 	table := Resolve(in)
 	expect(t, "rules", rules(table), "h -> c")
 	expect(t, "conflicts", conflicts(table), "h/x of a: an operator's route leads h to c", "h/y of b: an operator's route leads h to c")
-	in.Operator, in.Before = append(in.Operator, rule("h/y", "b"), rule("h/x", "c")), table
+	in.Operator, in.Previous = append(in.Operator, rule("h/y", "b"), rule("h/x", "c")), table
 	table = Resolve(in)
 	expect(t, "more rules", rules(table), "h/x -> c", "h/y -> b", "h -> c")
 	expect(t, "settled conflicts", conflicts(table))
-	in.Operator, in.Before, in.Services = nil, table, services("0 h", "a h")
+	in.Operator, in.Previous, in.Services = nil, table, services("0 h", "a h")
 	expect(t, "without the operator, the incumbent", rules(Resolve(in)), "h -> a")
 }
 
@@ -182,26 +182,26 @@ func TestClaimsNeedARight(t *testing.T) {
 		t.Fatal(err)
 	}
 	in := Input{
-		Services: services("a x.y.example.org example.org free", "b b/path free x.example.org", "key any"),
-		Rights:   &Rights{Local: true, Hosts: policy, HasKeys: func(s string) bool { return s == "key" }},
+		Services:    services("a x.y.example.org example.org free", "b b/path free x.example.org", "key any"),
+		Permissions: &Permissions{Local: true, Hosts: policy, HasKeys: func(s string) bool { return s == "key" }},
 	}
 	table := Resolve(in)
 	expect(t, "rules", rules(table), "any -> key", "free -> a", "x.y.example.org -> a")
 	expect(t, "conflicts", conflicts(table), "example.org of a: a has no key in --service-keys, and --route-policy does not allow it example.org",
 		"free of b: a has free already", "x.example.org of b: b has no key in --service-keys, and --route-policy does not allow it x.example.org")
-	in.Rights.Hosts = nil
+	in.Permissions.Hosts = nil
 	if n := len(Resolve(in).Rules); n != 9 {
 		t.Errorf("%d rules on one machine without a policy, want 9", n)
 	}
-	in.Rights.Local = false
+	in.Permissions.Local = false
 	expect(t, "rules without a policy", rules(Resolve(in)), "any -> key")
 }
 
 func TestClaimsAreBounded(t *testing.T) {
 	var in Input
-	for i := range MaxRoutes/MaxOfService + 1 {
+	for i := range MaxRoutes/MaxRoutesPerService + 1 {
 		s := Service{Name: fmt.Sprintf("s%d", i), Alive: true}
-		for j := range MaxOfService + 20 {
+		for j := range MaxRoutesPerService + 20 {
 			s.Routes = append(s.Routes, fleet.Route{Host: fmt.Sprintf("h%d", i), Prefix: fmt.Sprintf("/%03d", j)})
 		}
 		in.Services = append(in.Services, s)
@@ -214,9 +214,9 @@ func TestClaimsAreBounded(t *testing.T) {
 
 func TestTableStaysWhileNothingChanges(t *testing.T) {
 	in := Input{Now: time.Unix(1, 0), Services: services("a h", "b h")}
-	in.Before = Resolve(in)
+	in.Previous = Resolve(in)
 	in.Now = time.Unix(2, 0)
-	if Resolve(in) != in.Before {
+	if Resolve(in) != in.Previous {
 		t.Error("the table is made again without a reason")
 	}
 	in.Services = services("a h", "b h", "c")

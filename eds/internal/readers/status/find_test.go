@@ -92,7 +92,7 @@ func TestFindings(t *testing.T) {
 		Served:   []int{1, 0}, Result: split.Result{Shares: []split.Share{95_000, 0}, Dropped: 5_000},
 	}
 	contested := settled()
-	contested.Routes = &route.Table{Conflicts: []route.Conflict{{Route: fleet.Route{Host: "shop.example.org", Prefix: "/"}, Service: "cart", Has: "shop", Reason: "shop has it"}}}
+	contested.Routes = &route.Table{Conflicts: []route.Conflict{{Route: fleet.Route{Host: "shop.example.org", Prefix: "/"}, Service: "cart", HeldBy: "shop", Reason: "shop has it"}}}
 	refused := settled()
 	refused.Members = []*fleet.Member{{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Service: "pay", Liveness: fleet.Alive, Quarantine: "no service key"}}
 	follower := envoySubscribedTo("edge-1", "web")

@@ -11,7 +11,7 @@ import (
 )
 
 // Permissions says which routes services may claim. A nil value allows every claim. It is immutable.
-type Rights struct {
+type Permissions struct {
 	// All members are on this machine, so every claim is allowed unless Hosts is set.
 	Local   bool
 	HasKeys func(service string) bool // Reports whether the service's members must sign with a service key.
@@ -19,20 +19,20 @@ type Rights struct {
 }
 
 // isSigned reports whether a service's members have proved with a key that they belong to it.
-func (r *Rights) signed(service string) bool { return r != nil && r.HasKeys(service) }
+func (r *Permissions) isSigned(service string) bool { return r != nil && r.HasKeys(service) }
 
 // source returns the grounds on which a service may claim a host, or else the reason why it may not.
-func (r *Rights) source(service, host string) (source Source, refused string) {
-	own, named := ownRoute(service)
-	isOwn := named > 0 && own.Host == host
+func (r *Permissions) source(service, host string) (source Source, rejection string) {
+	own, nameMatch := nameRoute(service)
+	isOwn := nameMatch > 0 && own.Host == host
 	switch allowed := r != nil && r.Hosts.allows(service, host); {
-	case isOwn && (service == host || r.signed(service) || allowed || !r.signed(host)):
+	case isOwn && (service == host || r.isSigned(service) || allowed || !r.isSigned(host)):
 		return Name, ""
-	case r.signed(service):
+	case r.isSigned(service):
 		return Signed, ""
 	case allowed:
 		return Policy, ""
-	case r.signed(host):
+	case r.isSigned(host):
 		return "", fmt.Sprintf("the host is that of service %s, which has a key in --service-keys", host)
 	case r == nil || r.Local && r.Hosts == nil:
 		return Member, ""
@@ -44,7 +44,7 @@ func (r *Rights) source(service, host string) (source Source, refused string) {
 type HostPolicy struct{ hosts map[string][]string } // Host patterns by service.
 
 // wildcard matches every service or every host.
-const all = "*"
+const wildcard = "*"
 
 // ParseHostPolicy parses a YAML or JSON map from services to lists of hosts. The host "*.example.org" matches all names
 // below example.org, and "*" matches any host or any service. The policy is still usable if the error is a
@@ -57,14 +57,14 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 	p := &HostPolicy{make(map[string][]string, len(lists))}
 	for _, l := range lists {
 		service := l.Name.Value
-		if service != all {
+		if service != wildcard {
 			if err := fleet.CheckService(service); err != nil {
 				return nil, yamlfile.ErrorAt(l.Name, "%w", err)
 			}
 		}
 		p.hosts[service] = nil // An empty list still counts as an entry.
 		for _, host := range l.Texts {
-			if name := strings.TrimPrefix(host.Value, "*."); host.Value != all && !fleet.IsHostName(name) {
+			if name := strings.TrimPrefix(host.Value, "*."); host.Value != wildcard && !fleet.IsHostName(name) {
 				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org or *.example.org", service, host.Value)
 			}
 			p.hosts[service] = append(p.hosts[service], strings.ToLower(host.Value))
@@ -93,5 +93,5 @@ func (p *HostPolicy) allows(service, host string) bool {
 		below, wild := strings.CutPrefix(pattern, "*")
 		return pattern == host || wild && strings.HasSuffix(host, below)
 	}
-	return slices.ContainsFunc(p.hosts[service], matches) || slices.ContainsFunc(p.hosts[all], matches)
+	return slices.ContainsFunc(p.hosts[service], matches) || slices.ContainsFunc(p.hosts[wildcard], matches)
 }
